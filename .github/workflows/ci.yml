@@ -38,6 +38,7 @@ jobs:
           curl --proto =https --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal --default-toolchain none
           echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
           "$HOME/.cargo/bin/rustup" toolchain install
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       # The tools only: a build folder that is carried along grows with every change.
       - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
         with:

@@ -8,7 +8,7 @@
 use std::time::{Duration, Instant};
 
 use ovsdb::session::{Event, Loss, Request, Session, SessionConfig};
-use serde_json::Value;
+use serde_json::value::RawValue;
 
 /// Calls 0 to 3 are sent, 4 and 5 are not.
 const CALLS: usize = 6;
@@ -32,7 +32,7 @@ pub fn check(bytes: &[u8]) {
 #[derive(Debug, PartialEq, Eq)]
 struct Reported {
     events: Vec<String>,
-    written: Vec<Value>,
+    written: Vec<String>,
     error: Option<String>,
 }
 
@@ -72,7 +72,9 @@ fn converse<'a>(now: Instant, pieces: impl Iterator<Item = &'a [u8]>) -> Reporte
     }
     let mut written = Vec::new();
     while let Some(frame) = session.next_outgoing() {
-        written.push(serde_json::from_slice(&frame).expect("one JSON value a frame"));
+        // As text: an echo gives back numbers that no `f64` holds.
+        let value: &RawValue = serde_json::from_slice(&frame).expect("one JSON value a frame");
+        written.push(value.get().to_owned());
     }
     for (call, loss) in session.close() {
         // The rest was written just now.

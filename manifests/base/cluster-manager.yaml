@@ -40,7 +40,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: cluster-manager
-        image: noverlay
+        image: noverlay/cluster-manager
         command: [cluster-manager, --config, /etc/noverlay/noverlay.conf, --identity, $(POD_NAME)]
         env:
         - name: POD_NAME
@@ -54,8 +54,11 @@ spec:
           httpGet: {path: /healthz, port: metrics}
         readinessProbe:
           httpGet: {path: /readyz, port: metrics}
+        # 145 MiB at most with 1,000 nodes in a mesh and 10 networks (docs/measurements.md). No limit of CPU: what it has to plan is
+        # done sooner, and it is idle otherwise.
         resources:
-          requests: {cpu: 10m, memory: 32Mi}
+          requests: {cpu: 10m, memory: 64Mi}
+          limits: {memory: 512Mi}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
@@ -67,3 +70,17 @@ spec:
       volumes:
       - name: config
         configMap: {name: noverlay-config}
+---
+# Where a cluster has room for one replica alone, this keeps its node from being drained: take it out there (components/single-node).
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: cluster-manager
+  namespace: noverlay-system
+spec:
+  maxUnavailable: 1
+  # Those that do not work keep no node.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: cluster-manager

@@ -26,7 +26,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: node-agent
-        image: noverlay
+        image: noverlay/node-agent
         command: [node-agent, --config, /etc/noverlay/noverlay.conf, --node, $(NODE_NAME)]
         env:
         - name: NODE_NAME
@@ -40,8 +40,11 @@ spec:
           httpGet: {path: /healthz, port: metrics}
         readinessProbe:
           httpGet: {path: /readyz, port: metrics}
+        # 68 MiB with 1,000 nodes and 50 networks; the import alone 80 MiB with 50,000 routes, 83 MiB with 10,000 of eight paths
+        # (docs/measurements.md).
         resources:
-          requests: {cpu: 10m, memory: 32Mi}
+          requests: {cpu: 10m, memory: 64Mi}
+          limits: {memory: 512Mi}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

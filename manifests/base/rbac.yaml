@@ -30,14 +30,14 @@ rules:
   verbs: [get, list, watch, patch]
 - apiGroups: [""]
   resources: [namespaces]
-  verbs: [get, list, watch]
+  verbs: [list, watch]
 # Asked for before a network's NetworkAttachmentDefinition goes, and again at intervals while pods hold it.
 - apiGroups: [""]
   resources: [pods]
   verbs: [list]
 - apiGroups: [k8s.ovn.org]
   resources: [clusteruserdefinednetworks]
-  verbs: [get, list, watch, patch]
+  verbs: [list, watch, patch]
 - apiGroups: [k8s.ovn.org]
   resources: [clusteruserdefinednetworks/status]
   verbs: [patch]
@@ -48,23 +48,23 @@ rules:
 # All but the first only to tell, in events, where they have no effect.
 - apiGroups: [k8s.ovn.org]
   resources: [egressips, egressservices, adminpolicybasedexternalroutes, clusternetworkconnects]
-  verbs: [get, list, watch]
+  verbs: [list, watch]
 - apiGroups: [k8s.ovn.org]
   resources: [routeadvertisements]
-  verbs: [get, list, watch, create, patch, delete]
+  verbs: [list, watch, create, patch, delete]
 - apiGroups: [k8s.ovn.org]
   resources: [routeadvertisements/status]
   verbs: [patch]
 # Only with [openshift] enable.
 - apiGroups: [operator.openshift.io]
   resources: [networks]
-  verbs: [get, list, watch]
+  verbs: [list, watch]
 - apiGroups: [frrk8s.metallb.io]
   resources: [frrconfigurations]
-  verbs: [get, list, watch, create, patch, delete]
+  verbs: [list, watch, create, patch, delete]
 - apiGroups: [k8s.cni.cncf.io]
   resources: [network-attachment-definitions]
-  verbs: [get, list, watch, create, patch, delete]
+  verbs: [list, watch, create, patch, delete]
 # Reports of nodes that are gone.
 - apiGroups: [noverlay.io]
   resources: [noderoutes]
@@ -76,7 +76,7 @@ rules:
 # Whether the fabric's sessions come up, too.
 - apiGroups: [frrk8s.metallb.io]
   resources: [bgpsessionstates]
-  verbs: [get, list, watch, delete]
+  verbs: [list, watch, delete]
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
@@ -110,7 +110,7 @@ rules:
 # What OpenShift's operator object asks for, for the other daemons.
 - apiGroups: [""]
   resources: [configmaps]
-  verbs: [get, list, watch, create, patch]
+  verbs: [list, watch, create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -133,7 +133,7 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [nodes]
-  verbs: [get, list, watch, patch]
+  verbs: [list, watch, patch]
 # Transport and routing of the default network, as they are in force; networks of users.
 - apiGroups: [k8s.cni.cncf.io]
   resources: [network-attachment-definitions]
@@ -148,7 +148,7 @@ rules:
   verbs: [list, watch]
 - apiGroups: [noverlay.io]
   resources: [noderoutes]
-  verbs: [get, list, watch, create, patch]
+  verbs: [get, create, patch]
 - apiGroups: [noverlay.io]
   resources: [noderoutes/status]
   verbs: [patch]

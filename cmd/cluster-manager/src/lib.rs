@@ -90,7 +90,7 @@ pub async fn serve(
     refuse_two_writers(&settings)?;
     let client = connect(settings.kubeconfig.as_deref()).await?;
     tokio::spawn(crds::probe(client.clone(), crds::needs::CLUSTER_MANAGER));
-    let mut daemon = Daemon::new(settings.metrics_address, &["caches", "first pass"]);
+    let mut daemon = Daemon::new(&settings, &["caches", "first pass"]);
     let (readiness, stopped) = (daemon.readiness.clone(), daemon.stopped());
     readiness.set("route advertisements", true);
     let metrics = Metrics::new(&daemon.registry).context("cannot register metrics")?;
@@ -126,6 +126,7 @@ pub async fn serve(
     let changed = followed(configuration.clone(), queue.clone());
     daemon.spawn_source("changes of the configuration", changed);
     (daemon.tell_configuration(configuration.clone())).context("cannot register metrics")?;
+    daemon.tell_watches().context("cannot register metrics")?;
     let reconcilers = ClusterReconciler::new(caches, configuration, clients);
     let timing = Timing {
         pace: Pace::Fixed(Duration::from_millis(100)),
@@ -161,8 +162,8 @@ async fn follow(leadership: Leadership, queue: WorkQueue<key::Key>, metrics: Met
     loop {
         term = leadership.changed(term).await;
         tracing::info!(leads = term.is_some(), term, "leadership changed");
+        metrics.leader.set(i64::from(term.is_some()));
         if term.is_some() {
-            metrics.leader.set(1);
             queue.resync();
         } else {
             metrics.follows();
@@ -207,7 +208,7 @@ mod tests {
             Timing::default(),
             stopped,
         ));
-        let _follow = tokio::spawn(follow(leadership.clone(), queue, metrics));
+        let _follow = tokio::spawn(follow(leadership.clone(), queue, metrics.clone()));
         let idle = async || {
             for _ in 0..50 {
                 tokio::task::yield_now().await;
@@ -225,5 +226,11 @@ mod tests {
         leadership.renewed(Instant::now());
         idle().await;
         assert_eq!(*sweeps.lock().unwrap(), 3, "another term");
+        // Whoever reconciles finds only then that the term before is over.
+        metrics.follows();
+        assert_eq!(metrics.leader.get(), 1, "it leads");
+        leadership.lost();
+        idle().await;
+        assert_eq!(metrics.leader.get(), 0);
     }
 }

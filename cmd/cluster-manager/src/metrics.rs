@@ -225,9 +225,9 @@ impl Metrics {
         }
     }
 
-    /// Another replica leads and tells.
+    /// Another replica leads and tells, or this one begins anew. Whether it leads is told by whoever follows the lease alone: this may
+    /// come after the beginning of the next term.
     pub(crate) fn follows(&self) {
-        self.leader.set(0);
         self.condition.reset();
         self.network_condition.reset();
         self.networks.reset();

@@ -215,7 +215,7 @@ impl ClusterReconciler {
             generations,
         } = snapshots;
         if self.is_left_to_others(key, &world) {
-            return Action::Done;
+            return self.left_to_others(key, &world).await;
         }
         match key {
             Key::Operator => self.operator().await,

@@ -44,6 +44,14 @@ enum Held {
     Unclear(Outcome),
 }
 
+/// Whether a text has a session that BFD is to watch: `neighbor PEER bfd`, `neighbor PEER bfd profile NAME`, and so on.
+fn watches(text: &str) -> bool {
+    text.lines().any(|line| {
+        let mut words = line.split_whitespace();
+        words.next() == Some("neighbor") && words.nth(1) == Some("bfd")
+    })
+}
+
 /// Applies texts to one FRR.
 pub(crate) struct Applier {
     frr: Frr,
@@ -55,6 +63,8 @@ pub(crate) struct Applier {
     unloaded: Option<Failure>,
     /// Why it was not clear last whether FRR holds a text.
     unclear: Option<String>,
+    /// It was logged that bfdd does not run.
+    unwatched: bool,
 }
 
 impl Applier {
@@ -66,11 +76,38 @@ impl Applier {
             unplaced: None,
             unloaded: None,
             unclear: None,
+            unwatched: false,
         }
     }
 
     /// Brings FRR to run the text; where it cannot be, to run the last good one.
     pub(crate) async fn apply(&mut self, text: &str, config: &NodeConfig) -> Outcome {
+        match self.bring(text, config).await {
+            Outcome::Holds => self.held(text).await,
+            outcome => outcome,
+        }
+    }
+
+    /// FRR holds the text. It takes what is said of BFD without a word where nobody does it, and the sessions come up.
+    async fn held(&mut self, text: &str) -> Outcome {
+        // One that cannot be asked is told of by whoever compares what the daemons run.
+        let is_away = watches(text) && !self.frr.runs("bfdd").await.unwrap_or(true);
+        if !is_away {
+            self.unwatched = false;
+            return Outcome::Holds;
+        }
+        let why = "bfdd does not run: no session is watched by BFD, and a way that is cut is noticed by the hold time alone; everything else is applied";
+        if !std::mem::replace(&mut self.unwatched, true) {
+            tracing::warn!("{why}");
+        }
+        // Whoever follows the daemons tells when it runs again.
+        Outcome::Failed {
+            why: why.to_owned(),
+            again: None,
+        }
+    }
+
+    async fn bring(&mut self, text: &str, config: &NodeConfig) -> Outcome {
         let digest = hash::short(text);
         let daemons = self.frr.daemons();
         if let Some(outcome) = self.away().await {
@@ -116,6 +153,16 @@ impl Applier {
 
     /// Without a text to go by: FRR gets, and keeps, the last good one. `None` where nothing was ever loaded.
     pub(crate) async fn restore(&mut self) -> Option<Outcome> {
+        match self.bring_last_good().await {
+            Some(Outcome::Holds) => {
+                let text = self.last_good().unwrap_or_default();
+                Some(self.held(&text).await)
+            }
+            outcome => outcome,
+        }
+    }
+
+    async fn bring_last_good(&mut self) -> Option<Outcome> {
         let Some(text) = self.last_good() else {
             self.note()?;
             return Some(Outcome::Failed {
@@ -334,4 +381,30 @@ fn attributed(config: &NodeConfig, lines: &[Refusal]) -> String {
         text.push_str(&format!(" (from FRRConfiguration {})", names.join(", ")));
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::watches;
+
+    #[test]
+    fn a_session_is_watched_where_its_neighbor_has_bfd_and_not_where_a_word_looks_like_it() {
+        for watched in [
+            "router bgp 1\n neighbor 192.0.2.1 bfd\n",
+            "router bgp 1 vrf red\n  neighbor 192.0.2.1 bfd profile fast\n",
+            "neighbor fd00::1 bfd check-control-plane-failure",
+        ] {
+            assert!(watches(watched), "{watched}");
+        }
+        for other in [
+            "bfd\n profile fast\n",
+            "neighbor 192.0.2.1 description uplink watched by bfd",
+            "neighbor 192.0.2.1 peer-group bfd",
+            "neighbor 192.0.2.1 password bfd",
+            "no neighbor 192.0.2.1 bfd",
+            "",
+        ] {
+            assert!(!watches(other), "{other}");
+        }
+    }
 }

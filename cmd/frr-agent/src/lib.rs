@@ -89,9 +89,10 @@ pub async fn serve(
     let client = connect(settings.kubeconfig.as_deref()).await?;
     beside::refuse(&client, node).await?;
     tokio::spawn(crds::probe(client.clone(), crds::needs::FRR_AGENT));
-    let mut daemon = Daemon::new(settings.metrics_address, &["caches", "first pass"]);
+    let mut daemon = Daemon::new(&settings, &["caches", "first pass"]);
     let metrics = Metrics::new(&daemon.registry).context("cannot register metrics")?;
     (daemon.tell_configuration(configuration)).context("cannot register metrics")?;
+    daemon.tell_watches().context("cannot register metrics")?;
     let readiness = daemon.readiness.clone();
     let shared = Shared::start(client, node, settings, metrics, readiness);
     spawn_tasks(&mut daemon, shared);
@@ -188,45 +189,42 @@ const PROBE: Duration = Duration::from_secs(5);
 /// Looks whether FRR's daemons are new or gone, and has their sessions looked at.
 async fn follow_daemons(frr: Frr, metrics: Metrics, queues: Queues) {
     let mut daemons = frr.daemons();
-    let mut alive = Some(true);
+    let mut alive = [Some(true); 3];
     let mut tick = tokio::time::interval(PACE);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     for count in 0_u64.. {
         tick.tick().await;
         metrics.tick();
         let now = frr.daemons();
-        if now != daemons {
+        let are_others = now != daemons;
+        if are_others {
             tracing::info!(
                 before = daemons,
                 now,
                 "FRR's daemons are not the same as before"
             );
             daemons = now;
-            queues.configuration.enqueue(Configuration);
         }
-        if count % 2 == 0 {
+        // A new daemon is seen to run before a pass is asked for: else one that dies right after that pass would look unchanged.
+        if are_others || count % 2 == 0 {
             queues.sessions.enqueue(Sessions);
             let now = runs(&frr).await;
             if now != alive {
-                tracing::info!(runs = now, "FRR went away or came back");
-                alive = now;
+                let [zebra, bgpd, bfdd] = now;
+                tracing::info!(zebra, bgpd, bfdd, "FRR went away or came back");
+            }
+            if are_others || now != alive {
                 queues.configuration.enqueue(Configuration);
             }
+            alive = now;
         }
     }
 }
 
-/// Whether bgpd and zebra run; `None` where that cannot be found out.
-async fn runs(frr: &Frr) -> Option<bool> {
-    let mut all = Some(true);
-    for daemon in ["bgpd", "zebra"] {
-        match frr.runs(daemon).await {
-            Ok(true) => {}
-            Ok(false) => return Some(false),
-            Err(_) => all = None,
-        }
-    }
-    all
+/// Whether zebra, bgpd and bfdd run; `None` where that cannot be found out.
+async fn runs(frr: &Frr) -> [Option<bool>; 3] {
+    let runs = async |daemon| frr.runs(daemon).await.ok();
+    [runs("zebra").await, runs("bgpd").await, runs("bfdd").await]
 }
 
 /// Looks whether somebody reconfigures FRR, and whether a daemon answers no more, or again. One that is slow to answer holds

@@ -8,22 +8,23 @@ mod given_way;
 mod learned;
 mod left_behind;
 mod sight;
+mod signs;
+mod translated;
 mod withdrawal;
 mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::time::Duration;
 
 use api::ReadySubnets;
 use frr_edge::Frr;
+use model::nb::ByGateway;
 use model::node::annotation;
-use model::{Network, NetworkName, Problem};
-use ovn::north::Signs;
+use model::{Network, NetworkName};
 use ovsdb::Client;
 use plan_node::beside::signs::OVN_KUBERNETES_ROUTES;
 use plan_node::beside::steps::{Progress, Seen, Step};
-use plan_node::beside::{Asked, Routed, Steps, Translations, host, signs};
+use plan_node::beside::{Asked, Overlays, Routed, Steps, Translations};
 use plan_node::{NetworkView, Snapshot};
 use telemetry::{Readiness, WarnOnce};
 use tokio::time::Instant;
@@ -34,8 +35,10 @@ use self::learned::Learned;
 use self::left_behind::LeftBehind;
 pub(crate) use self::left_behind::Reports;
 pub(crate) use self::sight::{Applied, Dropped, HostPart, Sight};
-use self::withdrawal::{Withdrawal, heard};
-use self::words::{STILL_ROUTED, translated, why};
+use self::signs::Signs;
+use self::translated::Translated;
+use self::withdrawal::Withdrawal;
+use self::words::{STILL_ROUTED, why};
 use crate::world::{NodeEntry, Unbuilt};
 
 /// The host's boot; rules and tables do not outlive it.
@@ -67,7 +70,7 @@ pub(crate) struct Advanced {
 
 /// What is to become of a network.
 enum Wish {
-    /// It is to be led past the tunnels.
+    /// It is to be led past the tunnels, or advertised in them.
     Past,
     /// It is to go by them.
     Tunnels,
@@ -79,15 +82,15 @@ enum Wish {
 pub(crate) struct Beside {
     sight: Sight,
     north: Client,
-    frr: Frr,
     boot: String,
     start: Instant,
     /// With the id of the network: another one of the same name begins anew.
     progress: BTreeMap<NetworkName, (u16, Progress)>,
-    /// What OVN_Northbound last showed of each.
-    signs: BTreeMap<NetworkName, Signs>,
+    signs: Signs,
     /// Networks that something of this node forbids to lead past the tunnels.
     kept: BTreeSet<NetworkName>,
+    /// Networks whose traffic to the outside is to go by the host, or was before their way back began.
+    by_host: BTreeSet<NetworkName>,
     given_way: GivenWay,
     learned: Learned,
     /// Networks that peers are told of no more, and FRR may still announce.
@@ -96,10 +99,12 @@ pub(crate) struct Beside {
     bare: Option<Instant>,
     reports: Reports,
     /// What OVN-Kubernetes translates on the way to the host.
-    translated: Translations,
-    /// Until when FRR may answer; what it has not said by then is asked again.
-    frr_until: Instant,
+    translated: Translated,
+    /// What has to leave by gateway routers.
+    by_gateway: BTreeSet<ByGateway>,
     warned: WarnOnce<()>,
+    /// The own Node, as it was seen last, asks that all of it goes.
+    uninstall: bool,
     /// All of it is to go: who wants to know when nothing is left.
     left: Option<Readiness>,
 }
@@ -116,20 +121,21 @@ impl Beside {
         Ok(Self {
             sight,
             north,
-            frr,
             boot: std::fs::read_to_string(BOOT)?.trim().to_owned(),
             start: Instant::now(),
             progress: BTreeMap::new(),
-            signs: BTreeMap::new(),
+            signs: Signs::default(),
             kept: BTreeSet::new(),
+            by_host: BTreeSet::new(),
             given_way: GivenWay::default(),
             learned: Learned::default(),
-            withdrawal: Withdrawal::default(),
+            withdrawal: Withdrawal::new(frr),
             bare: None,
             reports,
-            translated: Translations::new(),
-            frr_until: Instant::now(),
+            translated: Translated::default(),
+            by_gateway: BTreeSet::new(),
             warned: WarnOnce::default(),
+            uninstall: false,
             left,
         })
     }
@@ -140,8 +146,12 @@ impl Beside {
     }
 
     /// The annotation that tells other nodes which networks this one takes packets for; `None` where that is none.
-    pub(crate) fn annotation(&self, ready: &ReadySubnets) -> Option<String> {
-        (!ready.is_empty()).then(|| api::underlay_ready(&self.boot, ready))
+    pub(crate) fn annotation(
+        &self,
+        ready: &ReadySubnets,
+        overlays: &[NetworkName],
+    ) -> Option<String> {
+        (!ready.is_empty()).then(|| api::underlay_ready(&self.boot, ready, overlays))
     }
 
     /// Whether anything of a network is to stand.
@@ -156,7 +166,12 @@ impl Beside {
 
     /// All of ours is to go from this node.
     pub(crate) fn is_leaving(&self) -> bool {
-        self.left.is_some()
+        self.left.is_some() || self.uninstall
+    }
+
+    /// Nothing but annotations is left of it.
+    pub(crate) fn has_left(&self) -> bool {
+        self.bare.is_some()
     }
 
     /// Goes on by at most one step with each network; `own` is this node's object.
@@ -164,19 +179,16 @@ impl Beside {
         &mut self,
         snapshot: &Snapshot,
         own: Option<&NodeEntry>,
-        asked: &Asked,
+        (asked, overlays): (&Asked, &Overlays),
     ) -> Advanced {
-        let mut advanced = Advanced {
-            translations: self.translations(snapshot),
-            ..Advanced::default()
-        };
+        self.uninstall = own.map_or(self.uninstall, |own| own.uninstall);
+        let mut advanced = Advanced::default();
         let mut nothing_left = true;
         let left_behind = self.left_behind(snapshot).await;
-        self.frr_until = Instant::now() + ASKED;
+        self.withdrawal.begin(ASKED);
         for (name, view) in snapshot.here() {
             let announced = own.map(|own| own.node.underlay_ready.contains_key(name));
-            let network = &view.share.network;
-            if let Err(message) = self.begin(network, announced, left_behind.as_ref()) {
+            if let Err(message) = self.begin(view, announced, left_behind.as_ref()) {
                 let text = format!("network {name} stays as it is: {message}");
                 self.warned.warn((), text);
                 let left = self.given_way.keeps_away(name, false, Some(&message));
@@ -186,68 +198,116 @@ impl Beside {
                 });
                 advanced.unbuilt.insert(name.clone(), why);
                 advanced.again = Some(crate::world::RETRY);
+                nothing_left = false;
                 continue;
             }
-            let wish = self.wish(snapshot, view, (own, asked));
-            let announced = self.announced(view, announced, &wish).await;
+            let no_overlay = view.share.network.transport.no_overlay();
+            let is_advertised = self.note_external(view, overlays, &mut advanced.routed);
+            let wish = if no_overlay.is_some() || is_advertised {
+                self.wish(snapshot, view, (own, asked))
+            } else {
+                Wish::Tunnels
+            };
             // Also while it is announced no more: a bgpd that has just started may not have read all of its configuration.
-            if self.step(name) == Step::Host && !matches!(wish, Wish::Past) {
+            let is_asked = self.asks_frr(view, announced, &wish);
+            let announced = self.announced(view, announced, is_asked).await;
+            if is_asked {
                 advanced.again = advanced.again.into_iter().chain([ASKED]).min();
             }
             nothing_left &= self.advance_one(name, announced, wish, &mut advanced);
-            if host::is_translated_all_the_same(view) {
-                // What keeps it from the wire altogether says more.
-                advanced
-                    .unbuilt
-                    .entry(name.clone())
-                    .or_insert_with(|| translated(view));
+            // What OVN-Kubernetes advertises itself comes in by its gateway router, and has to leave by it.
+            if no_overlay.is_some_and(|of| !of.outbound_snat)
+                && self.signs.is_of_ovn_kubernetes(&self.north, view)
+            {
+                advanced.routed.own.remove(name);
             }
         }
+        // After those that begin: what stands of them was made of what is translated.
+        advanced.translations = self.translations(snapshot);
+        advanced.routed.by_gateway = self.by_gateway();
         self.know_what_never_stood(snapshot, &mut advanced);
-        if self.left.is_some() {
+        if self.is_leaving() {
             nothing_left &= self.leave_behind_no_share(snapshot, own, &mut advanced);
             let owners = self.north.with_replica(ovn::north::owners);
             nothing_left &= matches!(owners, Some(Ok(owners)) if owners.is_empty());
         }
-        if nothing_left {
-            // What others may read of a node whose agent has gone is not true for long.
-            let since = *self.bare.get_or_insert_with(Instant::now);
-            let is_unpublished = own.is_none_or(|own| own.published.is_empty());
-            nothing_left = is_unpublished || since.elapsed() >= UNPUBLISHED;
-        } else {
-            self.bare = None;
-        }
-        if let Some(left) = &self.left {
-            left.set("nothing left", nothing_left && !advanced.steps.is_empty());
-        }
+        self.tell_left(nothing_left && !advanced.steps.is_empty(), own);
         // Nobody tells of a sysctl, and of another writer's first row.
         advanced.again = advanced.again.into_iter().chain([SIGNS]).min();
         self.forget(snapshot);
         advanced
     }
 
+    /// Notes what is asked of a network's traffic with the outside; whether it is an advertised overlay.
+    fn note_external(
+        &mut self,
+        view: NetworkView<'_>,
+        overlays: &Overlays,
+        routed: &mut Routed,
+    ) -> bool {
+        let (name, no_overlay) = (view.name(), view.share.network.transport.no_overlay());
+        let overlay = overlays
+            .advertised
+            .get(name)
+            .filter(|_| no_overlay.is_none());
+        routed
+            .overlays
+            .extend(overlay.map(|overlay| (name.clone(), *overlay)));
+        let was = self.by_host.remove(name);
+        if no_overlay.map_or(was || overlay.is_some(), |of| !of.outbound_snat) {
+            self.by_host.insert(name.clone());
+            routed.by_host.insert(name.clone());
+        }
+        overlay.is_some()
+    }
+
+    /// Notes whether all but annotations is gone, and tells who waits for it when these are, too.
+    fn tell_left(&mut self, is_bare: bool, own: Option<&NodeEntry>) {
+        self.bare = is_bare.then(|| self.bare.unwrap_or_else(Instant::now));
+        // What others may read of a node whose agent has gone is not true for long.
+        let is_unpublished = own.is_none_or(|own| own.published.is_empty());
+        let is_over = |since: Instant| is_unpublished || since.elapsed() >= UNPUBLISHED;
+        if let Some(left) = &self.left {
+            left.set("nothing left", self.bare.is_some_and(is_over));
+        }
+    }
+
+    /// What has to leave by gateway routers; what cannot be read now is as it was.
+    fn by_gateway(&mut self) -> BTreeSet<ByGateway> {
+        if let Some(Ok(by_gateway)) = self.north.with_replica(ovn::north::by_gateway) {
+            self.by_gateway = by_gateway;
+        }
+        self.by_gateway.clone()
+    }
+
     /// Drops what is known of networks that are not here.
     fn forget(&mut self, snapshot: &Snapshot) {
         let here: BTreeSet<&NetworkName> = snapshot.here().map(|(name, _)| name).collect();
         self.progress.retain(|name, _| here.contains(name));
-        self.signs.retain(|name, _| here.contains(name));
+        self.signs.retain(|name| here.contains(name));
+        self.translated.retain(|name| here.contains(name));
+        self.by_host.retain(|name| here.contains(name));
         self.kept.retain(|name| here.contains(name));
+        self.given_way.retain(|name| here.contains(name));
         self.withdrawal.retain(|name| here.contains(name));
     }
 
     /// Begins with a network where another process left it; or why that cannot be told.
     fn begin(
         &mut self,
-        network: &Network,
+        view: NetworkView<'_>,
         announced: Option<bool>,
         left_behind: Result<&LeftBehind, &String>,
     ) -> Result<(), String> {
-        let name = &network.name;
+        let (name, network) = (view.name(), &view.share.network);
         if self.has_progress(network) {
             return Ok(());
         }
         let left_behind = left_behind.map_err(Clone::clone)?;
-        self.given_way.remember(name, left_behind.report.as_ref());
+        // A report tells nothing of a network that this process has seen another one of.
+        let report = left_behind.report.as_ref();
+        let report = report.filter(|_| !self.progress.contains_key(name));
+        self.given_way.begin(network, report);
         let seen = left_behind.of(network)?;
         let step = Seen { announced, ..seen }.step();
         tracing::info!(
@@ -259,6 +319,10 @@ impl Beside {
         self.learned.begin(name, step);
         let begun = (network.id, Progress::at(step));
         self.progress.insert(name.clone(), begun);
+        self.by_gateway.clone_from(&left_behind.by_gateway);
+        let rows = left_behind.translations.get(&view.switch_router_port());
+        self.translated.retain(|other| other != name);
+        self.translated.note(name, rows);
         Ok(())
     }
 
@@ -278,22 +342,20 @@ impl Beside {
 
     /// What OVN-Kubernetes translates of each network on its way to the host; what cannot be read now is as it was.
     fn translations(&mut self, snapshot: &Snapshot) -> Translations {
-        let read = self.north.with_replica(ovn::north::translations);
-        if let Some(Ok(by_port)) = read.filter(|_| self.north.has_conditions()) {
-            let here = snapshot.here();
-            let of_networks = here.filter_map(|(name, view)| {
-                let rows = by_port.get(&view.switch_router_port())?;
-                Some((name.clone(), rows.clone()))
-            });
-            self.translated = of_networks.collect();
+        let read = ovn::north::translations;
+        if let Some(Ok(by_port)) = self.north.with_replica_in_step(read) {
+            for (name, view) in snapshot.here() {
+                self.translated
+                    .note(name, by_port.get(&view.switch_router_port()));
+            }
         }
-        self.translated.clone()
+        self.translated.rows()
     }
 
     /// Networks of users of which nothing can be planned, and nothing stands, keep nothing of others from being taken away.
     fn know_what_never_stood(&self, snapshot: &Snapshot, advanced: &mut Advanced) {
-        let owners = self.north.with_replica(ovn::north::owners);
-        let Some(Ok(owners)) = owners.filter(|_| self.north.has_conditions()) else {
+        let read = ovn::north::owners;
+        let Some(Ok(owners)) = self.north.with_replica_in_step(read) else {
             return;
         };
         let unknown = snapshot.unknown().map(|(name, _)| name);
@@ -302,51 +364,47 @@ impl Beside {
         advanced.steps.extend(absent);
     }
 
+    /// Whether FRR is asked what it announces: the host's part is next to go, and the Node tells peers of the network no more.
+    fn asks_frr(&self, view: NetworkView<'_>, by_node: Option<bool>, wish: &Wish) -> bool {
+        let is_next = self.step(view.name()) == Step::Host && !matches!(wish, Wish::Past);
+        is_next && by_node == Some(false)
+    }
+
     /// Whether peers are told, where the network is about to be no more past the tunnels: also by BGP, whatever the Node says, for as long
-    /// as FRR announces the node's pods: without the host's part outsiders would come in to them. A FRR whose sockets cannot be asked is
-    /// not waited for, one that does not answer for no longer than a minute, and neither is any where OVN-Kubernetes routes the network
-    /// itself: it may announce its pods for good.
+    /// as FRR announces the node's pods: without the host's part outsiders would come in to them. For a FRR that does not answer, or is
+    /// gone after it announced them, a minute at most, and so where OVN-Kubernetes routes or advertises the network itself: it may
+    /// announce its pods for good.
     async fn announced(
         &mut self,
         view: NetworkView<'_>,
         by_node: Option<bool>,
-        wish: &Wish,
+        is_asked: bool,
     ) -> Option<bool> {
-        let is_next = self.step(view.name()) == Step::Host && !matches!(wish, Wish::Past);
-        if !is_next || by_node != Some(false) {
+        if !is_asked {
             self.withdrawal.forget(view.name());
             return by_node;
         }
-        let mut all = Vec::new();
+        let is_its = self.signs.is_of_ovn_kubernetes(&self.north, view)
+            || self.given_way.has_lasted(view.name());
         let vrf = view.share.vrf.as_ref().map(|vrf| vrf.device.as_str());
-        for subnet in &view.share.host_subnets {
-            // So long for all networks together.
-            let left = self.frr_until.saturating_duration_since(Instant::now());
-            // One that was not reached in that time may announce it, too.
-            let answer = tokio::time::timeout(left, self.frr.originates(vrf, subnet)).await;
-            all.push(heard(answer));
-        }
-        let is_its =
-            matches!(wish, Wish::Kept(why) if [LEFT, OVN_KUBERNETES_ROUTES].contains(&why.reason));
-        Some(self.withdrawal.waits(view.name(), &all, is_its))
+        let awaited =
+            (self.withdrawal).is_awaited(view.name(), vrf, &view.share.host_subnets, is_its);
+        Some(awaited.await)
     }
 
-    /// Whether a network is to be led past the tunnels, and why not where it is declared so.
+    /// Whether a network that is declared so is to be led past the tunnels or advertised, and why not.
     fn wish(
         &mut self,
         snapshot: &Snapshot,
         view: NetworkView<'_>,
         (own, asked): (Option<&NodeEntry>, &Asked),
     ) -> Wish {
-        if view.share.network.transport.no_overlay().is_none() {
-            return Wish::Tunnels;
-        }
-        let forbidden = self.forbidden(snapshot, view);
+        let forbidden = self.signs.forbid(&self.north, snapshot, view);
         let sign = forbidden
             .as_ref()
             .filter(|problem| problem.reason == OVN_KUBERNETES_ROUTES);
         if sign.is_some() {
-            self.given_way.note_sign(view.name());
+            self.given_way.note_sign(&view.share.network);
         } else {
             let takeover = own.is_some_and(|own| own.node.takeover);
             self.given_way.note_no_sign(view.name(), takeover);
@@ -380,7 +438,7 @@ impl Beside {
                 ),
             });
         }
-        if self.left.is_some() {
+        if self.is_leaving() {
             Wish::Tunnels
         } else {
             Wish::Past
@@ -421,7 +479,7 @@ impl Beside {
                 let reason = if wanted { "NotSteered" } else { "StillSteered" };
                 let message = why(step, wanted, seen, self.sight.trouble(name));
                 let message = message.or_else(|| {
-                    let waits = self.left.is_some() && self.sight.is_routed(name);
+                    let waits = self.is_leaving() && self.sight.is_routed(name) == Some(true);
                     waits.then(|| STILL_ROUTED.to_owned())
                 });
                 message.map(|message| Unbuilt { reason, message })
@@ -431,16 +489,17 @@ impl Beside {
         advanced.unbuilt.extend(unbuilt);
         advanced.steps.insert(name.clone(), step);
         // Nothing of a network of users has to stand where others announce it.
-        let is_routed = name.is_default() && self.sight.is_routed(name);
-        advanced
-            .routed
-            .others
-            .extend(is_routed.then(|| name.clone()));
-        match self.learned.until(name, step) {
+        let routed = self.sight.is_routed(name).filter(|_| name.is_default());
+        let is_unseen = name.is_default() && routed.is_none();
+        let (others, unseen) = (&mut advanced.routed.others, &mut advanced.routed.unseen);
+        others.extend(routed.filter(|is| *is).map(|_| name.clone()));
+        unseen.extend(is_unseen.then(|| name.clone()));
+        advanced.routed.wanted.extend(wanted.then(|| name.clone()));
+        match self.learned.until(name, step.serves_outside(wanted)) {
             Some(Duration::ZERO) => drop(advanced.routed.own.insert(name.clone())),
             left => advanced.again = advanced.again.into_iter().chain(left).min(),
         }
-        step == Step::Absent && seen.is_gone() && !is_routed
+        step == Step::Absent && seen.is_gone() && !is_unseen && routed != Some(true)
     }
 
     /// Where the node has no share of the network any more, or is no Node any more, all that stands of it goes at once; whether it has.
@@ -469,53 +528,5 @@ impl Beside {
             ..self.sight.seen(&default, Step::Absent)
         };
         seen.is_gone()
-    }
-
-    /// What of the node forbids that a network is led past the tunnels.
-    fn forbidden(&mut self, snapshot: &Snapshot, view: NetworkView<'_>) -> Option<Problem> {
-        let (name, port) = (view.name(), view.name().management_lsp(&view.node.name));
-        let (cluster_router, gateway_router) = (view.cluster_router(), view.gateway_router());
-        let scene = ovn::north::Scene {
-            network: name,
-            cluster_router: cluster_router.as_str(),
-            gateway_router: gateway_router.as_str(),
-            port: &port,
-            own: &signs::telling(view),
-            whole: &view.share.network.prefixes().collect::<Vec<_>>(),
-        };
-        let read = |replica: &_| ovn::north::signs(replica, scene);
-        let found = self.north.with_replica(read);
-        // What cannot be read now is as it was.
-        if let Some(Ok(found)) = found {
-            self.signs.insert(name.clone(), found);
-        }
-        let found = *self.signs.get(name)?;
-        let is_off = |file: &String| {
-            let path = Path::new("/proc/sys").join(file);
-            // A device that is not there yet is no reason of its own.
-            std::fs::read_to_string(path).is_ok_and(|text| text.trim() == "0")
-        };
-        // The larger of both is in force.
-        let strict = ["all", view.node.gateway.bridge.as_str()].map(|device| {
-            let file = format!("/proc/sys/net/ipv4/conf/{device}/rp_filter");
-            let text = std::fs::read_to_string(file).unwrap_or_default();
-            text.trim().parse::<u8>().unwrap_or_default()
-        });
-        let not_forwarding = signs::sysctls(view).into_iter().filter(is_off);
-        let links = snapshot.machine.links.as_deref().unwrap_or_default();
-        let table = plan_node::vrf::table(name, view.share.network.id, links);
-        let found = signs::Found {
-            vrf: table.is_some(),
-            router: found.router,
-            port: found.port,
-            tunnels: found.tunnels,
-            no_overlay_snat: found.no_overlay_snat,
-            own_subnet_route: found.own_subnet_route,
-            built: found.built,
-            is_strict: strict.into_iter().max() == Some(1),
-            not_forwarding: not_forwarding.map(|file| file.replace('/', ".")).collect(),
-        };
-        let others = signs::has_others(view, snapshot.machine.claims.get(name));
-        signs::forbids(view, &found, others)
     }
 }

@@ -122,7 +122,7 @@ pub async fn serve(
             "--leave with [ovn] topology = build: there is nothing to go back to; allowed: adopt"
         );
     }
-    let mut daemon = Daemon::new(settings.metrics_address, conditions(is_beside));
+    let mut daemon = Daemon::new(&settings, conditions(is_beside));
     if leave {
         daemon.readiness.set("nothing left", false);
     }
@@ -191,6 +191,7 @@ fn connected(
     let settings = configuration.now().settings.clone();
     let metrics = Metrics::new(&daemon.registry).context("cannot register metrics")?;
     (daemon.tell_configuration(configuration.clone())).context("cannot register metrics")?;
+    daemon.tell_watches().context("cannot register metrics")?;
     let facts = FactsChanged::default();
     let is_beside = settings.ovn.topology == OvnTopology::Adopt;
     let south = if is_beside {

@@ -13,9 +13,11 @@ use api::route_advertisements::RouteAdvertisements;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
 use kube_edge::{Cache, Installed, untyped};
-use model::intent::PodAdvertisement;
+use model::intent::{OverlayAdvertisement, PodAdvertisement};
+use model::network::{Advertised, Topology};
+use model::selector::Labels;
 use model::{NetworkName, ObjectKey};
-use plan_node::beside::{Asked, Wish};
+use plan_node::beside::{Asked, Overlays, Wish};
 use plan_node::declared::{Objects, Statement, read};
 use plan_node::{Declared, declare};
 
@@ -24,15 +26,15 @@ use plan_node::{Declared, declare};
 pub struct Networks {
     installed: Installed,
     attachments: Cache<Option<Statement>>,
-    advertisements: Cache<PodAdvertisement>,
+    advertisements: Cache<(PodAdvertisement, Option<OverlayAdvertisement>)>,
     /// Beside OVN-Kubernetes: what annotations of ClusterUserDefinedNetworks ask for.
     annotated: Option<Cache<Annotated>>,
     last: Declared,
     seen: Option<Seen>,
 }
 
-/// A network, and what the annotation of its object asks for.
-type Annotated = (NetworkName, Option<Wish>);
+/// A network, what the annotation of its object asks for, and the object's labels.
+type Annotated = (NetworkName, Option<Wish>, Labels);
 
 /// What tells whether anything changed: of both kinds, whether it is known, and the revision.
 type Seen = [(bool, u64); 2];
@@ -61,7 +63,11 @@ impl Networks {
                     let cudn = api::read_cudn(object);
                     let created = cudn.created;
                     let wish = |transport| Wish { created, transport };
-                    (cudn.network_name(), cudn.annotated.clone().map(wish))
+                    (
+                        cudn.network_name(),
+                        cudn.annotated.clone().map(wish),
+                        cudn.labels,
+                    )
                 },
                 move |_| changed(),
             )
@@ -77,7 +83,10 @@ impl Networks {
             advertisements: installed.watch(
                 untyped::<RouteAdvertisements>(client.clone(), None),
                 None,
-                |object: &DynamicObject| api::read_pod_advertisement(object),
+                |object: &DynamicObject| {
+                    let overlay = api::read_overlay_advertisement(object);
+                    (api::read_pod_advertisement(object), overlay)
+                },
                 move |_| of_advertisements(),
             ),
             installed,
@@ -94,8 +103,30 @@ impl Networks {
         }
         Some(annotated.with(|all| {
             let all = all.values().map(|entry| &entry.value);
-            let asked = all.filter_map(|(name, asked)| Some((name.clone(), asked.clone()?)));
+            let asked = all.filter_map(|(name, asked, _)| Some((name.clone(), asked.clone()?)));
             asked.collect()
+        }))
+    }
+
+    /// What RouteAdvertisements ask of overlays, of which this node advertises `in_force`; `None` until they have been listed, and where
+    /// the topology is built here.
+    pub(crate) fn overlays(&self, in_force: &[NetworkName]) -> Option<Overlays> {
+        if !self.advertisements.ready() && !self.installed.lacks::<RouteAdvertisements>() {
+            return None;
+        }
+        // One whose NetworkAttachmentDefinitions name RouteAdvertisements is advertised by OVN-Kubernetes.
+        let is_possible = |name: &NetworkName| {
+            self.last.networks.get(name).is_some_and(|network| {
+                network.topology == Topology::Layer3 && network.advertised == Advertised::default()
+            })
+        };
+        Some(self.annotated.as_ref()?.with(|cudns| {
+            let users = cudns.values().map(|entry| (&entry.value.0, &entry.value.2));
+            let users: Vec<_> = users.filter(|(name, _)| is_possible(name)).collect();
+            self.advertisements.with(|all| {
+                let objects: Vec<_> = all.values().filter_map(|e| e.value.1.as_ref()).collect();
+                plan_node::beside::overlays(&objects, &users, in_force)
+            })
         }))
     }
 
@@ -120,7 +151,7 @@ impl Networks {
                 let said = said.filter_map(|(key, entry)| Some((key, entry.value.as_ref()?)));
                 let said: BTreeMap<&ObjectKey, &Statement> = said.collect();
                 advertisements.with(|ras| {
-                    let ras = ras.iter().map(|(key, e)| (key.name.as_str(), &e.value));
+                    let ras = ras.iter().map(|(key, e)| (key.name.as_str(), &e.value.0));
                     let ras: BTreeMap<&str, &PodAdvertisement> = ras.collect();
                     let objects = Objects {
                         attachments: listed.then_some(&said),

@@ -97,11 +97,12 @@ async fn north(sources: Sources, ready: Readiness) {
         if is_other {
             ready.set("ovn", synced);
         }
-        // The schema may be another one, rows stand for other networks, OVN-Kubernetes translates otherwise.
+        // The schema may be another one, rows stand for other networks, OVN-Kubernetes translates or balances otherwise.
         let look = |replica: &Replica| {
             let owners = ovn::north::owners(replica).ok()?;
             let translations = is_beside.then(|| ovn::north::translations(replica));
-            Some((owners, translations.transpose().ok()?))
+            let by_gateway = ovn::north::by_gateway(replica).ok();
+            Some((owners, translations.transpose().ok()?, by_gateway))
         };
         let now = north.with_replica(look).flatten();
         let now = now.map(|now| (now, north.has_conditions()));
@@ -190,6 +191,7 @@ fn decode(object: &KubeNode, published: &[&str]) -> NodeEntry {
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect(),
         release: annotations.and_then(|all| all.get(annotation::RELEASE_WITHDRAWALS).cloned()),
+        uninstall: annotations.is_some_and(|all| all.contains_key(annotation::UNINSTALL)),
     }
 }
 

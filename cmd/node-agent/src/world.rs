@@ -51,6 +51,8 @@ pub(crate) struct NodeEntry {
     pub(crate) published: BTreeMap<String, String>,
     /// Annotation `noverlay.io/release-withdrawals`.
     pub(crate) release: Option<String>,
+    /// Annotation `noverlay.io/uninstall` is there.
+    pub(crate) uninstall: bool,
 }
 
 /// The last plan, and what it rests on.
@@ -146,7 +148,11 @@ impl World {
         loop {
             let begun = Instant::now();
             let declared = self.networks.declared().clone();
-            let (networks, undeclared, known) = self.known_networks(&mut in_force, &declared);
+            let overlays = self.overlays();
+            let (networks, undeclared, known) = match &self.beside {
+                Some(beside) => self.networks_beside(beside, &declared, overlays.as_ref()),
+                None => self.known_networks(&mut in_force, &declared),
+            };
             self.follow(&networks, &undeclared);
             let mut facts = self.read(networks, undeclared).await;
             if !known {
@@ -158,7 +164,7 @@ impl World {
             let snapshot = memory.snapshot(facts);
             self.log(&snapshot, &declared, &mut told);
             self.tell_paths(&snapshot);
-            let advanced = self.advance(&snapshot).await;
+            let advanced = self.advance(&snapshot, overlays.unwrap_or_default()).await;
             let again = advanced.as_ref().and_then(|advanced| advanced.again);
             let next = self.planned(&snapshot, schema, &declared, (&mut told, advanced));
             let next = Arc::new(next);
@@ -205,9 +211,6 @@ impl World {
         in_force: &mut NetworkInForce,
         declared: &Declared,
     ) -> (Vec<Network>, Undeclared, bool) {
-        if let Some(beside) = &self.beside {
-            return self.networks_beside(beside, declared);
-        }
         let network = in_force.network();
         let known = network.is_some() && declared.default_network.is_some();
         let configured = || self.configuration.now().settings.default_network();

@@ -1,24 +1,29 @@
 //! The admin's command: tells what is true of a cluster, from API objects only, and what objects and changes would become.
 //! In: a kubeconfig with the read-only role, or files. Out: text; exit status 0, 1 (something is wrong) or 2 (cannot be read).
-//! Invariant: it writes nothing to the cluster.
+//! Invariant: but for the annotation of `uninstall-node` it writes nothing to the cluster.
 //! Not here: how a state came about (daemons).
 
 mod conf;
 mod convert;
+mod pages;
 mod plan;
 mod status;
+mod uninstall;
 
+use std::ffi::OsString;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Context;
+use clap::{CommandFactory, FromArgMatches};
 use settings::Settings;
 
 pub use conf::{DiffArguments, FrrCommand, Objects, RenderArguments};
 pub use convert::ConvertArguments;
 pub use plan::{PlanArguments, PlanFormat};
 pub use status::{AdvertisementLine, FabricLine, NetworkLine, NodeLine, Report};
+pub use uninstall::UninstallArguments;
 
 /// Command line.
 #[derive(Debug, clap::Parser)]
@@ -59,6 +64,18 @@ pub enum Command {
     Plan(PlanArguments),
     /// Objects in older forms of the design documents, in the current one.
     Convert(ConvertArguments),
+    /// Beside OVN-Kubernetes: have node-agents remove all that they added to their nodes, and wait until they have.
+    UninstallNode(UninstallArguments),
+    /// Completion of this command for a shell, to be sourced or put where the shell looks for it.
+    Completion {
+        /// Of which shell.
+        shell: clap_complete::Shell,
+    },
+    /// The pages of the manual (section 1), one file for each command.
+    Man {
+        /// Where to write them; the folder is made where it is missing.
+        folder: PathBuf,
+    },
 }
 
 /// Forms of output.
@@ -70,6 +87,22 @@ pub enum Format {
     Json,
     /// The same as YAML.
     Yaml,
+}
+
+/// The arguments, or the end of the process with what is wrong with them. Under the name `kubectl-noverlay`, which makes it a plugin of
+/// kubectl, it calls itself as kubectl does.
+pub fn arguments(words: impl IntoIterator<Item = OsString>) -> Arguments {
+    let words: Vec<OsString> = words.into_iter().collect();
+    let name = words.first().and_then(|word| Path::new(word).file_name());
+    let is_plugin = name.is_some_and(|name| name == "kubectl-noverlay");
+    let command = Arguments::command();
+    let command = if is_plugin {
+        command.bin_name("kubectl noverlay")
+    } else {
+        command
+    };
+    Arguments::from_arg_matches(&command.get_matches_from(words))
+        .unwrap_or_else(|error| error.exit())
 }
 
 /// Runs a command: 0 where all is well, 1 where something is wrong, 2 where the cluster cannot be read.
@@ -115,6 +148,18 @@ fn run(arguments: Arguments) -> anyhow::Result<bool> {
             Ok(shown(&outcome))
         }
         Command::Convert(convert) => Ok(shown(&convert::convert(&convert)?)),
+        Command::UninstallNode(nodes) => runtime()?.block_on(uninstall::uninstall(
+            &nodes,
+            arguments.kubeconfig.as_deref(),
+        )),
+        Command::Completion { shell } => {
+            print(&pages::completion(shell));
+            Ok(true)
+        }
+        Command::Man { folder } => {
+            pages::manual(&folder)?;
+            Ok(true)
+        }
     }
 }
 
@@ -125,17 +170,20 @@ fn shown(outcome: &conf::Outcome) -> bool {
     outcome.well
 }
 
+fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .context("cannot start the runtime")
+}
+
 fn status(
     kubeconfig: Option<&Path>,
     output: Format,
     frr_namespace: &str,
     settings: Option<&Settings>,
 ) -> anyhow::Result<bool> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the runtime")?;
-    let report = runtime.block_on(async {
+    let report = runtime()?.block_on(async {
         let client = kube_edge::connect(kubeconfig).await?;
         let report = status::gather(client.clone(), frr_namespace, settings).await;
         // A kind that is not installed is seldom the only one.

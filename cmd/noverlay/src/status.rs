@@ -225,6 +225,8 @@ fn node_line(
     let name = node.name.to_string();
     let default = NetworkName::default_network();
     let report = routes.and_then(|s| s.networks.iter().find(|n| n.name == default.as_str()));
+    let none = NetworkRoutes::default();
+    let report = report.or((keeps_overlay(&node, routes) && !sessions.is_empty()).then_some(&none));
     let networks = routes.into_iter().flat_map(|s| &s.networks);
     let conditions = networks.flat_map(|network| &network.conditions);
     let with = |status: &'static str| {
@@ -269,6 +271,18 @@ fn node_line(
         ready: node.ready,
         name,
     }
+}
+
+/// Whether a node is at work beside OVN-Kubernetes with the default network in the tunnels: of that it expects and reports no routes.
+/// Not while the report of a network that it has past the tunnels is missing.
+fn keeps_overlay(node: &Node, routes: Option<&NodeRoutesStatus>) -> bool {
+    let is_reported = |name: &NetworkName| {
+        routes.is_some_and(|status| status.networks.iter().any(|n| n.name == name.as_str()))
+    };
+    !node.underlay_ready.is_empty()
+        && node
+            .past_the_tunnels()
+            .all(|name| !name.is_default() && is_reported(name))
 }
 
 /// Why what is reported of a node may be as old as its last sign of life.

@@ -80,6 +80,7 @@ pub fn decode_node(object: &KubeNode) -> Node {
             .find(|c| c.type_ == "Ready")
             .map(|c| c.status == "True"),
         drain: annotations.contains_key(annotation::DRAIN),
+        advertised_overlays: underlay_ready::overlays(annotations.get(annotation::UNDERLAY_READY)),
         takeover: annotations.get(annotation::TAKEOVER).map(String::as_str) == Some("allow"),
         cordoned: object.spec.as_ref().and_then(|s| s.unschedulable) == Some(true),
     }

@@ -103,6 +103,29 @@ pub fn read_pod_advertisement(object: &impl Serialize) -> m::PodAdvertisement {
     }
 }
 
+/// A RouteAdvertisements with annotation `noverlay.io/outbound-snat`; `None` without it, and where the object cannot be read.
+#[must_use]
+pub fn read_overlay_advertisement(object: &impl Serialize) -> Option<m::OverlayAdvertisement> {
+    let typed: RouteAdvertisements = serde_json::to_value(object)
+        .and_then(serde_json::from_value)
+        .ok()?;
+    let value = typed.metadata.annotations.as_ref()?.get(m::OUTBOUND_SNAT)?;
+    let decoded = m::RouteAdvertisements::try_from(&typed).ok()?;
+    Some(m::OverlayAdvertisement {
+        accepted: read_pod_advertisement(object).accepted == Some(true),
+        outbound_snat: match value.to_ascii_lowercase().as_str() {
+            "enabled" => Ok(true),
+            "disabled" => Ok(false),
+            _ => Err(format!(
+                "RouteAdvertisements {}: annotation {} = \"{value:.40}\"; allowed: enabled, disabled",
+                decoded.name,
+                m::OUTBOUND_SNAT
+            )),
+        },
+        object: decoded,
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use model::intent::{PodAdvertisement, TargetVrf};

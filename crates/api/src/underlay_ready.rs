@@ -15,6 +15,9 @@ use serde::{Deserialize, Serialize};
 struct UnderlayReady {
     boot: String,
     networks: Networks,
+    /// Those of them that are advertised and keep their overlay.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    overlays: Vec<String>,
 }
 
 /// Networks, with those of the node's subnets whose packets it takes from the physical network.
@@ -29,15 +32,16 @@ enum Networks {
 /// The node's subnets by network.
 pub type ReadySubnets = BTreeMap<NetworkName, Vec<Prefix>>;
 
-/// The annotation's text. `boot`: `/proc/sys/kernel/random/boot_id`.
+/// The annotation's text. `boot`: `/proc/sys/kernel/random/boot_id`. `overlays`: those of the networks that stay in the tunnels between pods.
 #[must_use]
-pub fn underlay_ready(boot: &str, networks: &ReadySubnets) -> String {
+pub fn underlay_ready(boot: &str, networks: &ReadySubnets, overlays: &[NetworkName]) -> String {
     let texts = |subnets: &[Prefix]| subnets.iter().map(ToString::to_string).collect();
     let networks = networks.iter();
     let networks = networks.map(|(name, subnets)| (name.to_string(), texts(subnets)));
     let said = UnderlayReady {
         boot: boot.to_owned(),
         networks: Networks::WithSubnets(networks.collect()),
+        overlays: overlays.iter().map(ToString::to_string).collect(),
     };
     serde_json::to_string(&said).unwrap_or_default()
 }
@@ -84,6 +88,13 @@ pub(crate) fn of(object: &KubeNode, subnets: &Fact<NodeSubnets>) -> NodeSubnets 
     .collect()
 }
 
+/// The networks that an annotation's text says are advertised and keep their overlay.
+pub(crate) fn overlays(text: Option<&String>) -> Vec<NetworkName> {
+    let said = text.and_then(|text| serde_json::from_str::<UnderlayReady>(text).ok());
+    let names = said.into_iter().flat_map(|said| said.overlays);
+    names.map(NetworkName::from).collect()
+}
+
 /// What `text` tells of; `None` where it is malformed, or of another boot than `boot`
 /// (`Node.status.nodeInfo.bootID`; empty where no kubelet says one, then any counts).
 fn read(text: &str, boot: Option<&str>) -> Option<ReadySubnets> {
@@ -122,7 +133,7 @@ mod tests {
     #[test]
     fn it_is_read_as_it_was_written_and_counts_in_its_boot_only() {
         let networks = ready(&[("default", &["10.128.1.0/24"]), ("red", &["10.150.1.0/24"])]);
-        let text = underlay_ready("b1", &networks);
+        let text = underlay_ready("b1", &networks, &[]);
         assert_eq!(
             text,
             r#"{"boot":"b1","networks":{"default":["10.128.1.0/24"],"red":["10.150.1.0/24"]}}"#
@@ -158,7 +169,7 @@ mod tests {
 
     #[test]
     fn a_network_with_other_subnets_than_it_had_then_is_another_one() {
-        let text = |subnet: &str| underlay_ready("b1", &ready(&[("red", &[subnet])]));
+        let text = |subnet: &str| underlay_ready("b1", &ready(&[("red", &[subnet])]), &[]);
         let node = |annotation: &str| {
             let object = serde_json::json!({"metadata": {"annotations": {"noverlay.io/underlay-ready": annotation}}});
             serde_json::from_value::<KubeNode>(object).unwrap()

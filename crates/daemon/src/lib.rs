@@ -5,17 +5,20 @@
 
 mod configuration;
 pub mod crds;
+mod review;
 mod sole;
 mod tasks;
 
-use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
 
 use prometheus::Registry;
-use telemetry::Readiness;
+use settings::Settings;
+use telemetry::{CertificateFiles, Readiness, Secure};
 use tokio::sync::watch;
 
 pub use crate::configuration::{Configuration, Followed};
+use crate::review::Reviews;
 pub use crate::sole::Taken;
 use crate::tasks::Tasks;
 pub use crate::tasks::{TaskError, end_on_panic};
@@ -86,16 +89,25 @@ pub struct Daemon {
 }
 
 impl Daemon {
-    /// Serves metrics and probes at `address` from now on; `conditions` of `/readyz` are false until they are set.
-    /// Has to be called in a runtime.
+    /// Serves metrics and probes from now on, as `[metrics]` says, with `secure` to those whom the API server lets; `conditions` of `/readyz`
+    /// are false until they are set. Has to be called in a runtime.
     #[must_use]
-    pub fn new(address: SocketAddr, conditions: &[&'static str]) -> Self {
+    pub fn new(settings: &Settings, conditions: &[&'static str]) -> Self {
         let (readiness, registry) = (Readiness::default(), Registry::new());
         for condition in conditions {
             readiness.set(condition, false);
         }
         let mut tasks = Tasks::default();
-        tasks.spawn_server(address, registry.clone(), readiness.clone());
+        let metrics = &settings.metrics;
+        let secure = metrics.secure.then(|| Secure {
+            certificate: metrics
+                .certificate
+                .clone()
+                .map(|(chain, key)| CertificateFiles { chain, key }),
+            authorizer: Arc::new(Reviews::new(settings.kubeconfig.clone())),
+        });
+        let server = telemetry::serve(metrics.address, registry.clone(), readiness.clone(), secure);
+        tasks.spawn_server(server);
         Self {
             readiness,
             registry,
@@ -123,6 +135,20 @@ impl Daemon {
             configuration.count_refused(tell),
         );
         Ok(())
+    }
+
+    /// Tells how many watches of the API server are broken, as `noverlay_api_watches_broken`.
+    ///
+    /// # Errors
+    /// When there is such a series already.
+    pub fn tell_watches(&self) -> Result<(), prometheus::Error> {
+        let broken = || f64::from(u32::try_from(kube_edge::broken_watches()).unwrap_or(u32::MAX));
+        let gauge = prometheus::PullingGauge::new(
+            "noverlay_api_watches_broken",
+            "Watches of the API server that are broken: what it holds is not followed",
+            Box::new(broken),
+        )?;
+        self.registry.register(Box::new(gauge))
     }
 
     /// Turns true when the daemon is asked to stop.

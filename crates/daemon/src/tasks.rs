@@ -7,11 +7,10 @@ use std::any::Any;
 use std::collections::HashMap;
 use std::time::Duration;
 
-use prometheus::Registry;
 use tokio::sync::watch;
 use tokio::task::{Id, JoinError, JoinSet};
 
-use telemetry::{Readiness, ServeError, serve};
+use telemetry::ServeError;
 
 /// How long the pass under way may take once the daemon was asked to stop.
 const LAST_PASS: Duration = Duration::from_millis(1500);
@@ -83,11 +82,9 @@ impl Tasks {
     /// Starts the server of metrics and probes.
     pub(crate) fn spawn_server(
         &mut self,
-        address: std::net::SocketAddr,
-        registry: Registry,
-        readiness: Readiness,
+        server: impl Future<Output = Result<(), ServeError>> + Send + 'static,
     ) {
-        let handle = self.sources.spawn(serve(address, registry, readiness));
+        let handle = self.sources.spawn(server);
         self.names.insert(handle.id(), "metrics server");
     }
 
@@ -229,7 +226,13 @@ mod tests {
         let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let (mut tasks, stop, _stopped) = mk();
         let address = taken.local_addr().unwrap();
-        tasks.spawn_server(address, Registry::new(), Readiness::default());
+        let server = telemetry::serve(
+            address,
+            prometheus::Registry::new(),
+            telemetry::Readiness::default(),
+            None,
+        );
+        tasks.spawn_server(server);
         let error = tasks.run(pending(), &stop).await.unwrap_err();
         assert!(
             telemetry::Chain(&error)

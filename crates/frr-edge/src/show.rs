@@ -2,7 +2,7 @@
 //! In: FRR's JSON and text. Out: model values. Invariant: a session that FRR shows is never left out; passwords are taken out of texts.
 //! Not here: evaluating them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::Prefix;
@@ -15,6 +15,13 @@ use crate::file::DAEMONS;
 use crate::program::{self, ProgramError};
 use crate::vty::VtyError;
 
+/// The name of the VRF that no device stands for.
+const DEFAULT_VRF: &str = "default";
+
+/// Status of a command that bgpd knows and cannot do: `CMD_WARNING` of FRR's lib/command.h. It has no router for the VRF.
+const CANNOT_DO: u8 = 1;
+/// One that has run for so long without a router has none by its configuration; before, it may not have read it.
+const READ_BY: Duration = Duration::from_secs(60);
 /// A node's configuration is shown within a second; a daemon that is frozen holds up vtysh.
 const SHOW_DEADLINE: Duration = Duration::from_secs(5);
 
@@ -62,8 +69,12 @@ struct Shown {
 
 #[derive(Deserialize)]
 struct Path {
+    /// bgpd's own, or taken in from another VRF (`import vrf`), whoever originated it there.
     #[serde(default)]
     sourced: bool,
+    /// The VRF that it was taken in from.
+    #[serde(default, rename = "nhVrfName")]
+    from: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -82,16 +93,53 @@ struct BfdInfo {
 }
 
 impl Frr {
-    /// Whether this bgpd originates a prefix in a VRF, as by `network`; `None`: in the default one.
+    /// Whether this bgpd originates a prefix, as by `network`, in a VRF or where the VRF takes routes in from; `None`: in the default one.
     ///
     /// # Errors
-    /// When bgpd does not answer, or not in the form that we know; or has no such VRF.
+    /// When bgpd does not answer, or not in the form that we know; or has run for less than a minute and has no router at all, as before it
+    /// has read its configuration.
     pub async fn originates(&self, vrf: Option<&str>, prefix: &Prefix) -> Result<bool, ShowError> {
+        let vrf = vrf.unwrap_or(DEFAULT_VRF);
+        let found = match self.sources(vrf, prefix).await {
+            Err(error) if has_no_router(&error) => return self.has_read(vrf, prefix, error).await,
+            found => found?,
+        };
+        if found.contains(vrf) {
+            return Ok(true);
+        }
+        for other in found {
+            if self.sources(&other, prefix).await?.contains(&other) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// That a bgpd without a router for a VRF originates nothing there, where it has one for another or has had the time to make one.
+    async fn has_read(
+        &self,
+        vrf: &str,
+        prefix: &Prefix,
+        error: ShowError,
+    ) -> Result<bool, ShowError> {
+        let error = if vrf == DEFAULT_VRF {
+            error
+        } else {
+            match self.sources(DEFAULT_VRF, prefix).await {
+                Err(error) if has_no_router(&error) => error,
+                found => return found.map(|_| false),
+            }
+        };
+        let is_over = self.up("bgpd").is_some_and(|time| time >= READ_BY);
+        if is_over { Ok(false) } else { Err(error) }
+    }
+
+    /// The VRFs from which a VRF has a prefix that is not a neighbor's there; itself where it originates it.
+    async fn sources(&self, vrf: &str, prefix: &Prefix) -> Result<BTreeSet<String>, ShowError> {
         let version = prefix.family().version();
-        let vrf = vrf.map(|vrf| format!("vrf {vrf} ")).unwrap_or_default();
-        let command = format!("show bgp {vrf}ip{version} unicast {prefix} json");
+        let command = format!("show bgp vrf {vrf} ip{version} unicast {prefix} json");
         let text = self.ask("bgpd", &command).await?;
-        read_originates(&text).map_err(ShowError::Json)
+        read_sources(vrf, &text).map_err(ShowError::Json)
     }
 
     /// Every BGP session, sorted.
@@ -141,13 +189,26 @@ impl Frr {
     }
 }
 
-/// Whether one of the paths of `show bgp ipv4 unicast PREFIX json` is bgpd's own; a prefix that has none is nowhere in the answer.
-fn read_originates(text: &str) -> Result<bool, serde_json::Error> {
+fn has_no_router(error: &ShowError) -> bool {
+    matches!(
+        error,
+        ShowError::Vty(VtyError::Refused {
+            status: CANNOT_DO,
+            ..
+        })
+    )
+}
+
+/// The VRFs from which those paths of `show bgp vrf VRF ipv4 unicast PREFIX json` come that are no neighbor's; a prefix that has none is
+/// nowhere in the answer.
+fn read_sources(vrf: &str, text: &str) -> Result<BTreeSet<String>, serde_json::Error> {
     if !text.trim_start().starts_with('{') {
-        return Ok(false);
+        return Ok(BTreeSet::new());
     }
     let shown: Shown = serde_json::from_str(text)?;
-    Ok(shown.paths.iter().any(|path| path.sourced))
+    let sourced = shown.paths.into_iter().filter(|path| path.sourced);
+    let from = sourced.map(|path| path.from.unwrap_or_else(|| vrf.to_owned()));
+    Ok(from.collect())
 }
 
 /// What `show bgp vrf all neighbors json` of bgpd says: every BGP session, sorted.

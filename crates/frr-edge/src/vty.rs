@@ -81,6 +81,13 @@ impl Frr {
         }
     }
 
+    /// For how long a daemon has run: it makes its vty socket when it starts. `None`: that is not known, or the clock was set back.
+    pub(crate) fn up(&self, daemon: &str) -> Option<Duration> {
+        let socket = self.vty_socket.join(format!("{daemon}.vty"));
+        let made = std::fs::symlink_metadata(socket).ok()?.modified().ok()?;
+        made.elapsed().ok()
+    }
+
     /// Never blocks: where the queue is full the answer is `WouldBlock`.
     async fn knock(&self, daemon: &str) -> std::io::Result<UnixStream> {
         UnixStream::connect(self.vty_socket.join(format!("{daemon}.vty"))).await

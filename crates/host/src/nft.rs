@@ -167,7 +167,7 @@ fn without_counters(line: &str) -> String {
 }
 
 /// Brings the table from what it holds to what is wanted, what comes before what goes; returns whether there was anything to do.
-/// Where the wish is not `complete`, sets only grow and no chain goes.
+/// Where the wish is not `complete`, sets only grow, no chain goes, and of rules only those that are revoked.
 ///
 /// # Errors
 /// When nft cannot be run or refuses; then no more than what comes was changed.
@@ -178,7 +178,7 @@ pub async fn apply(held: &Held, wanted: &Ruleset, complete: bool) -> Result<bool
         run(&["-f", "-"], Some(script)).await?;
         changed = true;
     }
-    if !complete {
+    if !complete && wanted.revoked.is_empty() {
         return Ok(changed);
     }
     let read = if changed {
@@ -187,7 +187,12 @@ pub async fn apply(held: &Held, wanted: &Ruleset, complete: bool) -> Result<bool
         None
     };
     let held = read.as_ref().unwrap_or(held);
-    if let Some(script) = script(held, wanted, Part::Goes) {
+    let goes = if complete {
+        script(held, wanted, Part::Goes)
+    } else {
+        revocation(held, wanted)
+    };
+    if let Some(script) = goes {
         run(&["-f", "-"], Some(script)).await?;
         changed = true;
     }
@@ -248,6 +253,32 @@ fn script(held: &Held, wanted: &Ruleset, part: Part) -> Option<String> {
         Part::Goes => surplus(held, wanted, &mut lines),
     }
     (lines.len() > 1).then(|| lines.join("\n") + "\n")
+}
+
+/// The words of nft that write chains anew without their revoked rules; `None` where none has any.
+fn revocation(held: &Held, wanted: &Ruleset) -> Option<String> {
+    let table = wanted.table.name();
+    let mut lines = Vec::new();
+    for (name, (_, rules)) in &held.chains {
+        // Another network with the same subnet may want the same rule.
+        let is_wanted = |rule| {
+            wanted
+                .chains
+                .get(name)
+                .is_some_and(|chain| chain.rules.contains(rule))
+        };
+        let stay = rules
+            .iter()
+            .filter(|rule| !wanted.revoked.contains(*rule) || is_wanted(rule));
+        let stay: Vec<String> = stay
+            .map(|rule| format!("add rule {table} {name} {rule}\n"))
+            .collect();
+        if stay.len() < rules.len() {
+            lines.push(format!("flush chain {table} {name}\n"));
+            lines.extend(stay);
+        }
+    }
+    (!lines.is_empty()).then(|| lines.concat())
 }
 
 /// Elements of a set: those that are missing are added to it, and where it holds more it is written anew.
@@ -359,7 +390,7 @@ fn chains(held: &Held, wanted: &Ruleset, complete: bool, lines: &mut Vec<String>
         for rule in &chain.rules {
             lines.push(format!("add rule {table} {name} {rule}"));
         }
-        // In a table of our own no rule hangs on another one: those of a network that is not known now stay.
+        // In a table of our own no rule hangs on one of another network: those of a network that is not known now stay.
         let surplus = stay.into_iter().flat_map(|(_, rules)| rules);
         let surplus =
             surplus.filter(|rule| wanted.table == Table::Own && !chain.rules.contains(rule));

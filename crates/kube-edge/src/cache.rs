@@ -20,6 +20,7 @@ use crate::installed::Unserved;
 
 mod health;
 
+pub use health::broken_watches;
 use health::{Health, refusal};
 
 /// A decoded object with what writes need to know of it.

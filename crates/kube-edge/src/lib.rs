@@ -13,7 +13,7 @@ pub mod lease;
 pub mod outcome;
 pub mod write;
 
-pub use cache::{Cache, Entry, watch};
+pub use cache::{Cache, Entry, broken_watches, watch};
 pub use client::{ClientError, connect, connect_gated, untyped};
 pub use installed::Installed;
 pub use leadership::Leadership;

@@ -5,6 +5,10 @@
 
 use crate::selector::{LabelSelector, Labels};
 
+/// Annotation of a RouteAdvertisements, `enabled` or `disabled`. Beside OVN-Kubernetes it asks that pods of the overlay networks that the
+/// object selects are reachable from outside, and says whether connections that they open bear the node's address.
+pub const OUTBOUND_SNAT: &str = "noverlay.io/outbound-snat";
+
 /// `spec.targetVRF`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TargetVrf {
@@ -57,6 +61,17 @@ pub struct PodAdvertisement {
     pub pod_network: bool,
     /// Its condition `Accepted`; `None` while nobody has judged it as it is now.
     pub accepted: Option<bool>,
+}
+
+/// A RouteAdvertisements that has annotation [`OUTBOUND_SNAT`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OverlayAdvertisement {
+    /// The object.
+    pub object: RouteAdvertisements,
+    /// Its condition `Accepted` is True for this generation.
+    pub accepted: bool,
+    /// The annotation, or a sentence that says what is wrong with it.
+    pub outbound_snat: Result<bool, String>,
 }
 
 impl RouteAdvertisements {

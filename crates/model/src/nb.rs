@@ -11,6 +11,17 @@ use crate::address::{Family, Prefix};
 use crate::hash;
 use crate::names::{DEFAULT_NETWORK, NetworkName, NodeName, RouterName};
 
+/// Packets of a pod that have to leave by its gateway router. Source: `Load_Balancer.vips`, `Logical_Router_Static_Route.ip_prefix`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ByGateway {
+    /// The pod's network.
+    pub network: NetworkName,
+    /// Its address.
+    pub pod: std::net::IpAddr,
+    /// Protocol (`tcp`, `udp`, `sctp`) and source port; `None`: all that it sends.
+    pub port: Option<(String, u16)>,
+}
+
 /// `external_ids` key that marks every row of ours; its value is the network.
 pub const OWNER: &str = "noverlay.io/owner";
 

@@ -99,6 +99,8 @@ pub struct Ruleset {
     pub sets: BTreeMap<String, AddressSet>,
     /// Chains by name.
     pub chains: BTreeMap<String, Chain>,
+    /// Rules that are known not to be wanted: they go also while others stay because not everything is known.
+    pub revoked: BTreeSet<String>,
 }
 
 impl Ruleset {
@@ -110,6 +112,7 @@ impl Ruleset {
 
     /// Takes the other's sets and chains along; of chains that both have the rules follow each other.
     pub fn extend(&mut self, other: Self) {
+        self.revoked.extend(other.revoked);
         for (name, set) in other.sets {
             match self.sets.get_mut(&name) {
                 Some(own) => own.elements.extend(set.elements),

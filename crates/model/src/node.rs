@@ -37,6 +37,9 @@ pub mod annotation {
     /// Any text; written by the admin before maintenance. A Node that has it and is cordoned has its pods' packets beside
     /// OVN-Kubernetes taken back to the tunnels.
     pub const DRAIN: &str = "noverlay.io/drain";
+    /// Any text; written by `noverlay uninstall-node`. Beside OVN-Kubernetes the node-agent removes all that it added to a Node that has
+    /// it, and last its own annotations.
+    pub const UNINSTALL: &str = "noverlay.io/uninstall";
     /// `allow`: a network that OVN-Kubernetes routed itself on the node and does not any more may be led past the tunnels again;
     /// written by the admin.
     pub const TAKEOVER: &str = "noverlay.io/takeover";
@@ -111,6 +114,13 @@ impl NodeSubnets {
     pub fn has(&self, network: &NetworkName, subnet: &Prefix) -> bool {
         self.get(network).is_some_and(|all| all.contains(subnet))
     }
+
+    /// Whether these subnets, those that a node takes packets for, hold some of a prefix of a network; where they are not told, all of it.
+    #[must_use]
+    pub fn takes(&self, network: &NetworkName, prefix: &Prefix) -> bool {
+        self.get(network)
+            .is_some_and(|all| all.is_empty() || all.iter().any(|own| own.overlaps(prefix)))
+    }
 }
 
 impl<Map: Into<BTreeMap<NetworkName, Vec<Prefix>>>> From<Map> for NodeSubnets {
@@ -162,6 +172,8 @@ pub struct Node {
     /// `noverlay.io/underlay-ready`: networks, and the node's subnets of each, whose pods' packets the node takes from the physical
     /// network, said in the boot that the kubelet reports; of another boot, and malformed, none.
     pub underlay_ready: NodeSubnets,
+    /// Those of them that are only advertised to the outside: between pods the node keeps them in the tunnels.
+    pub advertised_overlays: Vec<NetworkName>,
     /// What malformed annotations still tell.
     pub salvaged: Salvaged,
     /// Condition `Ready`: True or not (the node controller makes it Unknown when the node's Lease is no longer renewed);
@@ -176,6 +188,12 @@ pub struct Node {
 }
 
 impl Node {
+    /// Beside OVN-Kubernetes: the networks whose pod-to-pod traffic the node may send over the physical network.
+    pub fn past_the_tunnels(&self) -> impl Iterator<Item = &NetworkName> {
+        let ready = self.underlay_ready.keys();
+        ready.filter(|name| !self.advertised_overlays.contains(name))
+    }
+
     /// Value of label `kubernetes.io/hostname`, or the name where it is missing.
     #[must_use]
     pub fn hostname(&self) -> &str {
@@ -238,6 +256,7 @@ mod tests {
             cordoned: false,
             drain: false,
             takeover: false,
+            advertised_overlays: Vec::new(),
         };
         for (internal, primary, wanted) in [
             (&["fd00::1"][..], "", true),

@@ -176,6 +176,12 @@ impl Client {
         self.shared.view(|view| view.replica.as_ref().map(look))
     }
 
+    /// Looks at the replica where it holds the rows that were asked for last; nothing where some of them may be missing.
+    pub fn with_replica_in_step<T>(&self, look: impl FnOnce(&Replica) -> T) -> Option<T> {
+        // First: rows that come between both are there then.
+        self.has_conditions().then(|| self.with_replica(look))?
+    }
+
     /// Follows those rows of these tables for which any of a table's conditions holds, all where it has none; of other tables those
     /// that the configuration names. The session goes on, and [`Client::has_conditions`] tells when the replica has followed.
     pub fn set_conditions(&self, by_table: BTreeMap<Name, Vec<Condition>>) {

@@ -30,6 +30,7 @@ mod withdrawn;
 pub(crate) use draft::{Draft, Facts};
 use maker::Maker;
 use select::Selection;
+pub use withdrawn::only_withdrawn;
 
 /// Message of an accepted RA, OVN-Kubernetes' own.
 pub const ACCEPTED: &str = "ovn-kubernetes cluster-manager validated the resource and requested the necessary configuration changes";

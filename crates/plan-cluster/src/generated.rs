@@ -118,21 +118,17 @@ impl<'a> Generated<'a> {
         let mut out = Vec::new();
         match self.what {
             What::Remains(remains) => {
-                let all: Vec<&'a Network> = vrfs.0.values().flatten().copied().collect();
                 for prefix in &remains.prefixes {
-                    put(&mut out, &all, *prefix);
+                    let all = vrfs.0.values().flatten().copied();
+                    let networks = holders(all, prefix).into_iter();
+                    out.extend(networks.map(|network| (&network.name, *prefix)));
                 }
             }
             What::Whole(object) => {
                 for router in &object.routers {
-                    let own = vrfs.networks(vrf_of(router));
-                    let imports = router.imports.iter();
-                    let leaked = imports.flat_map(|vrf| vrfs.networks(vrf)).copied();
-                    let leaked: Vec<&'a Network> = leaked.collect();
                     for prefix in &router.prefixes {
-                        if !put(&mut out, own, *prefix) {
-                            put(&mut out, &leaked, *prefix);
-                        }
+                        let networks = vrfs.networks_of(router, prefix).into_iter();
+                        out.extend(networks.map(|network| (&network.name, *prefix)));
                     }
                 }
             }
@@ -141,20 +137,10 @@ impl<'a> Generated<'a> {
     }
 }
 
-/// Takes down for each network in whose subnets a prefix lies that it is originated; false where there is none.
-fn put<'a>(
-    out: &mut Vec<(&'a NetworkName, Prefix)>,
-    networks: &[&'a Network],
-    prefix: Prefix,
-) -> bool {
-    let before = out.len();
-    for network in networks {
-        let mut subnets = network.prefixes();
-        if subnets.any(|subnet| subnet.overlaps(&prefix)) {
-            out.push((&network.name, prefix));
-        }
-    }
-    out.len() > before
+/// Those in whose subnets a prefix lies.
+fn holders<'a>(networks: impl Iterator<Item = &'a Network>, prefix: &Prefix) -> Vec<&'a Network> {
+    let holds = |network: &&Network| network.prefixes().any(|own| own.overlaps(prefix));
+    networks.filter(holds).collect()
 }
 
 /// The networks by the name of their VRF.
@@ -175,6 +161,16 @@ impl<'a> Vrfs<'a> {
     /// Those of a VRF.
     pub(crate) fn networks(&self, vrf: &str) -> &[&'a Network] {
         self.0.get(vrf).map(Vec::as_slice).unwrap_or_default()
+    }
+
+    /// Those whose prefix it is where a router originates it: of the router's VRF, else of the VRFs whose routes it takes in.
+    pub(crate) fn networks_of(&self, router: &Router, prefix: &Prefix) -> Vec<&'a Network> {
+        let own = holders(self.networks(vrf_of(router)).iter().copied(), prefix);
+        if !own.is_empty() {
+            return own;
+        }
+        let leaked = router.imports.iter().flat_map(|vrf| self.networks(vrf));
+        holders(leaked.copied(), prefix)
     }
 }
 

@@ -9,6 +9,7 @@ use model::problem::Problem;
 use model::user_network::attachment::ROUTE_ADVERTISEMENTS;
 use model::user_network::{Attachment, ClusterUserDefinedNetwork};
 
+use crate::fabric;
 use crate::world::World;
 
 /// Reason of the problem: two programs would answer the same RouteAdvertisements.
@@ -36,12 +37,19 @@ pub fn advertises(world: &World, default: &ObjectKey) -> Option<(ObjectKey, Prob
         let cudn = owner.and_then(|uid| cudns.get(uid));
         key == default || cudn.is_some_and(|cudn| selects(cudn, &key.namespace))
     };
+    // One of the fabric that somebody deletes is made again by nobody but us.
+    let networks = fabric::managed_networks(world).into_iter();
+    let networks = networks.filter(|_| world.fabric.is_some());
+    let of_fabric: BTreeSet<String> = networks
+        .map(|network| fabric::advertisement_name(&network.name))
+        .collect();
+    let is_there = |name: &String| world.ras.contains_key(name) || of_fabric.contains(name);
     let attachments = world.attachments.iter().filter(|_| world.beside);
     let attachments = attachments.filter(|(key, of)| is_of_network(key, of));
     let mut networks: BTreeMap<Option<&str>, (&ObjectKey, BTreeSet<String>)> = BTreeMap::new();
     for (key, attachment) in attachments {
         let mut named = attachment.advertisements();
-        named.retain(|name| world.ras.contains_key(name));
+        named.retain(is_there);
         if named.is_empty() {
             continue;
         }
@@ -52,12 +60,10 @@ pub fn advertises(world: &World, default: &ObjectKey) -> Option<(ObjectKey, Prob
         said.and_modify(|(_, all)| all.extend(named.iter().cloned()))
             .or_insert((key, named));
     }
-    let (key, names) = networks
-        .into_values()
-        .find(|(_, names)| !names.is_empty())?;
+    let (key, names) = networks.into_values().next()?;
     let names = Vec::from_iter(names).join(", ");
     let text = format!(
-        "annotation {ROUTE_ADVERTISEMENTS} names RouteAdvertisements {names}: OVN-Kubernetes advertises networks itself, and noverlay leaves FRRConfigurations and RouteAdvertisements as they are; allowed: enable-route-advertisements=false of OVN-Kubernetes, and no such annotation, which stays when that is switched off"
+        "annotation {ROUTE_ADVERTISEMENTS} names RouteAdvertisements {names}: OVN-Kubernetes advertises networks itself, and noverlay writes no FRRConfigurations and RouteAdvertisements, and takes out of its own only pods that their node takes no packets for any more; allowed: enable-route-advertisements=false of OVN-Kubernetes, and no such annotation, which stays when that is switched off"
     );
     let subject = format!("NetworkAttachmentDefinition/{key}");
     Some((key.clone(), Problem::new(subject, ADVERTISED, text)))
@@ -68,7 +74,7 @@ mod tests {
     use model::user_network::Namespace;
 
     use super::*;
-    use crate::samples::{mk_cudn, mk_world};
+    use crate::samples::{mk_cudn, mk_managed, mk_world};
 
     #[test]
     fn what_ovn_kubernetes_serves_is_known_by_its_annotation_and_beside_it_only() {
@@ -96,6 +102,23 @@ mod tests {
             let text = problem.to_string();
             assert!(text.contains("RouteAdvertisements a:"), "{text}");
         }
+    }
+
+    #[test]
+    fn an_advertisement_of_the_fabric_that_was_deleted_counts_as_there() {
+        let mut world = mk_managed();
+        world.beside = true;
+        let (name, _) = world.ras.pop_first().unwrap();
+        let key = ObjectKey::new("ovn-kubernetes", "default");
+        let annotations = [(ROUTE_ADVERTISEMENTS.to_owned(), format!("[{name:?}]"))].into();
+        let said = Attachment {
+            annotations,
+            ..Attachment::default()
+        };
+        world.attachments = [(key.clone(), said)].into();
+        assert!(advertises(&world, &key).is_some());
+        world.fabric = None;
+        assert!(advertises(&world, &key).is_none());
     }
 
     #[test]
@@ -147,23 +170,27 @@ mod tests {
         let default = ObjectKey::new("ovn-kubernetes", "default");
         select(&mut world, "x");
         select(&mut world, "y");
-        for (first, second, third, is_sign) in [
+        for (first, second, third, named) in [
             // It is on its way to the second, or to the first.
-            (r#"["a"]"#, "", "", true),
-            ("", r#"["a"]"#, "", true),
+            (r#"["a"]"#, "", "", "a"),
+            ("", r#"["a"]"#, "", "a"),
             // It is on its way from one to another.
-            (r#"["a"]"#, r#"["b"]"#, "", true),
-            (r#"["a"]"#, r#"["a","b"]"#, "", true),
+            (r#"["a"]"#, r#"["b"]"#, "", "a, b"),
+            (r#"["a"]"#, r#"["a","b"]"#, "", "a, b"),
             // Of a namespace that is none of the network's.
-            ("", "", r#"["a"]"#, false),
-            (r#"["a"]"#, r#"["a"]"#, r#"["b"]"#, true),
+            ("", "", r#"["a"]"#, ""),
+            (r#"["a"]"#, r#"["a"]"#, r#"["b"]"#, "a"),
         ] {
             let of = |namespace: &str, names| (ObjectKey::new(namespace, "red"), said(names));
             world.attachments = [of("x", first), of("y", second), of("z", third)].into();
             let found = advertises(&world, &default);
-            assert_eq!(found.is_some(), is_sign, "{first} {second}");
+            assert_eq!(found.is_some(), !named.is_empty(), "{first} {second}");
             let Some((_, problem)) = found else { continue };
-            assert!(problem.to_string().contains("RouteAdvertisements a"));
+            let text = problem.to_string();
+            assert!(
+                text.contains(&format!("RouteAdvertisements {named}:")),
+                "{text}"
+            );
         }
     }
 }

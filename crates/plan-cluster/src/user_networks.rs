@@ -223,7 +223,7 @@ pub fn networks(world: &World) -> BTreeMap<NetworkName, Network> {
 /// Beside OVN-Kubernetes: networks that nobody asks for any more and that some node takes packets for from the physical network are
 /// routed until none does; else what pods send there would be lost before the node has taken it back.
 pub fn keep_led(world: &mut World) {
-    let led: BTreeSet<NetworkName> = world.led().into_iter().cloned().collect();
+    let led: BTreeSet<NetworkName> = world.past_the_tunnels().into_iter().cloned().collect();
     for cudn in world.cudns.values_mut() {
         let name = cudn.network_name();
         if let Ok(network) = &mut cudn.network
@@ -278,7 +278,7 @@ fn as_attached(world: &World, cudn: &ClusterUserDefinedNetwork) -> Option<UserNe
     };
     let attached = world.attachments.values().filter(own);
     let mut network = attached.filter_map(|a| a.described.clone()).next()?;
-    if world.led().contains(&name) {
+    if world.past_the_tunnels().contains(&name) {
         stay_led(&world.ras, &name, &mut network.transport);
     }
     let is_managed = world.ras.contains_key(&fabric::advertisement_name(&name));
@@ -334,6 +334,10 @@ mod tests {
             world.nodes.get_mut(&node).unwrap().ready = ready;
             assert_eq!(kept(&world), kept_as, "{ready:?}");
         }
+        // One that is only advertised has never left its tunnels.
+        let mut advertised = world.clone();
+        advertised.nodes.get_mut(&node).unwrap().advertised_overlays = vec![name.clone()];
+        assert_eq!(kept(&advertised), UserTransport::Geneve);
         world.beside = false;
         assert_eq!(kept(&world), UserTransport::Geneve);
     }

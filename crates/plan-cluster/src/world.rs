@@ -143,9 +143,20 @@ impl World {
     /// ready says counts for nothing, it sends nothing.
     #[must_use]
     pub fn led(&self) -> BTreeSet<&NetworkName> {
-        let nodes = self.nodes.values().filter(|_| self.beside);
-        let live = nodes.filter(|node| node.ready != Some(false));
+        let live = self.live_beside();
         live.flat_map(|node| node.underlay_ready.keys()).collect()
+    }
+
+    /// The same without networks that are only advertised, and keep their overlay.
+    pub(crate) fn past_the_tunnels(&self) -> BTreeSet<&NetworkName> {
+        self.live_beside()
+            .flat_map(Node::past_the_tunnels)
+            .collect()
+    }
+
+    fn live_beside(&self) -> impl Iterator<Item = &Node> {
+        let nodes = self.nodes.values().filter(|_| self.beside);
+        nodes.filter(|node| node.ready != Some(false))
     }
 
     /// Names of the RouteAdvertisements that select the default network, accepted or not.

@@ -13,12 +13,15 @@
 //! ```
 //! Default network, and layer-3 networks of users, whose VRF OVN-Kubernetes made; both gateway modes. Forms: chosen so that OVN-Kubernetes leaves them alone over gateway syncs and restarts.
 
+pub mod external;
 pub mod host;
 mod networks;
 pub mod north;
+mod overlays;
 mod plan;
 pub mod signs;
 pub mod steps;
 
 pub use self::networks::{Asked, Wish, networks, taken};
+pub use self::overlays::{Overlay, Overlays, overlays};
 pub use self::plan::{Routed, Steps, Translations, plan};

@@ -154,7 +154,7 @@ impl Settings {
             "[kubernetes] service-cidrs", PLANNERS, |s: &Self| s.service_cidrs.clone();
             "[default] udn-allowed-default-services", &[NodeAgent], |s: &Self| s.allowed_services.clone();
             "[clustermanager]", &[NodeAgent], |s: &Self| s.transit_subnets.clone();
-            "[metrics]", &Daemon::ALL, |s: &Self| s.metrics_address;
+            "[metrics]", &Daemon::ALL, |s: &Self| s.metrics.clone();
             "[logging] format", &Daemon::ALL, |s: &Self| s.logging.text;
         }
         let read = differs

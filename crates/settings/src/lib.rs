@@ -271,6 +271,17 @@ pub struct Features {
     pub loose_isolation: bool,
 }
 
+/// How a daemon serves metrics and probes. Source: `[metrics]`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Metrics {
+    /// The daemon's own key ([`Daemon::metrics_key`]), else `bind-address`, else its default.
+    pub address: SocketAddr,
+    /// `secure`, default false: metrics over TLS alone, to accounts that may get the URL `/metrics`.
+    pub secure: bool,
+    /// `tls-cert` and `tls-key`: files in PEM form, read at each connection; absent: a certificate of the daemon's own.
+    pub certificate: Option<(PathBuf, PathBuf)>,
+}
+
 /// The daemon's log. Source: `[logging]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Logging {
@@ -317,8 +328,8 @@ pub struct Settings {
     /// `[default] mtu-probe-interval`, 10 to 3600 s, default 60 s; zero: never. How often each way to another node is asked
     /// whether packets as large as pods send pass.
     pub mtu_probe_interval: Duration,
-    /// `[metrics]`: the daemon's own key ([`Daemon::metrics_key`]), else `bind-address`, else its default.
-    pub metrics_address: SocketAddr,
+    /// `[metrics]`.
+    pub metrics: Metrics,
     /// `[limits]`.
     pub limits: Limits,
     /// `[logging]`.

@@ -18,7 +18,7 @@ use model::network::{MissingRoute, NoOverlay, Routing, Transport};
 use crate::limits::{limits, seconds};
 use crate::reader::{Reader, one_line};
 use crate::{
-    Daemon, DefaultNetwork, Features, Frr, Gateway, Logging, Settings, SettingsError, gcfg,
+    Daemon, DefaultNetwork, Features, Frr, Gateway, Logging, Metrics, Settings, SettingsError, gcfg,
 };
 
 const SWITCH: &[(&str, bool)] = &[("enabled", true), ("disabled", false)];
@@ -181,7 +181,7 @@ impl Keys<'_> {
             service_cidrs,
             allowed_services,
             mtu_probe_interval,
-            metrics_address: metrics_address(r, daemon)?.unwrap_or(metrics),
+            metrics: served(r, daemon, metrics)?,
             limits: limits(r)?,
             logging: logging(r)?,
             warnings: Vec::new(),
@@ -434,6 +434,34 @@ fn logging(r: &mut Reader<'_>) -> Result<Logging, SettingsError> {
     Ok(Logging {
         level: level.unwrap_or("info").to_owned(),
         text: text.unwrap_or(false),
+    })
+}
+
+fn served(
+    r: &mut Reader<'_>,
+    daemon: Option<Daemon>,
+    default: SocketAddr,
+) -> Result<Metrics, SettingsError> {
+    const SECTION: &str = "metrics";
+    let address = metrics_address(r, daemon)?.unwrap_or(default);
+    let secure = r.word(SECTION, "secure", BOOL)?.unwrap_or(false);
+    let certificate = match [r.text(SECTION, "tls-cert")?, r.text(SECTION, "tls-key")?] {
+        [None, None] => None,
+        [Some(chain), Some(key)] => Some((chain.into(), key.into())),
+        [chain, _] => {
+            let missing = if chain.is_some() {
+                "tls-key"
+            } else {
+                "tls-cert"
+            };
+            let text = "tls-cert and tls-key go together: two files, or neither";
+            return Err(r.wrong(SECTION, missing, "", text));
+        }
+    };
+    Ok(Metrics {
+        address,
+        secure,
+        certificate,
     })
 }
 

@@ -339,12 +339,32 @@ fn broken_toml_is_one_line_and_a_missing_file_is_named() {
 }
 
 #[test]
+fn metrics_are_plain_unless_they_are_to_be_secure() {
+    let plain = toml("").unwrap().metrics;
+    assert!(!plain.secure && plain.certificate.is_none());
+    let own = toml("[metrics]\nsecure = true\n").unwrap().metrics;
+    assert!(own.secure && own.certificate.is_none());
+    let files =
+        "[metrics]\nsecure = true\ntls-cert = \"/tls/tls.crt\"\ntls-key = \"/tls/tls.key\"\n";
+    let files = toml(files).unwrap().metrics.certificate;
+    assert_eq!(files, Some(("/tls/tls.crt".into(), "/tls/tls.key".into())));
+    for (text, named) in [
+        ("secure = \"yes\"", "[metrics] secure = \"yes\""),
+        ("tls-cert = \"/tls/tls.crt\"", "[metrics] tls-key = \"\""),
+        ("tls-key = \"/tls/tls.key\"", "[metrics] tls-cert = \"\""),
+    ] {
+        let error = toml(&format!("[metrics]\n{text}\n")).unwrap_err();
+        assert!(error.to_string().contains(named), "{error}");
+    }
+}
+
+#[test]
 fn each_daemon_has_a_metrics_address_of_its_own() {
     let of = |text: &str| {
         Daemon::ALL.map(|daemon| {
             let settings = parse_for("noverlay.toml", text, daemon).unwrap();
             assert!(settings.warnings.is_empty(), "{:?}", settings.warnings);
-            settings.metrics_address.to_string()
+            settings.metrics.address.to_string()
         })
     };
     assert_eq!(of(""), ["[::]:9160", "[::]:9161", "[::]:9162"]);

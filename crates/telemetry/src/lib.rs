@@ -3,18 +3,22 @@
 //! Invariant: `/readyz` is 200 only when every named condition is true; its body names the ones that are not.
 //! Not here: what to measure; each binary registers its own metrics.
 
+mod connections;
+mod readiness;
+mod secure;
 mod warn_once;
 
-use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{ConnectInfo, Request, State};
 use axum::http::StatusCode;
-use axum::response::IntoResponse;
+use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use nix::sys::socket::{setsockopt, sockopt};
 use prometheus::{Registry, TextEncoder};
@@ -24,6 +28,9 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload::{self, Handle};
 use tracing_subscriber::util::SubscriberInitExt;
 
+pub use self::readiness::Readiness;
+pub use self::secure::{Authorizer, CertificateError, CertificateFiles, Secure, Verdict};
+use self::secure::{MetricsListener, Transport};
 pub use self::warn_once::WarnOnce;
 
 /// Changes the level of a log that runs.
@@ -77,33 +84,6 @@ impl fmt::Display for Chain<'_> {
     }
 }
 
-/// The conditions of `/readyz`, by name. Cheap to clone.
-#[derive(Debug, Clone, Default)]
-pub struct Readiness(Arc<Mutex<BTreeMap<&'static str, bool>>>);
-
-impl Readiness {
-    /// Sets one condition; a condition that was never set does not count, so set all to false at start.
-    pub fn set(&self, name: &'static str, ready: bool) {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(name, ready);
-    }
-
-    /// Names of the conditions that are false; empty means ready (if there is a condition at all).
-    #[must_use]
-    pub fn missing(&self) -> Vec<&'static str> {
-        let map = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if map.is_empty() {
-            return vec!["start"];
-        }
-        map.iter()
-            .filter(|(_, ready)| !**ready)
-            .map(|(name, _)| *name)
-            .collect()
-    }
-}
-
 /// `EAFNOSUPPORT` and `EADDRNOTAVAIL`.
 const NO_FAMILY: i32 = 97;
 const NO_ADDRESS: i32 = 99;
@@ -121,27 +101,83 @@ pub enum ServeError {
         /// Why.
         source: std::io::Error,
     },
+    /// `[metrics] secure` without a certificate.
+    #[error(transparent)]
+    Certificate(#[from] CertificateError),
     /// The server ended.
     #[error("metrics server ended")]
     Serve(#[source] std::io::Error),
 }
 
-/// Serves `/metrics`, `/healthz` (200 while the process answers) and `/readyz` until the task is dropped.
+/// Serves `/metrics` (the registry's, and `noverlay_ready`), `/healthz` (200 while the process answers) and `/readyz` until the task is dropped.
+/// With `secure`, `/metrics` is served over TLS alone, to those whom its authorizer lets; the rest is served over TLS and plain connections.
 /// `[::]` means all addresses of both families; where the system has no IPv6, all of IPv4.
 ///
 /// # Errors
-/// When the address cannot be bound, or the listener fails later.
+/// When the address cannot be bound, there is no certificate, or the listener fails later.
 pub async fn serve(
     address: SocketAddr,
     registry: Registry,
     readiness: Readiness,
+    secure: Option<Secure>,
 ) -> Result<(), ServeError> {
     let listener = listen(address).map_err(|source| ServeError::Bind { address, source })?;
-    let app = Router::new()
-        .route("/metrics", get(metrics).with_state(registry))
+    let mut scraped = Router::new().route(
+        "/metrics",
+        get(metrics).with_state((registry, readiness.clone())),
+    );
+    if let Some(secure) = &secure {
+        scraped = scraped.layer(from_fn_with_state(
+            Arc::clone(&secure.authorizer),
+            authorize,
+        ));
+    }
+    let app = scraped
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz).with_state(readiness));
+    let listener = MetricsListener::open(listener, secure.as_ref())?;
+    let app = app.into_make_service_with_connect_info::<Transport>();
     axum::serve(listener, app).await.map_err(ServeError::Serve)
+}
+
+/// Passes requests on that came over TLS with a bearer token that is authorized.
+async fn authorize(
+    State(authorizer): State<Arc<dyn Authorizer>>,
+    ConnectInfo(transport): ConnectInfo<Transport>,
+    request: Request,
+    next: Next,
+) -> Response {
+    if !transport.is_tls {
+        let text = "metrics are served over https ([metrics] secure)\n";
+        return (StatusCode::FORBIDDEN, text).into_response();
+    }
+    let header = request.headers().get(AUTHORIZATION);
+    let token = header
+        .and_then(|value| value.to_str().ok())
+        .and_then(|value| value.split_once(' '))
+        .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
+        .map(|(_, token)| token.trim());
+    let verdict = match token {
+        Some(token) if !token.is_empty() => authorizer.authorize(token).await,
+        _ => Verdict::Unauthenticated,
+    };
+    let (status, text) = match verdict {
+        Verdict::Allowed => return next.run(request).await,
+        Verdict::Unauthenticated => {
+            let challenge = [(WWW_AUTHENTICATE, "Bearer")];
+            let text = "a bearer token that the API server knows is needed\n";
+            return (StatusCode::UNAUTHORIZED, challenge, text).into_response();
+        }
+        Verdict::Forbidden => (
+            StatusCode::FORBIDDEN,
+            "the account may not get the URL /metrics\n",
+        ),
+        Verdict::Unavailable => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the API server, which knows accounts, does not answer\n",
+        ),
+    };
+    (status, text).into_response()
 }
 
 fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
@@ -172,8 +208,10 @@ fn listen_on(address: SocketAddr, both: bool) -> std::io::Result<TcpListener> {
     socket.listen(128)
 }
 
-async fn metrics(State(registry): State<Registry>) -> impl IntoResponse {
-    match TextEncoder::new().encode_to_string(&registry.gather()) {
+async fn metrics(State((registry, readiness)): State<(Registry, Readiness)>) -> impl IntoResponse {
+    let mut families = registry.gather();
+    families.extend(readiness.gather());
+    match TextEncoder::new().encode_to_string(&families) {
         Ok(text) => (StatusCode::OK, text),
         Err(err) => (
             StatusCode::INTERNAL_SERVER_ERROR,

@@ -56,12 +56,11 @@ async fn the_endpoints_tell_the_truth() {
     counter.inc();
     let readiness = Readiness::default();
     readiness.set("caches", false);
-    let server = tokio::spawn(serve(address, registry, readiness.clone()));
-    assert!(
-        ask(address, "/metrics")
-            .await
-            .contains("noverlay_test_total 1")
-    );
+    let server = tokio::spawn(serve(address, registry, readiness.clone(), None));
+    let scraped = ask(address, "/metrics").await;
+    assert!(scraped.contains("noverlay_test_total 1"), "{scraped}");
+    let caches = "noverlay_ready{condition=\"caches\"}";
+    assert!(scraped.contains(&format!("{caches} 0\n")), "{scraped}");
     assert!(ask(address, "/healthz").await.contains("200 OK"));
     let not_ready = ask(address, "/readyz").await;
     assert!(
@@ -70,8 +69,10 @@ async fn the_endpoints_tell_the_truth() {
     );
     readiness.set("caches", true);
     assert!(ask(address, "/readyz").await.contains("200 OK"));
+    let scraped = ask(address, "/metrics").await;
+    assert!(scraped.contains(&format!("{caches} 1\n")), "{scraped}");
     assert!(matches!(
-        serve(address, Registry::new(), Readiness::default()).await,
+        serve(address, Registry::new(), Readiness::default(), None).await,
         Err(ServeError::Bind { .. })
     ));
     server.abort();
@@ -83,7 +84,12 @@ async fn all_addresses_are_those_of_both_families() {
     let port = probe.local_addr().unwrap().port();
     drop(probe);
     let everywhere = SocketAddr::from((Ipv6Addr::UNSPECIFIED, port));
-    let server = tokio::spawn(serve(everywhere, Registry::new(), Readiness::default()));
+    let server = tokio::spawn(serve(
+        everywhere,
+        Registry::new(),
+        Readiness::default(),
+        None,
+    ));
     for host in ["127.0.0.1", "::1"] {
         let address = SocketAddr::new(host.parse().unwrap(), port);
         assert!(ask(address, "/healthz").await.contains("200 OK"), "{host}");
@@ -95,7 +101,7 @@ async fn all_addresses_are_those_of_both_families() {
 async fn an_address_that_is_taken_names_the_keys() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap();
-    let error = serve(address, Registry::new(), Readiness::default()).await;
+    let error = serve(address, Registry::new(), Readiness::default(), None).await;
     let error = error.unwrap_err().to_string();
     assert!(
         error.contains(&address.to_string()) && error.contains("NAME-bind-address"),

@@ -1,5 +1,5 @@
 //! Development tasks of this workspace; the checks of its structure are its tests.
-//! In: the checkout. Out: generated files under `manifests/`, or failures by name.
+//! In: the checkout. Out: generated files under `manifests/`, images, or failures by name.
 //! Invariant: nothing of the product depends on it.
 //! Not here: building, testing, linting (`hack/verify.sh`).
 
@@ -7,6 +7,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 
+#[cfg(test)]
+mod documented;
+mod image;
 #[cfg(test)]
 mod tidy;
 
@@ -19,10 +22,16 @@ fn top() -> PathBuf {
 }
 
 fn main() -> anyhow::Result<()> {
-    match std::env::args().nth(1).as_deref() {
-        Some("crds") => write_crds(&top().join("manifests/crds")),
+    let words: Vec<String> = std::env::args().skip(1).collect();
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    match words.as_slice() {
+        ["crds"] => write_crds(&top().join("manifests/crds")),
+        ["images", programs, to, commit] => {
+            image::make(&top(), Path::new(programs), Path::new(to), commit)
+        }
         other => bail!(
-            "unknown task {other:?}; allowed: crds (writes manifests/crds from the Rust types)"
+            "unknown task {other:?}; allowed: crds (writes manifests/crds from the Rust types), images PROGRAMS FOLDER COMMIT (makes images of \
+             built programs in a folder)"
         ),
     }
 }

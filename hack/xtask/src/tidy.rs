@@ -25,7 +25,10 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("reconcile", &[]),
     ("settings", &["model"]),
     ("telemetry", &[]),
-    ("daemon", &["reconcile", "settings", "telemetry"]),
+    (
+        "daemon",
+        &["kube-edge", "reconcile", "settings", "telemetry"],
+    ),
     ("offline", &["api", "model", "plan-cluster", "settings"]),
     // Development only.
     ("testkit", &["model", "offline", "plan-node"]),
@@ -162,7 +165,7 @@ fn arrows_point_down() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-fn sources(folder: &Path, out: &mut Vec<PathBuf>) {
+pub(crate) fn sources(folder: &Path, out: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {

@@ -7,7 +7,9 @@ resources:
 - ../../base
 - ../../crds/noverlay
 - dns.yaml
+- scc.yaml
 patches:
+- path: cluster-manager.yaml
 - path: node-agent.yaml
 # DNS is not in kube-system.
 - path: no-kube-dns.yaml

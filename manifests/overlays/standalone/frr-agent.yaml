@@ -11,16 +11,13 @@ metadata:
 rules:
 - apiGroups: [""]
   resources: [nodes]
-  verbs: [get, list, watch]
+  verbs: [list, watch]
 - apiGroups: [frrk8s.metallb.io]
   resources: [frrnodestates]
   verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [frrk8s.metallb.io]
   resources: [frrnodestates/status]
   verbs: [patch]
-- apiGroups: [events.k8s.io]
-  resources: [events]
-  verbs: [create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -43,16 +40,16 @@ metadata:
 rules:
 - apiGroups: [frrk8s.metallb.io]
   resources: [frrconfigurations]
-  verbs: [get, list, watch]
+  verbs: [list, watch]
 - apiGroups: [frrk8s.metallb.io]
   resources: [bgpsessionstates]
-  verbs: [get, list, watch, create, patch, delete]
+  verbs: [list, watch, create, patch, delete]
 - apiGroups: [frrk8s.metallb.io]
   resources: [bgpsessionstates/status]
   verbs: [patch]
 - apiGroups: [""]
   resources: [secrets]
-  verbs: [get, list, watch]
+  verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -96,7 +93,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: frr-agent
-        image: noverlay
+        image: noverlay/frr-agent
         command: [frr-agent, --config, /etc/noverlay/noverlay.conf, --node, $(NODE_NAME)]
         env:
         - name: NODE_NAME
@@ -107,8 +104,10 @@ spec:
           httpGet: {path: /healthz, port: metrics}
         readinessProbe:
           httpGet: {path: /readyz, port: metrics}
+        # 88 MiB with 1,000 nodes in a mesh and 10 networks (docs/measurements.md); FRR's reload tool comes on top.
         resources:
-          requests: {cpu: 10m, memory: 32Mi}
+          requests: {cpu: 10m, memory: 64Mi}
+          limits: {memory: 1Gi}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

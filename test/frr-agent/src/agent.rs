@@ -23,7 +23,7 @@ impl Agent {
     pub fn start(node: &'static str, config: &str) -> Self {
         let settings =
             settings::parse("noverlay.toml", config, "127.0.0.1:0".parse().unwrap()).unwrap();
-        let metrics = settings.metrics_address;
+        let metrics = settings.metrics.address;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()

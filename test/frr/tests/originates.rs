@@ -10,6 +10,8 @@
 
 use std::time::Duration;
 
+use frr_edge::show::ShowError;
+use frr_edge::vty::VtyError;
 use frr_tests::{Frr, missing};
 use model::Prefix;
 
@@ -73,12 +75,42 @@ async fn what_bgpd_originates_is_told_from_what_it_has_learned() {
     assert!(asked.originates(red, &of_red).await.unwrap());
     assert!(!asked.originates(None, &of_red).await.unwrap());
     assert!(!asked.originates(red, &pods).await.unwrap());
-    let nowhere = asked.originates(Some("blue"), &of_red).await;
-    assert!(nowhere.is_err(), "it has no such VRF: {nowhere:?}");
+    let blue = asked.originates(Some("blue"), &of_red).await;
+    assert!(matches!(blue, Ok(false)), "no router of that VRF: {blue:?}");
     let said = near.load(&conf(1, "")).unwrap();
     assert!(said.clean, "{}", said.output);
     assert!(
         !asked.originates(None, &pods).await.unwrap(),
         "it is withdrawn"
     );
+}
+
+#[tokio::test]
+async fn one_that_has_read_no_configuration_knows_nothing_for_a_minute() {
+    let missing = missing();
+    if !missing.is_empty() {
+        println!("skipped: there is no {}", missing.join(", no "));
+        return;
+    }
+    let frr = Frr::start().unwrap();
+    let asked = frr_edge::Frr::new(frr.dir().to_owned(), frr.dir().join("frr.conf"));
+    let pods = "10.150.1.0/24".parse().unwrap();
+    let socket = frr.dir().join("bgpd.vty");
+    for vrf in [None, Some("red")] {
+        for (started, knows) in [("50 seconds ago", false), ("70 seconds ago", true)] {
+            let mut touch = std::process::Command::new("touch");
+            touch.args(["--date", started]).arg(&socket);
+            assert!(touch.status().unwrap().success());
+            let said = asked.originates(vrf, &pods).await;
+            let expected = if knows {
+                matches!(said, Ok(false))
+            } else {
+                matches!(
+                    said,
+                    Err(ShowError::Vty(VtyError::Refused { status: 1, .. }))
+                )
+            };
+            assert!(expected, "{started}: {said:?}");
+        }
+    }
 }

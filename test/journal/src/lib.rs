@@ -13,19 +13,20 @@
     reason = "what serves tests fails by panicking"
 )]
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::Path;
 
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
-type Row = BTreeMap<String, Value>;
+mod rows;
+pub mod writers;
+
+use rows::{Row, Rows, items, records};
 
 /// A replayed file.
 #[derive(Debug)]
 pub struct Journal {
-    schema: Value,
-    tables: BTreeMap<String, BTreeMap<String, Row>>,
+    rows: Rows,
     /// How many transactions there were.
     pub transactions: usize,
     /// How many of them touched translation.
@@ -48,28 +49,17 @@ impl Journal {
     /// Panics where that is no such database, or begins with a snapshot.
     #[must_use]
     pub fn replayed(text: &str, pods: &[IpAddr]) -> Self {
-        let mut records = text.lines().filter(|line| !line.starts_with("OVSDB "));
-        let schema = serde_json::from_str(records.next().expect("a schema")).unwrap();
+        let (schema, records) = records(text);
         let mut journal = Self::of(schema);
         for record in records {
-            let record: Value = serde_json::from_str(record).unwrap();
-            let comment = record
-                .get("_comment")
-                .and_then(Value::as_str)
-                .unwrap_or_default();
-            assert!(
-                !comment.contains("compact"),
-                "its history is lost: {comment}"
-            );
-            journal.apply(record.as_object().expect("a record"), pods);
+            journal.apply(&record, pods);
         }
         journal
     }
 
     fn of(schema: Value) -> Self {
         Self {
-            schema,
-            tables: BTreeMap::new(),
+            rows: Rows::of(schema),
             transactions: 0,
             of_nat: 0,
             wrong: Vec::new(),
@@ -77,12 +67,7 @@ impl Journal {
     }
 
     fn apply(&mut self, record: &Map<String, Value>, pods: &[IpAddr]) {
-        let is_diff = record.get("_is_diff") == Some(&json!(true));
-        for (table, rows) in record.iter().filter(|(table, _)| !table.starts_with('_')) {
-            for (uuid, changed) in rows.as_object().expect("rows") {
-                self.change(table, uuid, changed, is_diff);
-            }
-        }
+        self.rows.apply(record);
         self.transactions += 1;
         let touches = |tables: &[&str]| tables.iter().any(|table| record.contains_key(*table));
         self.of_nat += usize::from(touches(&["NAT", "Address_Set"]));
@@ -96,36 +81,10 @@ impl Journal {
         }
     }
 
-    fn change(&mut self, table: &str, uuid: &str, changed: &Value, is_diff: bool) {
-        let rows = self.tables.entry(table.to_owned()).or_default();
-        let Some(changed) = changed.as_object() else {
-            assert!(changed.is_null(), "{table} {uuid}: {changed}");
-            rows.remove(uuid);
-            return;
-        };
-        let is_new = !rows.contains_key(uuid);
-        let row = rows.entry(uuid.to_owned()).or_default();
-        for (column, value) in changed {
-            let kind = self
-                .schema
-                .pointer(&format!("/tables/{table}/columns/{column}/type"));
-            let of_many = kind.and_then(|kind| kind.get("max")).is_some();
-            let of_pairs = kind.and_then(|kind| kind.get("value")).is_some();
-            let before = row.remove(column).filter(|_| is_diff && !is_new);
-            let now = match before {
-                Some(before) if of_pairs => mapped(&before, value),
-                Some(before) if of_many => toggled(&before, value),
-                // Of one value or none the whole is written.
-                Some(_) | None => value.clone(),
-            };
-            row.insert(column.clone(), now);
-        }
-    }
-
     /// The first packet between two pods that the rows translate.
     fn translates(&self, pods: &[IpAddr]) -> Option<String> {
-        let routers = self.tables.get("Logical_Router")?;
-        let nats = self.tables.get("NAT")?;
+        let routers = self.rows.tables.get("Logical_Router")?;
+        let nats = self.rows.tables.get("NAT")?;
         for router in routers.values() {
             let name = router.get("name").and_then(Value::as_str).unwrap_or("?");
             for nat in items(router.get("nat")) {
@@ -151,7 +110,7 @@ impl Journal {
 
     /// Whether a row translates what is sent to an address.
     fn is_met(&self, nat: &Row, to: IpAddr) -> bool {
-        let sets = self.tables.get("Address_Set");
+        let sets = self.rows.tables.get("Address_Set");
         let set_holds = |row: &Row| {
             let mut all = items(row.get("addresses")).into_iter();
             all.any(|address| holds(&address, to))
@@ -201,58 +160,10 @@ fn pairs(pods: &[IpAddr]) -> impl Iterator<Item = (IpAddr, IpAddr)> + '_ {
     })
 }
 
-/// The items of a value: of a set, or the one that it is.
-fn items(value: Option<&Value>) -> Vec<String> {
-    let Some(value) = value else {
-        return Vec::new();
-    };
-    // A reference is a pair of a word and the uuid.
-    let text = |item: &Value| {
-        let item = item.get(1).unwrap_or(item);
-        item.as_str().unwrap().to_owned()
-    };
-    match value.as_array().map(Vec::as_slice) {
-        Some([kind, Value::Array(all)]) if kind == "set" => all.iter().map(text).collect(),
-        _ => vec![text(value)],
-    }
-}
-
-/// A set without what it has in common with the difference, and with the rest of that.
-fn toggled(before: &Value, difference: &Value) -> Value {
-    let list = |value: &Value| -> Vec<Value> {
-        match value.as_array().map(Vec::as_slice) {
-            Some([kind, Value::Array(all)]) if kind == "set" => all.clone(),
-            _ => vec![value.clone()],
-        }
-    };
-    let (before, difference) = (list(before), list(difference));
-    let stays = before.iter().filter(|item| !difference.contains(item));
-    let comes = difference.iter().filter(|item| !before.contains(item));
-    json!(["set", stays.chain(comes).collect::<Vec<_>>()])
-}
-
-/// A map without the pairs that the difference has, too, and with the others of those.
-fn mapped(before: &Value, difference: &Value) -> Value {
-    let list = |value: &Value| {
-        value
-            .pointer("/1")
-            .and_then(Value::as_array)
-            .cloned()
-            .unwrap()
-    };
-    let mut pairs = list(before);
-    for pair in list(difference) {
-        let at = pairs.iter().position(|own| own == &pair);
-        pairs.retain(|own| own.get(0) != pair.get(0));
-        if at.is_none() {
-            pairs.push(pair);
-        }
-    }
-    json!(["map", pairs])
-}
-
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

@@ -87,13 +87,27 @@ impl ApiServer {
         Self::start_auditing(tools, OF_NODES)
     }
 
-    /// The same with what was sent of every write in the audit log.
+    /// Starts both processes and waits until the server is ready; nothing is installed.
+    #[must_use]
+    pub fn start_empty(tools: PathBuf) -> Self {
+        Self::start_bare(tools, OF_NODES)
+    }
+
+    /// As `start`, with what was sent of every write in the audit log.
     #[must_use]
     pub fn start_recording(tools: PathBuf) -> Self {
         Self::start_auditing(tools, OF_ALL)
     }
 
     fn start_auditing(tools: PathBuf, bodies: &'static str) -> Self {
+        let server = Self::start_bare(tools, bodies);
+        let overlay = top().join("manifests/overlays/standalone");
+        let overlay = overlay.to_str().unwrap().to_owned();
+        server.kubectl(&["apply", "--server-side", "-k", &overlay]);
+        server
+    }
+
+    fn start_bare(tools: PathBuf, bodies: &'static str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let port = free_port();
         let mut server = Self {
@@ -107,10 +121,6 @@ impl ApiServer {
         server.write_files();
         server.spawn_all();
         server.wait_ready();
-        let overlay = top().join("manifests/overlays/standalone");
-        // The CRDs have to be known before the rest is applied, so twice is what a person would do too.
-        let overlay = overlay.to_str().unwrap().to_owned();
-        server.kubectl(&["apply", "--server-side", "-k", &overlay]);
         server
     }
 

@@ -26,11 +26,19 @@ pub(crate) const USERS: &str = "system:serviceaccount:noverlay-system:";
 /// The API server's port.
 pub(crate) const PORT: u16 = 6443;
 
-/// Writes are logged with the user's name, those to our own kinds with what was sent; reads are not, there are too many.
+/// Writes are logged with the user's name, those to our own kinds with what was sent; of reads our daemons' alone.
 const AUDIT_POLICY: &str = r#"{"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"],
  "rules": [{"level": "Request", "verbs": ["create", "update", "patch"], "resources": [{"group": "noverlay.io"}]},
-  {"level": "Metadata", "verbs": ["create", "update", "patch", "delete", "deletecollection"]}, {"level": "None"}]}
+  {"level": "Metadata", "verbs": ["create", "update", "patch", "delete", "deletecollection"]},
+  {"level": "Metadata", "verbs": ["get", "list", "watch"], "userGroups": ["system:serviceaccounts:noverlay-system"]},
+  {"level": "None"}]}
 "#;
+
+/// Whether an event of the audit log is no write.
+pub(crate) fn is_read(event: &serde_json::Value) -> bool {
+    let verb = event.get("verb").and_then(serde_json::Value::as_str);
+    verb.is_some_and(|verb| ["get", "list", "watch"].contains(&verb))
+}
 
 /// Where the audit log is.
 pub(crate) fn audit_log(lab: &Lab) -> PathBuf {
@@ -200,4 +208,16 @@ pub(crate) fn kubectl(lab: &Lab) -> crate::run::Tool {
 pub(crate) fn get(lab: &Lab, path: &str) -> Result<serde_json::Value> {
     let answer = kubectl(lab).args(["get", "--raw", path]).run()?;
     serde_json::from_str(&answer).with_context(|| format!("answer to {path}"))
+}
+
+/// Applies objects as the cluster's admin, or deletes them.
+pub(crate) fn set_objects(lab: &Lab, objects: &[serde_json::Value], exist: bool) -> Result<()> {
+    let verb = if exist {
+        "apply"
+    } else {
+        "delete --ignore-not-found"
+    };
+    let list = serde_json::json!({"apiVersion": "v1", "kind": "List", "items": objects});
+    let command = kubectl(lab).words(verb).words("-f -");
+    command.input(list.to_string()).run().map(drop)
 }

@@ -7,6 +7,7 @@
 //! Invariant: what was there at the handover is what the process keeps. Not here: what real
 //! OVN-Kubernetes does otherwise; this is not it.
 
+pub(crate) mod access;
 pub(crate) mod found;
 pub(crate) mod player;
 pub(crate) mod survival;
@@ -37,7 +38,7 @@ pub(crate) const KEEPER: &str = "ovnkube-imitation";
 /// Our marker of rows.
 const OWNER: &str = "noverlay.io/owner";
 /// How long a change of all nodes may take; in an emulated machine several reloads of FRR, a minute each.
-fn patience() -> Duration {
+pub(crate) fn patience() -> Duration {
     Duration::from_secs(if slower() > 1 { 400 } else { 90 })
 }
 /// Tables that have rows of a topology.

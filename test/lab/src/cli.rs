@@ -128,7 +128,7 @@ enum Cmd {
     /// comes back, an uplink is cut, zebra and bgpd are ended in good order, the fabric gets
     /// route reflectors and becomes a mesh again, with topology `auto` nodes join and leave until
     /// both have happened, the link of a router is cut, a route reflector dies, is cut off and
-    /// is drained, outbound SNAT is switched, agents and ovn-controllers start again, networks come and go; beside an imitation of OVN-Kubernetes the way past its tunnels comes, goes and is broken (--only).
+    /// is drained, outbound SNAT is switched, agents and ovn-controllers start again, networks come and go, each component is killed and comes back while all others go on; beside an imitation of OVN-Kubernetes the way past its tunnels comes, goes and is broken (--only).
     Failover {
         /// Only one of them.
         #[arg(long, value_parser = failover::NAMES)]
@@ -157,6 +157,9 @@ enum Cmd {
     /// Adds foreign rows, rules and routes beside those of the imitation of OVN-Kubernetes, changes and deletes some of its own, and
     /// compares what becomes of each with what was recorded of OVN-Kubernetes.
     CheckImitation,
+    /// Beside OVN-Kubernetes or its imitation: who reaches pods, and with which source address, in the tunnels, past them and as an
+    /// advertised overlay; with Services, a NetworkPolicy and an EgressIP. Of the networks of users where the lab has any.
+    CheckAccess,
     /// kubectl as the cluster's admin.
     Kubectl {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -323,10 +326,8 @@ pub(crate) fn run() -> Result<bool> {
             steps.say(&format!("every node has followed: transport {transport}"));
             Ok(true)
         }
-        Cmd::CheckImitation => {
-            let _lock = lock(&name)?;
-            beside::survival::demonstrate(&Lab::running(&name)?)
-        }
+        Cmd::CheckImitation => locked(&name, beside::survival::demonstrate),
+        Cmd::CheckAccess => locked(&name, beside::access::check),
         Cmd::Kubectl { arguments } => kubectl(&Lab::running(&name)?, &arguments),
         Cmd::Noverlay { arguments } => noverlay(&Lab::running(&name)?, &arguments),
         Cmd::Exec { node, command } => exec(&Lab::running(&name)?, &node, &command),
@@ -381,8 +382,10 @@ fn places() -> Result<Places> {
         Some(folder) => PathBuf::from(folder),
         None => own_folder()?,
     };
+    let images = std::env::var_os("NOVERLAY_IMAGES");
     Ok(Places {
         daemons,
+        images: images.map(|folder| PathBuf::from(folder).join("root")),
         tools: variable("NOVERLAY_TOOLS_DIR")?,
         manifests: variable("NOVERLAY_MANIFESTS")?,
     })
@@ -416,6 +419,12 @@ fn noverlay(lab: &Lab, arguments: &[String]) -> Result<bool> {
         .env("KUBECONFIG", kubeconfig_of(lab, "noverlay-view"))
         .exec();
     Err(error).with_context(|| text(&program))
+}
+
+/// Does something with a lab that nobody else is at work on.
+fn locked(name: &str, job: fn(&Lab) -> Result<bool>) -> Result<bool> {
+    let _lock = lock(name)?;
+    job(&Lab::running(name)?)
 }
 
 fn exec(lab: &Lab, node: &str, command: &[String]) -> Result<bool> {

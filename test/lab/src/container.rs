@@ -2,30 +2,34 @@
 //!
 //! In: a pod template as the API server holds it, and what the node puts in its place
 //! (names, folders). Out: a [`Container`], and the process that becomes it: a root of
-//! its own with this machine's programs as the image, only the mounts that the template
-//! names, its user, its capabilities. Invariant: a field that says something about
+//! its own with an image as `hack/image` makes it, or with this machine's programs in its
+//! place, only the mounts that the template names, its user, its capabilities. Invariant: a field that says something about
 //! rights and that is not understood here is an error, so that the manifests cannot say
 //! what no test has seen. Not here: the engine's seccomp filter and its devices.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::symlink;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
+use caps::CapSet;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
-use nix::unistd::pivot_root;
+use nix::sys::prctl::set_no_new_privs;
+use nix::unistd::{Gid, Uid, pivot_root, setgroups, setresgid, setresuid};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// Where the image has our program.
+/// Where there is no image: our program.
 const PROGRAMS: &str = "/noverlay/bin";
+/// Where an image has its programs, and the folders that programs are looked for in: `Env` of its configuration.
+const IN_IMAGE: (&str, &str) = ("/usr/bin", "/usr/sbin:/usr/bin");
 /// Where a pod finds its account (facts of Kubernetes: the admission of ServiceAccounts).
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-/// What of this machine is the image: what a Debian image with FRR, Open vSwitch and python3 has.
-const IMAGE: [&str; 17] = [
+/// What of this machine is there, where there is no image: what a Debian image with FRR, Open vSwitch and python3 has.
+const MACHINE: [&str; 14] = [
     "/usr",
     "/bin",
     "/sbin",
@@ -41,10 +45,9 @@ const IMAGE: [&str; 17] = [
     "/etc/security",
     "/etc/shadow",
     "/etc/login.defs",
-    "/dev/null",
-    "/dev/zero",
-    "/dev/urandom",
 ];
+/// What each container has of this machine.
+const DEVICES: [&str; 3] = ["/dev/null", "/dev/zero", "/dev/urandom"];
 
 /// A folder of the node that the container sees.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +63,9 @@ pub(crate) struct Mount {
 /// One container.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Container {
+    /// Folder of its image; `None`: this machine's programs.
+    #[serde(default)]
+    pub(crate) image: Option<PathBuf>,
     /// Its program on this machine.
     pub(crate) program: PathBuf,
     /// Its program's arguments.
@@ -87,6 +93,8 @@ pub(crate) struct Container {
 pub(crate) struct Surroundings {
     /// Folder of our programs.
     pub(crate) programs: PathBuf,
+    /// Folder of images, by their names; `None`: this machine's programs are in their place.
+    pub(crate) images: Option<PathBuf>,
     /// Values of `fieldRef`, by path.
     pub(crate) fields: BTreeMap<&'static str, String>,
     /// The folder of a ConfigMap's files.
@@ -118,19 +126,26 @@ impl Container {
         let rights = rights(spec, container)?;
         let mut command = list(container.get("command")).iter().map(Value::as_str);
         let program = command.next().flatten().context("command is empty")?;
+        let image = image(container, around)?;
+        let programs = image.as_ref().map_or_else(
+            || around.programs.clone(),
+            |root| under(root, Path::new(IN_IMAGE.0)),
+        );
+        let path = match image {
+            Some(_) => IN_IMAGE.1.to_owned(),
+            None => format!("{PROGRAMS}:/usr/sbin:/usr/bin:/sbin:/bin"),
+        };
         let mut env = environment(container, around)?;
         let arguments: Option<Vec<String>> = command.map(|w| Some(filled(w?, &env))).collect();
         let (host, port) = &around.server;
         env.extend([
-            (
-                "PATH".to_owned(),
-                format!("{PROGRAMS}:/usr/sbin:/usr/bin:/sbin:/bin"),
-            ),
+            ("PATH".to_owned(), path),
             ("KUBERNETES_SERVICE_HOST".to_owned(), host.clone()),
             ("KUBERNETES_SERVICE_PORT".to_owned(), port.to_string()),
         ]);
         Ok(Self {
-            program: around.programs.join(program),
+            program: programs.join(program),
+            image,
             arguments: arguments.context("command: a word is no text")?,
             env,
             mounts: mounts(spec, container, around)?,
@@ -142,35 +157,63 @@ impl Container {
     pub(crate) fn run(&self, root: &Path) -> Result<()> {
         self.enter(root).context("the container's root")?;
         let name = self.program.file_name().context("program")?;
-        let capabilities: Vec<String> = self
-            .capabilities
-            .iter()
-            .map(|name| format!("+{}", name.to_lowercase()))
-            .collect();
-        let bounding = [vec!["-all".to_owned()], capabilities].concat().join(",");
-        let mut command = Command::new("setpriv");
-        command
+        let programs = self.image.as_ref().map_or(PROGRAMS, |_| IN_IMAGE.0);
+        self.drop_rights().context("the container's rights")?;
+        let error = Command::new(Path::new(programs).join(name))
             .env_clear()
             .envs(&self.env)
             .current_dir("/")
-            .args(["--reuid", &self.uid.to_string()])
-            .args(["--regid", &self.gid.to_string()])
-            .args(["--inh-caps=-all", &format!("--bounding-set={bounding}")]);
-        if self.groups.is_empty() {
-            command.arg("--clear-groups");
-        } else {
-            let groups: Vec<String> = self.groups.iter().map(u64::to_string).collect();
-            command.args(["--groups", &groups.join(",")]);
-        }
-        if self.no_new_privileges {
-            command.arg("--no-new-privs");
-        }
-        let error = command
-            .arg("--")
-            .arg(Path::new(PROGRAMS).join(name))
             .args(&self.arguments)
             .exec();
-        Err(error).context("starting setpriv")
+        Err(error).with_context(|| format!("starting {}", self.program.display()))
+    }
+
+    /// Leaves what the template does not give; the program that is started then has the rest.
+    fn drop_rights(&self) -> Result<()> {
+        let kept: BTreeSet<String> = self
+            .capabilities
+            .iter()
+            .map(|name| format!("CAP_{name}"))
+            .collect();
+        let known = caps::runtime::thread_all_supported();
+        let names: BTreeSet<String> = known.iter().map(ToString::to_string).collect();
+        if let Some(name) = kept.difference(&names).next() {
+            bail!("{name}: the kernel has no such capability");
+        }
+        for capability in known {
+            if !kept.contains(&capability.to_string()) {
+                caps::drop(None, CapSet::Bounding, capability)?;
+            }
+        }
+        caps::clear(None, CapSet::Inheritable)?;
+        let number = |id: u64| u32::try_from(id).context("a user or group");
+        let groups: Result<Vec<Gid>> = self
+            .groups
+            .iter()
+            .map(|group| number(*group).map(Gid::from_raw))
+            .collect();
+        setgroups(&groups?)?;
+        let (uid, gid) = (
+            Uid::from_raw(number(self.uid)?),
+            Gid::from_raw(number(self.gid)?),
+        );
+        setresgid(gid, gid, gid)?;
+        setresuid(uid, uid, uid)?;
+        if self.no_new_privileges {
+            set_no_new_privs()?;
+        }
+        Ok(())
+    }
+
+    /// This machine's programs in the place of an image.
+    fn put_machine(&self, root: &Path) -> Result<()> {
+        std::fs::create_dir_all(root.join("etc"))?;
+        for path in MACHINE.map(Path::new).into_iter().filter(|p| p.exists()) {
+            put(path, &under(root, path))?;
+        }
+        let name = self.program.file_name().context("program")?;
+        let to = under(root, Path::new(PROGRAMS)).join(name);
+        bind(&self.program, &to, true)
     }
 
     /// Makes the root and enters it.
@@ -180,20 +223,13 @@ impl Container {
         mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none)?;
         std::fs::create_dir_all(root)?;
         memory(root)?;
-        for path in IMAGE.map(Path::new).into_iter().filter(|p| p.exists()) {
-            let to = under(root, path);
-            if path.is_symlink() {
-                symlink(std::fs::read_link(path)?, &to)?;
-            } else {
-                bind(path, &to, !path.starts_with("/dev"))?;
-            }
+        match &self.image {
+            Some(image) => put_image(image, root)?,
+            None => self.put_machine(root)?,
         }
-        let name = self.program.file_name().context("program")?;
-        bind(
-            &self.program,
-            &under(root, Path::new(PROGRAMS)).join(name),
-            true,
-        )?;
+        for device in DEVICES.map(Path::new) {
+            bind(device, &under(root, device), false)?;
+        }
         // Engines make these in every container.
         for (name, to) in [
             ("fd", ""),
@@ -207,9 +243,11 @@ impl Container {
         // As engines do: a container without `privileged` cannot set the kernel's knobs.
         bind(Path::new("/proc/sys"), &root.join("proc/sys"), true)?;
         bind(Path::new("/sys"), &root.join("sys"), true)?;
-        std::fs::create_dir_all(root.join("var"))?;
         std::fs::create_dir_all(root.join("run"))?;
-        symlink("../run", root.join("var/run"))?;
+        if !root.join("var/run").is_symlink() {
+            std::fs::create_dir_all(root.join("var"))?;
+            symlink("../run", root.join("var/run"))?;
+        }
         for Mount {
             from,
             to,
@@ -234,6 +272,49 @@ impl Container {
         }
         Ok(())
     }
+}
+
+/// Folder of a container's image, by the last part of its name.
+fn image(container: &Map<String, Value>, around: &Surroundings) -> Result<Option<PathBuf>> {
+    let Some(images) = &around.images else {
+        return Ok(None);
+    };
+    let name = container.get("image").and_then(Value::as_str);
+    let name = name.context("image is missing")?;
+    let last = name.rsplit('/').next().unwrap_or(name);
+    let folder = images.join(last.split([':', '@']).next().unwrap_or(last));
+    if !folder.is_dir() {
+        bail!("image {name}: there is no folder {}", folder.display());
+    }
+    Ok(Some(folder))
+}
+
+/// The image's files; what is in folders of its own there that others are put into is taken one by one.
+fn put_image(image: &Path, root: &Path) -> Result<()> {
+    let entries = |folder: &Path| -> Result<Vec<PathBuf>> {
+        let all = std::fs::read_dir(folder)?.map(|entry| Ok(entry?.path()));
+        all.collect()
+    };
+    let shared = ["etc", "var", "run", "dev", "proc", "sys", "tmp"].map(|name| image.join(name));
+    let mut paths = entries(image)?;
+    paths.retain(|path| !shared.contains(path));
+    for folder in shared.iter().filter(|folder| folder.is_dir()) {
+        std::fs::create_dir_all(root.join(folder.strip_prefix(image)?))?;
+        paths.extend(entries(folder)?);
+    }
+    for path in paths {
+        put(&path, &root.join(path.strip_prefix(image)?))?;
+    }
+    Ok(())
+}
+
+/// The same file, folder or link.
+fn put(from: &Path, to: &Path) -> Result<()> {
+    if from.is_symlink() {
+        symlink(std::fs::read_link(from)?, to)?;
+        return Ok(());
+    }
+    bind(from, to, true)
 }
 
 /// Who a container is and what it may; everything else is empty.
@@ -281,6 +362,7 @@ fn rights(spec: &Map<String, Value>, container: &Map<String, Value>) -> Result<C
     }
     let groups = list(pod.get("supplementalGroups"));
     Ok(Container {
+        image: None,
         program: PathBuf::new(),
         arguments: Vec::new(),
         env: BTreeMap::new(),

@@ -6,7 +6,10 @@
 //! the configuration file, and where a node has the folders that the manifests name.
 
 use std::collections::BTreeMap;
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
@@ -15,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::apiserver::{ACCOUNTS, PORT, get};
 use crate::container::{Container, Surroundings};
 use crate::frr_k8s;
+use crate::netns::inside;
 use crate::node::pki;
 use crate::objects::account;
 use crate::process::{self, Start};
@@ -171,6 +175,10 @@ impl Outward {
 
 /// Identities of the two managers.
 pub(crate) const MANAGERS: [&str; 2] = ["cm-a", "cm-b"];
+/// Where they serve readiness and metrics.
+const MANAGER_PORTS: [u16; 2] = [9103, 9104];
+/// Our daemons of a node, and where they do.
+const AGENTS: [(&str, u16); 2] = [("node-agent", 9101), ("frr-agent", 9102)];
 
 /// Are all programs there that this lab is to run?
 pub(crate) fn check(lab: &Lab) -> Result<()> {
@@ -216,7 +224,7 @@ pub(crate) fn configure_node_agent(lab: &Lab, node: &Node) -> Result<()> {
 }
 
 fn managers() -> impl Iterator<Item = Spec<'static>> {
-    MANAGERS.iter().zip([9103, 9104]).map(|(name, port)| Spec {
+    MANAGERS.iter().zip(MANAGER_PORTS).map(|(name, port)| Spec {
         node: "underlay",
         name,
         program: "cluster-manager",
@@ -251,7 +259,7 @@ pub(crate) fn start_node_agent(lab: &Lab, node: &Node) -> Result<()> {
 }
 
 fn agents(node: &Node) -> impl Iterator<Item = Spec<'_>> {
-    let all = [("node-agent", 9101), ("frr-agent", 9102)].into_iter();
+    let all = AGENTS.into_iter();
     all.map(|(program, port)| Spec {
         node: &node.name,
         name: program,
@@ -311,6 +319,7 @@ fn container(lab: &Lab, spec: &Spec<'_>) -> Result<Container> {
     let user = user.and_then(serde_json::Value::as_str);
     let around = Surroundings {
         programs: lab.places.daemons.clone(),
+        images: lab.places.images.clone(),
         fields: BTreeMap::from([
             ("spec.nodeName", spec.node.to_owned()),
             ("metadata.name", spec.name.to_owned()),
@@ -335,6 +344,36 @@ fn host(lab: &Lab, node: &str) -> BTreeMap<&'static str, PathBuf> {
         ("/var/run/frr", frr.clone()),
         ("/etc/frr", frr),
     ])
+}
+
+/// What each of our daemons of a node, or of the underlay, answers to a path (`/readyz`, `/metrics`); `None` where it answers nothing.
+pub(crate) fn answers(lab: &Lab, node: &str, path: &str) -> Vec<(&'static str, Option<String>)> {
+    let all: Vec<(&str, u16)> = match node {
+        "underlay" => MANAGERS.into_iter().zip(MANAGER_PORTS).collect(),
+        _ => AGENTS.into(),
+    };
+    each(&all, |(daemon, port)| {
+        let said = inside(&lab.namespace(node), || {
+            let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, *port))?;
+            stream.set_read_timeout(Some(Duration::from_secs(2)))?;
+            stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
+            let mut answer = String::new();
+            stream.read_to_string(&mut answer)?;
+            Ok(answer)
+        });
+        let body = said.ok().and_then(|answer| {
+            let (_, body) = answer.split_once("\r\n\r\n")?;
+            Some(body.trim().to_owned())
+        });
+        (*daemon, body)
+    })
+}
+
+/// Those of our daemons of a node, or of the underlay, that are not ready, and what they say of it.
+pub(crate) fn not_ready(lab: &Lab, node: &str) -> Vec<(&'static str, String)> {
+    let said = answers(lab, node, "/readyz").into_iter();
+    let said = said.map(|(daemon, said)| (daemon, said.unwrap_or_else(|| "no answer".to_owned())));
+    said.filter(|(_, said)| said != "ok").collect()
 }
 
 /// Becomes the container that a file describes.

@@ -22,7 +22,11 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// Starts a server in a namespace; it ends with this process. It is bound to its
 /// address: a host would answer from another one that lies nearer to the client.
 pub(crate) fn serve(namespace: &str, address: IpAddr) -> Result<()> {
-    let at = (address, PORT);
+    serve_at(namespace, SocketAddr::new(address, PORT))
+}
+
+/// The same at another port.
+pub(crate) fn serve_at(namespace: &str, at: SocketAddr) -> Result<()> {
     let sockets = inside(namespace, || {
         Ok((TcpListener::bind(at)?, UdpSocket::bind(at)?))
     });

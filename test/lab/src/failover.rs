@@ -8,7 +8,11 @@
 mod auto;
 mod beside;
 mod change;
+mod churn;
+mod components;
 mod frr_stop;
+mod outages;
+mod outside;
 mod pinger;
 mod reflector;
 mod router;
@@ -30,6 +34,7 @@ use crate::reach::{attached, unreached};
 use crate::run::{now, tell, until};
 use crate::state::{Lab, Node};
 
+pub(crate) use change::again;
 use pinger::Pinger;
 use watch::{Gaps, Side, Watch};
 
@@ -52,9 +57,10 @@ pub(crate) enum What {
 }
 
 /// Names on the command line. All but the first two take their time and have to be asked for.
-pub(crate) const NAMES: [&str; 10] = [
+pub(crate) const NAMES: [&str; 12] = [
     "bgpd",
     "cut",
+    "components",
     "frr-stop",
     "change",
     "topology",
@@ -63,6 +69,7 @@ pub(crate) const NAMES: [&str; 10] = [
     "reflector",
     "beside",
     "beside-users",
+    "beside-outages",
 ];
 
 /// How long pods may take to reach each other before anything is broken.
@@ -115,20 +122,16 @@ pub(crate) fn demonstrate(
         return frr_stop::demonstrate(lab, node, stops.rounds, stops.routes);
     }
     watched(lab)?;
-    if only == Some("change") {
-        return change::demonstrate(lab);
-    }
-    if only == Some("beside") || only == Some("beside-users") {
-        return beside::demonstrate(lab, node, only == Some("beside-users"));
-    }
-    if only == Some("topology") {
-        return topology::demonstrate(lab);
-    }
-    if only == Some("auto") {
-        return auto::demonstrate(lab);
-    }
-    if only == Some("reflector") {
-        return reflector::demonstrate(lab);
+    match only {
+        Some("components") => return components::demonstrate(lab, node),
+        Some("change") => return change::demonstrate(lab),
+        Some("beside") => return beside::demonstrate(lab, node, false),
+        Some("beside-users") => return beside::demonstrate(lab, node, true),
+        Some("beside-outages") => return outages::demonstrate(lab, node),
+        Some("topology") => return topology::demonstrate(lab),
+        Some("auto") => return auto::demonstrate(lab),
+        Some("reflector") => return reflector::demonstrate(lab),
+        _ => {}
     }
     let wanted = |what: What| match what {
         What::Bgpd => only.is_none_or(|name| name == "bgpd"),

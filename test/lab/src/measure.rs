@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
-use crate::apiserver::{USERS, audit_log};
+use crate::apiserver::{USERS, audit_log, is_read};
 use crate::process::{Record, records};
 use crate::run::{tell, tool};
 use crate::state::{Lab, text};
@@ -111,6 +111,7 @@ fn writes(lab: &Lab) -> Result<Vec<Vec<String>>> {
     for event in log
         .lines()
         .filter_map(|line| serde_json::from_str::<Value>(line).ok())
+        .filter(|event| !is_read(event))
     {
         let part = |path: &str| {
             let value = event.pointer(path).and_then(Value::as_str);

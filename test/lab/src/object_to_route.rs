@@ -6,6 +6,7 @@
 //! and BGP with zebra. Foreign clocks only: the API server's audit log, the time of
 //! frr.conf, bgpd's own table, `ip monitor`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
@@ -26,9 +27,10 @@ use crate::state::{Lab, Node};
 use crate::status::aligned;
 
 /// Path of the objects in the namespace that appliers read.
-const PATH: &str = "/apis/frrk8s.metallb.io/v1beta1/namespaces/frr-k8s-system/frrconfigurations";
+pub(crate) const PATH: &str =
+    "/apis/frrk8s.metallb.io/v1beta1/namespaces/frr-k8s-system/frrconfigurations";
 /// Name of the object that is created.
-const NAME: &str = "lab-object-to-route";
+pub(crate) const NAME: &str = "lab-object-to-route";
 /// How long one route may take.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Rest between two runs, so that no applier still counts the last one's changes together with the next.
@@ -139,7 +141,7 @@ fn one(
 }
 
 /// A prefix of the nodes' length, from the end of the cluster subnet: what peers accept, and no node has.
-fn unused(lab: &Lab, number: usize) -> Result<Ipv4Net> {
+pub(crate) fn unused(lab: &Lab, number: usize) -> Result<Ipv4Net> {
     let (subnet, host_prefix) = lab.values.default_network()?.ipv4_range()?;
     let subnets: Vec<Ipv4Net> = subnet.subnets(host_prefix)?.collect();
     let index = subnets.len().checked_sub(1 + number % 50);
@@ -147,37 +149,55 @@ fn unused(lab: &Lab, number: usize) -> Result<Ipv4Net> {
     prefix.context("the cluster subnet is too small")
 }
 
-/// What the node has already, with the prefix in place of its own.
-fn object(lab: &Lab, node: &Node, prefix: Ipv4Net) -> Result<Value> {
+/// One that lets a node announce the prefix to the nodes that it has as neighbors already, whoever's objects say so.
+pub(crate) fn object(lab: &Lab, node: &Node, prefix: Ipv4Net) -> Result<Value> {
     let list = get(lab, PATH)?;
-    let selects = |object: &&Value| {
-        let label = object.pointer("/spec/nodeSelector/matchLabels/kubernetes.io~1hostname");
-        label.and_then(Value::as_str) == Some(&node.name)
-    };
-    let found = items(&list).iter().find(selects);
-    let found = found.with_context(|| format!("no FRRConfiguration selects {}", node.name))?;
-    let mut bgp = found.pointer("/spec/bgp").cloned().unwrap_or(Value::Null);
-    let routers = bgp.get_mut("routers").and_then(Value::as_array_mut);
-    for router in routers.into_iter().flatten() {
-        let neighbors = router.get_mut("neighbors").and_then(Value::as_array_mut);
-        for neighbor in neighbors
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_object_mut)
-        {
-            neighbor.remove("toReceive");
-            let allowed = json!({"allowed": {"mode": "filtered", "prefixes": [prefix]}});
-            neighbor.insert("toAdvertise".to_owned(), allowed);
-        }
-        if let Some(router) = router.as_object_mut() {
-            router.insert("prefixes".to_owned(), json!([prefix]));
+    let others: BTreeSet<String> = (lab.nodes.iter())
+        .filter(|other| *other != node)
+        .map(|other| lab.address(other).to_string())
+        .collect();
+    let profiles = items(&list)
+        .iter()
+        .find_map(|object| object.pointer("/spec/bgp/bfdProfiles"));
+    let mut neighbors = BTreeMap::new();
+    for router in items(&list)
+        .iter()
+        .flat_map(|object| array(object, "/spec/bgp/routers"))
+    {
+        for neighbor in array(router, "/neighbors") {
+            let address = neighbor.get("address").and_then(Value::as_str);
+            let Some(address) = address.filter(|address| others.contains(*address)) else {
+                continue;
+            };
+            let mut neighbor = neighbor.clone();
+            if let Some(neighbor) = neighbor.as_object_mut() {
+                neighbor.remove("toReceive");
+                let allowed = json!({"allowed": {"mode": "filtered", "prefixes": [prefix]}});
+                neighbor.insert("toAdvertise".to_owned(), allowed);
+            }
+            neighbors.insert(address.to_owned(), neighbor);
         }
     }
+    if neighbors.is_empty() {
+        bail!("no FRRConfiguration gives a node another one as a neighbor");
+    }
+    let neighbors: Vec<Value> = neighbors.into_values().collect();
     Ok(json!({
         "apiVersion": "frrk8s.metallb.io/v1beta1", "kind": "FRRConfiguration",
         "metadata": {"name": NAME, "namespace": "frr-k8s-system"},
-        "spec": {"nodeSelector": found.pointer("/spec/nodeSelector"), "bgp": bgp},
+        "spec": {
+            "nodeSelector": {"matchLabels": {"kubernetes.io/hostname": node.name}},
+            "bgp": {
+                "bfdProfiles": profiles.cloned().unwrap_or(json!([])),
+                "routers": [{"asn": lab.values.as_number, "prefixes": [prefix], "neighbors": neighbors}],
+            },
+        },
     }))
+}
+
+fn array<'a>(value: &'a Value, path: &str) -> &'a [Value] {
+    let found = value.pointer(path).and_then(Value::as_array);
+    found.map_or(&[], Vec::as_slice)
 }
 
 fn remove(lab: &Lab) -> Result<()> {

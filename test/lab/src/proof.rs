@@ -4,6 +4,7 @@
 //! one that fails what was expected, what was seen, and at which layer the path from
 //! object to packet is broken. Everything is read with foreign tools.
 
+mod beside;
 mod bulk;
 mod capture;
 pub(crate) mod diagnose;
@@ -149,7 +150,7 @@ const LINES: [Line; 9] = [
     ),
     (4, "10 MB of TCP arrive whole, each way", bulk::whole),
     (
-        ROWS,
+        5,
         "OVN has one route per remote subnet, no transit switch, and the exempting SNAT row (beside OVN-Kubernetes: the policy, and the remote subnets in its sets)",
         rows::right,
     ),
@@ -165,7 +166,7 @@ const LINES: [Line; 9] = [
     ),
     (
         8,
-        "a withdrawn subnet is unreachable within 2 s, and back as it was",
+        "a withdrawn subnet is unreachable within 2 s (beside OVN-Kubernetes: reached by the tunnels), and back as it was",
         withdraw::and_restore,
     ),
     (
@@ -177,9 +178,6 @@ const LINES: [Line; 9] = [
 
 /// The line that only a lab with networks of users has.
 const NETWORKS: u8 = 9;
-
-/// The line of rows; beside OVN-Kubernetes it speaks of others.
-const ROWS: u8 = 5;
 
 /// The line of a quiet time.
 const QUIET: u8 = 7;
@@ -250,8 +248,7 @@ pub(crate) fn prove(lab: &mut Lab, wanted: &Wanted) -> Result<bool> {
 
 /// Why a line says nothing of this lab.
 fn left_out(lab: &Lab, number: u8) -> Option<&'static str> {
-    let is_beside = number == ROWS && lab.is_steered();
-    if ROUTED.contains(&number) && lab.outward.is_overlay() && !is_beside {
+    if ROUTED.contains(&number) && lab.outward.is_overlay() && !lab.is_steered() {
         return Some("of networks without an overlay");
     }
     let writes = number == QUIET && lab.ovn_kubernetes.is_some();

@@ -165,14 +165,24 @@ pub(crate) fn until<T>(
 ) -> Option<T> {
     let start = now();
     loop {
+        let asked = now();
         if let Some(answer) = ask() {
             return Some(answer);
         }
         if start.elapsed() >= limit {
             return None;
         }
-        std::thread::sleep(pause);
+        rest(pause, asked.elapsed());
     }
+}
+
+/// Sleeps between two looks, of which the last took so long. On an emulated machine one kubectl takes seconds, and looking must not
+/// starve what is waited for.
+pub(crate) fn rest(pause: Duration, took: Duration) {
+    let share = took
+        .saturating_mul(slower() - 1)
+        .min(Duration::from_secs(15));
+    std::thread::sleep(pause.max(share));
 }
 
 /// Runs one job per item at the same time and gives the results in order.

@@ -97,6 +97,9 @@ impl PodAddress {
 pub(crate) struct Places {
     /// Folder of cluster-manager, node-agent and frr-agent.
     pub(crate) daemons: PathBuf,
+    /// Folder of images' root file systems, as `hack/image` makes them; `None`: daemons run with this machine's programs.
+    #[serde(default)]
+    pub(crate) images: Option<PathBuf>,
     /// Folder of etcd, kube-apiserver and kubectl.
     pub(crate) tools: PathBuf,
     /// Kustomize folder with CRDs, roles and namespaces.

@@ -102,6 +102,7 @@ fn wanted() -> Ruleset {
         table: model::nft::Table::Shared,
         sets: sets(),
         chains: chains.map(|(name, chain)| (name.to_owned(), chain)).into(),
+        ..Ruleset::default()
     }
 }
 
@@ -379,6 +380,20 @@ fn mk_user_view() -> View {
     view
 }
 
+/// All rules between pods and the outside, or none.
+fn advertised(mut view: testkit::View, is_so: bool) -> Ruleset {
+    use plan_node::beside::external::{External, internal, ruleset};
+    view.share.network.transport = model::network::Transport::Geneve;
+    let snapshot = testkit::mk_snapshot(&view.node, std::slice::from_ref(&view.share));
+    let external = External {
+        ingress: is_so,
+        own_addresses: is_so,
+        masquerade: true,
+        internal: &internal(&snapshot),
+    };
+    ruleset(view.get(), external)
+}
+
 /// The table that is wholly ours, beside one of somebody else: it comes, is put right, and goes as a whole.
 #[test]
 fn a_table_of_our_own_comes_and_goes_as_a_whole() {
@@ -395,14 +410,17 @@ fn a_table_of_our_own_comes_and_goes_as_a_whole() {
         let mut view = mk_dual_view(1);
         // Longer than the management port's name, and behind it in the alphabet.
         view.node.gateway.bridge = "physbr-external".to_owned();
-        let mut wanted = plan_node::beside::host::ruleset(view.get(), &[], true);
+        let mut wanted = plan_node::beside::host::ruleset(view.get(), &[]);
         let mut red = mk_user_view();
         red.node
             .gateway
             .bridge
             .clone_from(&view.node.gateway.bridge);
         let uplinks = ["physbr-red".to_owned()];
-        wanted.extend(plan_node::beside::host::ruleset(red.get(), &uplinks, true));
+        wanted.extend(plan_node::beside::host::ruleset(red.get(), &uplinks));
+        for view in [view, red] {
+            wanted.extend(advertised(view, true));
+        }
         let table = wanted.table;
         let pass = |wanted: Ruleset| async move {
             let held = nft::read(table).await.unwrap();
@@ -432,5 +450,35 @@ fn a_table_of_our_own_comes_and_goes_as_a_whole() {
         assert!(!nft_command("list tables").contains("noverlay"));
         assert!(!pass(nothing).await);
         assert_eq!(others(), before);
+    });
+}
+
+#[test]
+fn pods_are_closed_to_the_outside_again_also_while_another_network_is_not_known() {
+    if absent(&["nft"]) {
+        return;
+    }
+    in_namespace(|| async {
+        let whole = |view: testkit::View, is_advertised| {
+            let host = plan_node::beside::host::ruleset(view.get(), &[]);
+            let mut ruleset = advertised(view, is_advertised);
+            ruleset.extend(host);
+            ruleset
+        };
+        let mut both = whole(mk_dual_view(1), true);
+        both.extend(whole(mk_user_view(), true));
+        for (wanted, complete) in [(both, true), (whole(mk_dual_view(1), false), false)] {
+            let held = nft::read(wanted.table).await.unwrap();
+            assert!(nft::apply(&held, &wanted, complete).await.unwrap());
+            let table = nft_command("list table inet noverlay");
+            let opening = table.lines().filter(|rule| rule.contains("@internal-v4"));
+            let (default, red): (Vec<_>, Vec<_>) =
+                opening.partition(|rule| rule.contains("10.128."));
+            assert_eq!(
+                (default.len(), red.len()),
+                (if complete { 3 } else { 0 }, 3),
+                "{table}"
+            );
+        }
     });
 }

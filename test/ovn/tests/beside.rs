@@ -393,6 +393,29 @@ async fn routes_over_tunnels_and_a_topology_of_ours_are_found() {
 }
 
 #[tokio::test]
+async fn what_ovn_kubernetes_advertises_itself_is_found_by_its_set() {
+    let Some((fixture, northd)) = mk_fixture().await else {
+        return;
+    };
+    let set = |name: &str, owner: &str, addresses: &str| {
+        let owner = format!("external_ids:k8s.ovn.org/owner-type={owner}");
+        let (name, addresses) = (format!("name={name}"), format!("addresses={addresses}"));
+        northd.nbctl(&["create", "Address_Set", &name, &addresses, &owner]);
+    };
+    set("pods", "Namespace", "\"10.128.0.0/16\"");
+    set("others", "AdvertisedNetwork", "\"10.150.0.0/16\"");
+    fixture.settle().await;
+    assert_eq!(found(&fixture), bare(), "of another network, or for pods");
+    set("v6", "AdvertisedNetwork", "\"fd01::/48\"");
+    fixture.settle().await;
+    let advertised = Signs {
+        advertised: true,
+        ..bare()
+    };
+    assert_eq!(found(&fixture), advertised);
+}
+
+#[tokio::test]
 async fn the_nat_row_of_a_network_without_an_overlay_is_found() {
     let Some((fixture, northd)) = mk_fixture().await else {
         return;
@@ -556,4 +579,94 @@ async fn what_others_write_of_pods_is_not_followed() {
         .nbctl(&["set", "Logical_Switch", "n1", "external_ids:a=b"])
         .await;
     assert_ne!(look().0, before);
+}
+
+#[tokio::test]
+async fn gateway_routers_of_two_chassis_are_a_zone_of_several_nodes() {
+    let Some((fixture, _northd)) = mk_fixture().await else {
+        return;
+    };
+    for (router, chassis, several) in [
+        ("GR_n1", "a", false),
+        ("GR_cluster_udn_red_n1", "a", false),
+        ("somebodys", "b", false),
+        ("GR_n2", "b", true),
+    ] {
+        let (name, bound) = (
+            format!("name={router}"),
+            format!("options:chassis={chassis}"),
+        );
+        fixture
+            .nbctl(&["create", "Logical_Router", &name, &bound])
+            .await;
+        assert_eq!(found(&fixture).several_nodes, several, "{router}");
+    }
+}
+
+/// The installed schema, 23.03, without what came after 22.03 in tables that are followed (by `ovn-nb.ovsschema` of both tags).
+#[tokio::test]
+async fn with_the_schema_of_ovn_22_03_rows_are_written_and_found_again() {
+    if absent(NORTHD_TOOLS) {
+        return;
+    }
+    let server = ovsdb_tests::Server::start();
+    server.convert(|schema| {
+        for (place, name) in [
+            ("/tables", "Static_MAC_Binding"),
+            ("/tables/NAT/columns", "gateway_port"),
+            ("/tables/Logical_Switch_Port/columns", "mirror_rules"),
+        ] {
+            let within = schema.pointer_mut(place).unwrap().as_object_mut().unwrap();
+            assert!(within.remove(name).is_some(), "{name}");
+        }
+    });
+    let keys = keys(&NetworkName::default_network(), &NodeName::from("n1"));
+    let [client, hand] = [(); 2].map(|()| Fixture::connect_beside(server.socket(), &keys));
+    ovsdb_tests::until_synced(&client).await;
+    ovsdb_tests::until_synced(&hand).await;
+    let fixture = Fixture {
+        server,
+        client,
+        hand,
+    };
+    let topology = "lr-add ovn_cluster_router -- ls-add n1 -- lsp-add n1 k8s-n1";
+    fixture
+        .nbctl(&topology.split(' ').collect::<Vec<_>>())
+        .await;
+    let rows = plan(mk_dual_view(1).get(), true, &[]);
+    assert_eq!(fixture.pass_over(&rows).await, rows.len());
+    assert_eq!(found(&fixture), bare());
+}
+
+#[tokio::test]
+async fn local_endpoints_and_pods_with_external_gateways_need_the_gateway_router() {
+    let Some((fixture, _northd)) = mk_fixture().await else {
+        return;
+    };
+    for words in [
+        "lb-add cluster 172.30.0.1:30000 10.128.1.4:80 -- set load_balancer cluster options:skip_snat=false",
+        "lb-add local [fd00::1]:30001 [fd01::5]:53,[fd01::6]:53 udp -- set load_balancer local options:skip_snat=true",
+        "lb-add red 172.30.0.1:30002 10.150.1.5:80 -- set load_balancer red options:skip_snat=true external_ids:k8s.ovn.org/network=red",
+        "lr-add GR_n1 -- --policy=src-ip lr-route-add GR_n1 10.128.1.8/32 172.30.0.9",
+        "--policy=src-ip --ecmp-symmetric-reply lr-route-add GR_n1 10.128.1.7/32 172.30.0.9",
+    ] {
+        fixture.nbctl(&words.split(' ').collect::<Vec<_>>()).await;
+    }
+    let found = fixture
+        .client
+        .with_replica(ovn::north::by_gateway)
+        .unwrap()
+        .unwrap();
+    let shown = found
+        .iter()
+        .map(|of| format!("{} {} {:?}", of.network, of.pod, of.port));
+    assert_eq!(
+        shown.collect::<Vec<_>>(),
+        [
+            "default 10.128.1.7 None",
+            r#"default fd01::5 Some(("udp", 53))"#,
+            r#"default fd01::6 Some(("udp", 53))"#,
+            r#"red 10.150.1.5 Some(("tcp", 80))"#,
+        ]
+    );
 }

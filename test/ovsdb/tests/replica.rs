@@ -250,7 +250,9 @@ async fn other_conditions_bring_other_rows_into_the_same_session_and_outlast_it(
     ] {
         set(conditions);
         assert!(!client.has_conditions(), "before the server has answered");
+        assert!(client.with_replica_in_step(|_| ()).is_none());
         until_status(&client, |_| client.has_conditions()).await;
+        assert!(client.with_replica_in_step(|_| ()).is_some());
         assert_eq!(client.with_replica(prefixes), Some(wanted));
     }
     let generation = client.watch().borrow().generation;

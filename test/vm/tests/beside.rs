@@ -10,11 +10,14 @@ use vm_tests::{in_lab, tables};
 /// Seconds.
 const LIMIT: u32 = 2400;
 
-/// Both networks are led past the tunnels by hand once more, so that line 9 is looked at meanwhile.
+/// Both networks are led past the tunnels by hand once more, so that line 9 is looked at meanwhile. Without BFD: the pauses of an emulated
+/// machine are longer than what it takes for a lost peer, and all routes go for seconds.
 const SCRIPT: &str = r#"
-LAB up --nodes 2 --no-prove --wait 400 --adopt --datapath kernel --gateway-mode MODE --families dual --network red=geneve:10.150.0.0/16/24+fd00:150::/48/64,blue=geneve:10.151.0.0/16/24+fd00:151::/48/64
+export NOVERLAY_SLOWER=10
+LAB up --nodes 2 --no-prove --wait 400 --adopt --profile compat --datapath kernel --gateway-mode MODE --families dual --network red=geneve:10.150.0.0/16/24+fd00:150::/48/64,blue=geneve:10.151.0.0/16/24+fd00:151::/48/64
 LAB prove --only 1,2,3,9 || exit 1
-NOVERLAY_SLOWER=10 LAB failover --only beside-users || exit 1
+LAB failover --only beside-users || exit 1
+LAB check-access || exit 1
 for network in red blue; do
     LAB kubectl annotate clusteruserdefinednetwork $network 'noverlay.io/no-overlay={"outboundSNAT":"Enabled","routing":"Managed"}' || exit 1
 done
@@ -50,7 +53,12 @@ fn led_past_the_tunnels(mode: &str) {
     assert_eq!(seen.len(), 5, "{seen:?}");
     assert!(seen.iter().all(|line| line.contains(" ok ")), "{seen:?}");
     let done = text.matches("done after").count();
-    assert_eq!(done, 5, "events that ended");
+    assert_eq!(done, 6, "events that ended");
+    assert_eq!(
+        text.matches("access  ok").count(),
+        4,
+        "forms of the networks"
+    );
     let led = text.lines().filter_map(|line| line.strip_prefix("led: "));
     let led: Vec<usize> = led.map(|line| line.split_whitespace().count()).collect();
     assert_eq!(led, [3; 8], "the other node's subnet is in each set");

@@ -221,7 +221,7 @@ async fn packets() {
     assert!(intruders().iter().all(Option::is_some), "rules alone");
 
     let uplinks = ["eth1".to_owned()];
-    let whole = ruleset(red.get(), &uplinks, true);
+    let whole = ruleset(red.get(), &uplinks);
     put(&entries(red.get()), &whole).await;
     assert_eq!(to_remote(), is(POD));
     assert_eq!(to_own(), is(REMOTE_POD));

@@ -78,7 +78,12 @@ async fn written_once_and_read_once() {
 
     let everywhere = Daemon::NodeAgent.metrics_default();
     let registry = prometheus::Registry::new();
-    let server = tokio::spawn(telemetry::serve(everywhere, registry, Readiness::default()));
+    let server = tokio::spawn(telemetry::serve(
+        everywhere,
+        registry,
+        Readiness::default(),
+        None,
+    ));
     let address = ("127.0.0.1", everywhere.port());
     while tokio::net::TcpStream::connect(address).await.is_err() {
         assert!(!server.is_finished(), "{:?}", server.await);

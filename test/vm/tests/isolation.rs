@@ -1,7 +1,8 @@
 //! Isolation in loose mode: what the VRF of a network takes over from the default VRF, in which several networks are advertised.
 //!
 //! In: the objects that the cluster-manager generates for two nodes, in two real FRRs with VRF devices. Out: the kernel's
-//! tables. Invariant: a VRF has the pod subnets of its own network on the other node, and in loose mode no others.
+//! tables, and what bgpd says of the own subnets. Invariant: a VRF has the pod subnets of its own network on the other node, and in loose
+//! mode no others.
 //! Not here: what OVN does with routes (`import`), strict isolation (OVN's own).
 #![allow(
     clippy::unwrap_used,
@@ -141,6 +142,34 @@ fn vrfs_of(isolation: &str, blue: &[&str], red: &[&str]) {
     std::thread::sleep(Duration::from_secs(6));
     assert_eq!(learned(&a, "1061"), blue);
     assert_eq!(learned(&a, "1062"), red);
+    originates(&a);
+}
+
+/// What the default router originates of a network's VRF is told from what was learned, also asked for in that VRF.
+fn originates(frr: &Frr) {
+    let asked = frr_edge::Frr::new(frr.dir().to_owned(), frr.dir().join("frr.conf"));
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    let own = "10.61.0.0/24";
+    let says = |prefix: &str| {
+        let prefix = prefix.parse().unwrap();
+        runtime.block_on(asked.originates(Some("blue"), &prefix))
+    };
+    assert!(says(own).unwrap(), "{own}");
+    assert!(!says("10.61.1.0/24").unwrap(), "it is the other's");
+    load(
+        frr,
+        &format!(
+            "router bgp 64512\n address-family ipv4 unicast\n  no network {own}\n exit-address-family\n"
+        ),
+    );
+    let withdrawn = (0..PATIENCE).any(|_| {
+        std::thread::sleep(Duration::from_secs(1));
+        !says(own).unwrap()
+    });
+    assert!(withdrawn, "{own}");
 }
 
 #[test]

@@ -128,9 +128,7 @@ fn a_replica_that_follows_reports_no_state() {
     let metrics = Metrics::new(&registry).unwrap();
     let problems = metrics.problems.with_label_values(&["Node", "NodeLeftOut"]);
     problems.set(4);
-    metrics.leader.set(1);
     metrics.follows();
     let text = scraped(&registry);
-    assert!(text.contains("noverlay_cluster_manager_leader 0\n"));
     assert!(!text.contains("NodeLeftOut"), "{text}");
 }

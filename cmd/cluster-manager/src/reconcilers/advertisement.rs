@@ -104,7 +104,7 @@ impl ClusterReconciler {
     }
 
     /// The writes that bring the FRRConfigurations to the plan.
-    fn frr_jobs(&self, plan: &Plan) -> Vec<Job> {
+    pub(super) fn frr_jobs(&self, plan: &Plan) -> Vec<Job> {
         let wanted = plan.desired.values();
         let mut jobs: Vec<Job> = wanted.filter_map(|o| self.frr_job(o)).collect();
         jobs.extend(plan.surplus.iter().filter_map(|key| {

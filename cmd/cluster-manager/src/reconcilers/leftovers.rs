@@ -15,6 +15,7 @@ use kube_edge::untyped;
 use model::{NodeName, ObjectKey};
 use plan_cluster::{MANAGED_BY, World};
 use reconcile::Action;
+use telemetry::Chain;
 
 use super::ClusterReconciler;
 use super::writes::{Job, What};
@@ -58,8 +59,12 @@ impl ClusterReconciler {
             Ok(Ok(list)) => list,
             // A kind that is not installed has no objects.
             Ok(Err(kube::Error::Api(status))) if status.code == 404 => return true,
-            _ => {
-                tracing::warn!(kind = %K::kind(&()), "cannot list reports of nodes");
+            failed => {
+                let error = match failed {
+                    Ok(Err(error)) => Chain(&error).to_string(),
+                    _ => format!("no answer within {} s", CALL_DEADLINE.as_secs()),
+                };
+                tracing::warn!(kind = %K::kind(&()), error, "cannot list reports of nodes");
                 return false;
             }
         };

@@ -1,11 +1,14 @@
 //! OVN-Kubernetes' own route advertisements beside us: two programs would answer one RouteAdvertisements.
-//! In: the world. Out: which passes are left undone, and an event on the object by which it is known. Invariant: while it lasts nothing of
-//! what is announced is written or taken away; when it ends, passes go on where they were.
+//! In: the world. Out: which passes are left undone, and an event on the object by which it is known. Invariant: while it lasts nothing is
+//! announced that was not, and of what is only pods go that their node takes no packets for any more, from objects of ours: else a node
+//! that goes back into the tunnels would wait for it. When it ends, passes go on where they were.
 //! Not here: by what it is known (`plan_cluster::others`).
 
+use api::frr_configuration::FRRConfiguration;
 use api::nad::NetworkAttachmentDefinition;
 use model::intent::Event;
-use plan_cluster::{World, others};
+use plan_cluster::{World, advertise, others};
+use reconcile::Action;
 
 use super::ClusterReconciler;
 use crate::key::Key;
@@ -44,5 +47,15 @@ impl ClusterReconciler {
             self.tell_problems(Key::Fabric, &problems);
         }
         found.is_some()
+    }
+
+    /// What is left of the pass of such a key.
+    pub(super) async fn left_to_others(&mut self, key: &Key, world: &World) -> Action {
+        let Key::Advertisement(name) = key else {
+            return Action::Done;
+        };
+        let jobs = self.frr_jobs(&advertise::only_withdrawn(world, name));
+        let done = self.write_all::<FRRConfiguration>(key, jobs).await;
+        done.action()
     }
 }

@@ -25,8 +25,8 @@ impl Learned {
     }
 
     /// For how long others may not know the way yet; nothing where the network is not steered.
-    pub(super) fn until(&mut self, network: &NetworkName, step: Step) -> Option<Duration> {
-        if step < Step::Steering {
+    pub(super) fn until(&mut self, network: &NetworkName, is_steered: bool) -> Option<Duration> {
+        if !is_steered {
             self.0.remove(network);
             return None;
         }
@@ -47,13 +47,13 @@ mod tests {
         let (mut learned, default) = (Learned::default(), NetworkName::default_network());
         learned.begin(&default, Step::Ready);
         for _ in 0..2 {
-            assert_eq!(learned.until(&default, Step::Ready), None);
-            assert_eq!(learned.until(&default, Step::Steering), Some(LEARNED));
+            assert_eq!(learned.until(&default, false), None);
+            assert_eq!(learned.until(&default, true), Some(LEARNED));
             tokio::time::advance(LEARNED / 3).await;
-            let left = learned.until(&default, Step::Steering);
+            let left = learned.until(&default, true);
             assert_eq!(left, Some(LEARNED * 2 / 3));
             tokio::time::advance(LEARNED).await;
-            let left = learned.until(&default, Step::Steering);
+            let left = learned.until(&default, true);
             assert_eq!(left, Some(Duration::ZERO));
         }
     }
@@ -62,7 +62,7 @@ mod tests {
     fn what_another_process_steered_is_known() {
         let (mut learned, default) = (Learned::default(), NetworkName::default_network());
         learned.begin(&default, Step::Steering);
-        let left = learned.until(&default, Step::Steering);
+        let left = learned.until(&default, true);
         assert_eq!(left, Some(Duration::ZERO));
     }
 }

@@ -3,12 +3,12 @@
 //! Invariant: it is looked at once for all networks that begin, and what cannot be read says nothing of any.
 //! Not here: at which step that is (`plan_node::beside::steps`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ::host::nft::{self, Held};
 use api::node_routes::NodeRoutes;
-use model::nb::{Owner, Table};
+use model::nb::{ByGateway, Columns, Owner, Table};
 use model::{Network, NodeName, Prefix, nft::Table as FilterTable};
 use ovn::north::North;
 use ovsdb::Client;
@@ -40,6 +40,10 @@ impl Reports {
 pub(super) struct LeftBehind {
     pub(super) report: Option<NodeRoutes>,
     north: North,
+    /// What others translate, by router port: seen at the same time as the rows.
+    pub(super) translations: BTreeMap<String, Vec<Columns>>,
+    /// The same of what has to leave by gateway routers.
+    pub(super) by_gateway: BTreeSet<ByGateway>,
     filter: Held,
     /// Where rules and routes lead to.
     rules: BTreeSet<Prefix>,
@@ -48,16 +52,22 @@ pub(super) struct LeftBehind {
 impl LeftBehind {
     /// Looks; or why it cannot be told.
     pub(super) async fn look(north: &Client, reports: &Reports) -> Result<Self, String> {
+        let read = |replica: &_| {
+            let translations = ovn::north::translations(replica)?;
+            let by_gateway = ovn::north::by_gateway(replica)?;
+            ovn::north::decode(replica).map(|rows| (rows, translations, by_gateway))
+        };
         // What is not followed yet may stand.
-        let in_step = north.has_conditions();
-        let decoded = north.with_replica(ovn::north::decode);
-        let decoded = decoded.filter(|_| in_step);
+        let decoded = north.with_replica_in_step(read);
         let north = decoded.ok_or("OVN_Northbound is not in step yet")?;
         let filter = nft::read(FilterTable::Own).await;
         let rules = netlink::steering::destinations().await;
+        let (north, translations, by_gateway) = north.map_err(|error| Chain(&error).to_string())?;
         Ok(Self {
             report: reports.own().await?,
-            north: north.map_err(|error| Chain(&error).to_string())?,
+            north,
+            translations,
+            by_gateway,
             filter: filter.map_err(|error| Chain(&error).to_string())?,
             rules: rules.map_err(|error| Chain(&error).to_string())?,
         })

@@ -2,7 +2,7 @@
 //! In: the outcome of each loop's passes. Out: how much of each part stands, at a step.
 //! Invariant: what was seen at a step that has other parts is not seen at this one. Not here: which step follows.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use model::NetworkName;
@@ -46,7 +46,7 @@ struct Passes {
     /// Access lists of the management port, and the policy; with the step that the pass was made for.
     rows: BTreeMap<NetworkName, (Step, Part, Part)>,
     /// BGP's routes to pods of other nodes are in the kernel.
-    routed: BTreeSet<NetworkName>,
+    routed: BTreeMap<NetworkName, bool>,
 }
 
 /// What loops saw; cheap to clone.
@@ -124,19 +124,17 @@ impl Sight {
     /// Whether the kernel has BGP's routes to other nodes' pods of a network.
     pub(crate) fn note_routes(&self, network: &NetworkName, are_there: bool) {
         let is_news = self.with(|passes| {
-            if are_there {
-                passes.routed.insert(network.clone())
-            } else {
-                passes.routed.remove(network)
-            }
+            let before = passes.routed.insert(network.clone(), are_there);
+            before != Some(are_there)
         });
         if is_news {
             self.facts.note();
         }
     }
 
-    pub(super) fn is_routed(&self, network: &NetworkName) -> bool {
-        self.with(|passes| passes.routed.contains(network))
+    /// The same; `None`: nobody has looked yet.
+    pub(super) fn is_routed(&self, network: &NetworkName) -> Option<bool> {
+        self.with(|passes| passes.routed.get(network).copied())
     }
 
     /// What was seen of a network that is at `step` now; what was seen at another one, at which it has not the same parts, is not
@@ -297,9 +295,11 @@ mod tests {
     fn routes_come_and_go_by_network() {
         let sight = Sight::new(FactsChanged::default());
         let (default, red) = (NetworkName::default_network(), NetworkName::from("red"));
+        assert_eq!(sight.is_routed(&default), None, "nobody has looked");
         sight.note_routes(&default, true);
-        assert!(sight.is_routed(&default) && !sight.is_routed(&red));
+        assert_eq!(sight.is_routed(&default), Some(true));
+        assert_eq!(sight.is_routed(&red), None);
         sight.note_routes(&default, false);
-        assert!(!sight.is_routed(&default));
+        assert_eq!(sight.is_routed(&default), Some(false));
     }
 }

@@ -2,31 +2,10 @@
 //! In: a step, what was seen. Out: sentences for the condition `Built`. Invariant: of a network that is where it is to be nothing is said.
 //! Not here: what follows.
 
-use plan_node::NetworkView;
 use plan_node::beside::steps::{Part, Seen, Step};
 
-use crate::world::Unbuilt;
-
 /// Why nothing is left to be done, and not nothing is left.
-pub(super) const STILL_ROUTED: &str = "two ip rules keep the host's packets in the tunnels while other nodes announce their pods: all nodes have to go back ([default] transport = geneve, or --leave on each) before one of them has nothing left";
-
-/// What is not as it is declared although the network is past the tunnels.
-pub(super) fn translated(view: NetworkView<'_>) -> Unbuilt {
-    let name = view.name();
-    let message = if name.is_default() {
-        format!(
-            "pods of network {name} leave with the node's address although [no-overlay] outbound-snat is disabled: with [gateway] mode = shared they leave by OVN-Kubernetes' gateway router; allowed: mode = local, or outbound-snat = enabled"
-        )
-    } else {
-        format!(
-            "pods of network {name} leave with the node's address although outboundSNAT is Disabled: beside OVN-Kubernetes its routers translate what leaves a network of users; allowed: Enabled"
-        )
-    };
-    Unbuilt {
-        reason: "TranslatedByOvnKubernetes",
-        message,
-    }
-}
+pub(super) const STILL_ROUTED: &str = "two ip rules keep the host's packets in the tunnels while other nodes announce their pods: all nodes have to go back ([default] transport = geneve, or noverlay uninstall-node --all) before one of them has nothing left";
 
 /// Why a network is not where it is to be, in words; `None`: it is.
 pub(super) fn why(step: Step, wanted: bool, seen: Seen, trouble: Option<String>) -> Option<String> {

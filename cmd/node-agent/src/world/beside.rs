@@ -3,13 +3,14 @@
 //! Invariant: of a network that nobody wants past the tunnels, and of which nothing stands, nothing is planned and nothing told.
 //! Not here: steps (`crate::beside`), what stands at each (`plan_node::beside`).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use model::nb::RowKey;
 use model::node::annotation;
 use model::{Network, NetworkName, Problem};
 use plan_node::{Declared, Plan, Snapshot, Undeclared};
 
+use plan_node::beside::Overlays;
 use plan_node::beside::steps::Step;
 
 use super::{Unbuilt, World};
@@ -18,13 +19,41 @@ use crate::beside::{Advanced, Beside};
 /// Reason of a network whose annotation asks for what cannot be.
 const ANNOTATION_INVALID: &str = "NoOverlayAnnotationInvalid";
 
+/// Reason of a network that a RouteAdvertisements with a wrong annotation selects.
+const OUTBOUND_SNAT_INVALID: &str = "OutboundSnatAnnotationInvalid";
+
 impl World {
+    /// What RouteAdvertisements ask of overlays; `None` until they and the Nodes have been listed.
+    pub(super) fn overlays(&self) -> Option<Overlays> {
+        let in_force = self.nodes.ready().then(|| self.advertised_overlays())?;
+        self.networks.overlays(&in_force)
+    }
+
+    /// The overlays that the own Node says are advertised.
+    fn advertised_overlays(&self) -> Vec<NetworkName> {
+        let said = self.own().map(|own| own.node.advertised_overlays.clone());
+        said.unwrap_or_default()
+    }
+
     /// The next step of each network beside OVN-Kubernetes; `None` where the topology is built here.
-    pub(super) async fn advance(&mut self, snapshot: &Snapshot) -> Option<Advanced> {
+    pub(super) async fn advance(
+        &mut self,
+        snapshot: &Snapshot,
+        overlays: Overlays,
+    ) -> Option<Advanced> {
         let own = self.own();
         let beside = self.beside.as_mut()?;
         let asked = self.networks.asked().unwrap_or_default();
-        let mut advanced = beside.advance(snapshot, own.as_ref(), &asked).await;
+        let mut advanced = beside
+            .advance(snapshot, own.as_ref(), (&asked, &overlays))
+            .await;
+        for (name, message) in overlays.invalid {
+            let reason = OUTBOUND_SNAT_INVALID;
+            advanced
+                .unbuilt
+                .entry(name)
+                .or_insert(Unbuilt { reason, message });
+        }
         for (name, wish) in asked {
             if let Err(message) = wish.transport {
                 let reason = ANNOTATION_INVALID;
@@ -40,7 +69,8 @@ impl World {
         let mut plan = plan_node::beside::plan(snapshot, steps, routed, translations);
         // What was told of a network stays told until it is known how far it is.
         let own = self.own();
-        let told = own.and_then(|own| own.published.get(annotation::UNDERLAY_READY).cloned());
+        let published = own.map(|own| own.published).unwrap_or_default();
+        let told = published.get(annotation::UNDERLAY_READY).cloned();
         let beside = self.beside.as_ref();
         let read = |text: String| beside.map(|beside| beside.told(&text));
         let mut told = told.and_then(read).unwrap_or_default();
@@ -51,9 +81,24 @@ impl World {
         });
         let ready = ready.map(|(name, view)| (name.clone(), view.share.host_subnets.clone()));
         told.extend(ready);
-        let ready = beside.and_then(|beside| beside.annotation(&told));
-        if self.beside.as_ref().is_some_and(Beside::is_leaving) {
-            plan.annotations = plan.annotations.map(|_| BTreeMap::new());
+        // One that is advertised no more has not left its tunnels by that.
+        let mut before = self.advertised_overlays();
+        for (name, _) in snapshot
+            .here()
+            .filter(|(_, view)| view.share.network.transport.no_overlay().is_some())
+        {
+            before.retain(|overlay| overlay != name);
+        }
+        let is_overlay =
+            |name: &&NetworkName| routed.overlays.contains_key(*name) || before.contains(name);
+        let overlays: Vec<NetworkName> = told.keys().filter(is_overlay).cloned().collect();
+        let ready = beside.and_then(|beside| beside.annotation(&told, &overlays));
+        if let (Some(all), Some(beside)) =
+            (&mut plan.annotations, beside.filter(|b| b.is_leaving()))
+        {
+            // They go last: by that `noverlay uninstall-node` knows that nothing is left.
+            let stands = steps.values().any(|step| *step > Step::Absent);
+            all.retain(|key, _| stands || (published.contains_key(key) && !beside.has_left()));
         }
         if let (Some(all), Some(ready)) = (&mut plan.annotations, ready) {
             all.insert(annotation::UNDERLAY_READY.to_owned(), ready);
@@ -67,6 +112,7 @@ impl World {
         &self,
         beside: &Beside,
         declared: &Declared,
+        overlays: Option<&Overlays>,
     ) -> (Vec<Network>, Undeclared, bool) {
         let default = Network {
             advertised: declared.default_network.unwrap_or_default(),
@@ -76,11 +122,19 @@ impl World {
         let owners = self.north.with_replica(ovn::north::owners);
         let owners = owners.and_then(Result::ok);
         let has_begun = |name: &NetworkName| beside.has_begun(name);
-        let of_users =
-            plan_node::beside::networks(declared, asked.as_ref(), owners.as_ref(), has_begun);
+        let known = declared.default_network.is_some() && overlays.is_some();
+        let none = Overlays::default();
+        let overlays = overlays.unwrap_or(&none);
+        let of_users = plan_node::beside::networks(
+            declared,
+            asked.as_ref(),
+            overlays,
+            owners.as_ref(),
+            has_begun,
+        );
         let (of_users, undeclared) = of_users;
         let all = std::iter::once(default).chain(of_users).collect();
-        (all, undeclared, declared.default_network.is_some())
+        (all, undeclared, known)
     }
 
     /// Beside OVN-Kubernetes: what is followed of its Northbound database hangs on the networks.

@@ -573,3 +573,22 @@ fn the_fabric_is_what_the_nodes_labels_say() {
         "routeReflectors": ["n2", "n3"], "outside": ["n4"]});
     assert_eq!(value["fabric"], wanted);
 }
+
+#[test]
+fn a_default_network_in_the_tunnels_of_ovn_kubernetes_needs_no_routes() {
+    for (networks, overlays, is_well) in [
+        (["default"], vec!["default"], true),
+        (["cluster_udn_blue"], Vec::new(), true),
+        (["cluster_udn_unreported"], Vec::new(), false),
+        (["default"], Vec::new(), false),
+    ] {
+        let mut o = objects();
+        o.routes[0].status.as_mut().unwrap().networks[0].name = "cluster_udn_blue".to_owned();
+        let said = json!({"boot": "b", "networks": networks, "overlays": overlays});
+        let annotations = o.nodes[0].annotations_mut();
+        annotations.insert("noverlay.io/underlay-ready".to_owned(), said.to_string());
+        assert_eq!(o.report(None).is_well(), is_well, "{said}");
+        o.sessions.clear();
+        assert!(!o.report(None).is_well(), "nobody is told of its pods");
+    }
+}

@@ -42,6 +42,7 @@ fn wanted() -> Ruleset {
             ),
         ]
         .into(),
+        ..Ruleset::default()
     }
 }
 
@@ -202,6 +203,7 @@ fn host_drop(spared: &[&str], dropped: &[&str]) -> Ruleset {
         table: Table::Shared,
         sets: sets.into(),
         chains: [("udn-bgp-drop".to_owned(), Chain { hook, rules })].into(),
+        ..Ruleset::default()
     }
 }
 

@@ -3,6 +3,7 @@
 //! Invariant: silence counts as working only when it is longer than any call.
 //! Not here: what objects say.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
@@ -14,21 +15,67 @@ use tokio::time::Instant;
 use super::telling;
 use crate::installed::Unserved;
 
+/// Watches of this process that are broken.
+static BROKEN: AtomicUsize = AtomicUsize::new(0);
+
+/// How many of this process' watches the API server has broken or does not let begin, and that have not worked since; without those of kinds
+/// that it does not serve or does not show.
+#[must_use]
+pub fn broken_watches() -> usize {
+    BROKEN.load(Ordering::Relaxed)
+}
+
 /// Whether a watch works, and what is logged of it.
 pub(super) struct Health {
     what: String,
     failing: channel::Sender<bool>,
     /// It was logged that the watch is broken.
     broken: bool,
+    count: Count,
     pub(super) pauses: Pauses,
+}
+
+/// One watch's share of a count of those that are broken.
+struct Count {
+    all: &'static AtomicUsize,
+    counted: bool,
+}
+
+impl Count {
+    fn set(&mut self, broken: bool) {
+        match (std::mem::replace(&mut self.counted, broken), broken) {
+            (false, true) => self.all.fetch_add(1, Ordering::Relaxed),
+            (true, false) => self.all.fetch_sub(1, Ordering::Relaxed),
+            _ => return,
+        };
+    }
+}
+
+impl Drop for Count {
+    fn drop(&mut self) {
+        self.set(false);
+    }
 }
 
 impl Health {
     pub(super) fn new(what: String, unserved: Unserved, failing: channel::Sender<bool>) -> Self {
+        Self::counted_in(&BROKEN, what, unserved, failing)
+    }
+
+    pub(super) fn counted_in(
+        all: &'static AtomicUsize,
+        what: String,
+        unserved: Unserved,
+        failing: channel::Sender<bool>,
+    ) -> Self {
         Self {
             what,
             failing,
             broken: false,
+            count: Count {
+                all,
+                counted: false,
+            },
             pauses: Pauses::new(unserved),
         }
     }
@@ -47,6 +94,9 @@ impl Health {
     pub(super) fn fails(&mut self, error: &watcher::Error) {
         self.failing
             .send_if_modified(|now| !std::mem::replace(now, true));
+        // One that is answered so is there, and has or shows no such kind.
+        let refused = is_call_with(error, 403) || is_call_with(error, 404);
+        self.count.set(!refused);
         if refusal(error).is_none() && !std::mem::replace(&mut self.broken, true) {
             let (what, error) = (&self.what, telling(error));
             tracing::warn!(what, error, "watch is broken, trying again");
@@ -65,6 +115,7 @@ impl Health {
 
     fn is_sound(&mut self) {
         self.failing.send_if_modified(std::mem::take);
+        self.count.set(false);
         if std::mem::take(&mut self.broken) {
             tracing::info!(what = self.what, "watch works again");
         }

@@ -218,3 +218,51 @@ async fn a_watch_fails_from_its_error_until_it_says_something_or_is_silent_for_l
     assert!(after(SOUND_IN_SILENCE / 2).await);
     assert!(!after(SOUND_IN_SILENCE).await);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_broken_watch_is_counted_once_until_it_works_is_refused_or_goes() {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    let all: &'static AtomicUsize = Box::leak(Box::default());
+    let count = || all.load(Ordering::Relaxed);
+    let new = || {
+        let (failing, _) = channel::channel(false);
+        Health::counted_in(all, "maps".to_owned(), Unserved::new(None), failing)
+    };
+    let answered = |code| {
+        let status = kube::core::Status::failure("no", "reason").with_code(code);
+        kube::Error::Api(Box::new(status))
+    };
+    let listing = |code| watcher::Error::InitialListFailed(answered(code));
+    let beginning = |code| watcher::Error::WatchStartFailed(answered(code));
+    let (mut one, mut other) = (new(), new());
+    for _ in 0..3 {
+        one.fails(&beginning(500));
+    }
+    assert_eq!(count(), 1, "once");
+    other.fails(&listing(401));
+    assert_eq!(count(), 2);
+    one.works();
+    one.works();
+    assert_eq!(count(), 1);
+    // A kind that goes, or may not be read any more, is no server that does not answer.
+    for refused in [listing(404), listing(403), beginning(404), beginning(403)] {
+        other.fails(&beginning(500));
+        assert_eq!(count(), 1);
+        other.fails(&refused);
+        assert_eq!(count(), 0, "{refused}");
+        other.fails(&refused);
+        assert_eq!(count(), 0, "{refused}");
+    }
+    one.fails(&beginning(500));
+    drop(one);
+    assert_eq!(count(), 0, "it has ended");
+    other.fails(&beginning(500));
+    let mut silent = futures::stream::pending::<()>();
+    let limit = SOUND_IN_SILENCE + SOUND;
+    assert!(
+        tokio::time::timeout(limit, other.next(&mut silent))
+            .await
+            .is_err()
+    );
+    assert_eq!(count(), 0, "silence counts as working");
+}

@@ -1,24 +1,30 @@
 //! What is followed of OVN_Northbound beside OVN-Kubernetes, and what of it translates pods' packets on their way to the host.
 //! In: names that are to be ours or that ours refer to; a replica. Out: tables with columns and conditions; NAT rows of others.
-//! Invariant: no update comes of ports of pods, port groups, ACLs, address sets and Services of OVN-Kubernetes.
+//! Invariant: no update comes of ports of pods, port groups, ACLs, address sets of pods and Services of OVN-Kubernetes, but of Services that
+//! keep their clients' addresses.
 //! Not here: what signs say (`signs`).
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 
 use model::NetworkName;
-use model::nb::{BESIDE, Columns, OWNER, RowKey, Table, Value};
+use model::nb::{BESIDE, ByGateway, Columns, OWNER, RowKey, Table, Value};
 use ovsdb::{AccessError, Condition, Datum, MonitorTable, Name, Record, Replica};
 
 use super::{OwnerKeys, external_id, monitor, signs};
 use crate::columns::decode as decode_columns;
 
+const LOAD_BALANCER: &str = "Load_Balancer";
+
 /// Rows of ours, those that have one of the names in `keys`, NAT rows of the router ports in `keys`, routers and their routes, switches
-/// without what they refer to, what tells that OVN-Kubernetes routes a network itself, and how far flows have followed
-/// (`NB_Global.nb_cfg`, `hv_cfg`).
+/// without what they refer to, what tells that OVN-Kubernetes routes or advertises a network itself, and how far flows have followed
+/// (`NB_Global.nb_cfg`, `hv_cfg`); and the load balancers of [`by_gateway`].
 #[must_use]
 pub fn monitor_beside(keys: &[RowKey]) -> Vec<MonitorTable> {
     let mut tables = monitor();
+    // None is ours here, and OVN 22.03 has no such table.
+    tables.retain(|table| *table.table != *Table::StaticMacBinding.name());
     let conditions = conditions_beside(keys);
     for table in &mut tables {
         if *table.table == *crate::global::TABLE {
@@ -34,7 +40,54 @@ pub fn monitor_beside(keys: &[RowKey]) -> Vec<MonitorTable> {
             table.columns.retain(|column| !references(column));
         }
     }
+    let keeps_clients = Condition::includes("options", Datum::map([("skip_snat", "true")]));
+    tables.push(
+        MonitorTable::new(LOAD_BALANCER, &["vips", "protocol", "external_ids"]).or(keeps_clients),
+    );
     tables
+}
+
+/// What has to leave by gateway routers: answers of the endpoints of load balancers that keep their clients' addresses
+/// (`options:skip_snat`; Services with `externalTrafficPolicy: Local`), and all of pods with external gateways (routes by source with
+/// `options:ecmp_symmetric_reply`; AdminPolicyBasedExternalRoute, which only the default network has). What is no address is left out.
+///
+/// # Errors
+/// When a table is not followed or a column holds what it cannot.
+pub fn by_gateway(replica: &Replica) -> Result<BTreeSet<ByGateway>, AccessError> {
+    let mut found = BTreeSet::new();
+    for record in replica.table(LOAD_BALANCER)?.values() {
+        let mut ids = record.get::<BTreeMap<&str, &str>>("external_ids")?;
+        let network = ids.remove("k8s.ovn.org/network");
+        let protocol = record.get::<Option<&str>>("protocol")?.unwrap_or("tcp");
+        let vips = record.get::<BTreeMap<&str, &str>>("vips")?;
+        let texts = vips.values().flat_map(|endpoints| endpoints.split(','));
+        let endpoints = texts.filter_map(|text| text.trim().parse::<SocketAddr>().ok());
+        found.extend(endpoints.map(|endpoint| ByGateway {
+            network: network.map_or_else(NetworkName::default_network, NetworkName::from),
+            pod: endpoint.ip(),
+            port: Some((protocol.to_owned(), endpoint.port())),
+        }));
+    }
+    for route in replica.table(Table::StaticRoute.name())?.values() {
+        if route.get::<Option<&str>>("policy")? == Some("src-ip")
+            && route
+                .get::<BTreeMap<&str, &str>>("options")?
+                .contains_key("ecmp_symmetric_reply")
+            && let Some(Ok(pod)) = route
+                .get::<&str>("ip_prefix")?
+                .split('/')
+                .next()
+                .map(str::parse)
+        {
+            let network = NetworkName::default_network();
+            found.insert(ByGateway {
+                network,
+                pod,
+                port: None,
+            });
+        }
+    }
+    Ok(found)
 }
 
 /// The conditions alone, by table, for other keys than a client began with; tables of which all rows are followed are not among them.
@@ -58,7 +111,11 @@ fn conditions(table: Table, keys: &[RowKey]) -> Vec<Condition> {
         // Few, and none of a pod.
         Table::Router | Table::Switch | Table::StaticRoute | Table::StaticMacBinding => Vec::new(),
         Table::SwitchPort => named().collect(),
-        Table::PortGroup | Table::AddressSet => named().chain(ours()).collect(),
+        Table::PortGroup => named().chain(ours()).collect(),
+        Table::AddressSet => {
+            let of_others = has(signs::OWNER_TYPE, signs::ADVERTISED);
+            named().chain(ours()).chain([of_others]).collect()
+        }
         Table::Nat => {
             let ports = of_table(Table::RouterPort);
             let of_ports = ports.map(|key| Condition::equal("logical_port", key.id.as_str()));

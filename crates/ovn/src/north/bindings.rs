@@ -16,14 +16,16 @@ use crate::columns::decode as decode_columns;
 /// Adds them.
 ///
 /// # Errors
-/// When the table is not followed or a column holds what it cannot.
+/// When a column holds what it cannot.
 pub(super) fn decode(replica: &Replica, north: &mut North) -> Result<(), AccessError> {
     let mut owners: BTreeMap<String, Owner> = BTreeMap::new();
     for (owner, rows) in &north.owned {
         let ports = rows.keys().filter(|key| key.table == Table::RouterPort);
         owners.extend(ports.map(|key| (key.id.clone(), owner.clone())));
     }
-    for (uuid, record) in replica.table(Table::StaticMacBinding.name())? {
+    // Beside OVN-Kubernetes it is not followed.
+    let bindings = replica.table(Table::StaticMacBinding.name());
+    for (uuid, record) in bindings.into_iter().flatten() {
         let columns = decode_columns(Table::StaticMacBinding, record, &north.names)?;
         let Some(owner) = owners.get(text(&columns, "logical_port")) else {
             continue;

@@ -2,7 +2,7 @@
 //! In: a replica, a network's router and port. Out: what was found. Invariant: nothing is concluded here.
 //! Not here: what follows (`plan_node::beside::signs`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::nb::Table;
 use model::{NetworkName, Prefix};
@@ -24,14 +24,20 @@ pub struct Signs {
     /// The gateway router leads to the node's subnet of the network alone, as OVN-Kubernetes has it where the network is without an
     /// overlay; over tunnels it leads to the whole network.
     pub own_subnet_route: bool,
+    /// OVN-Kubernetes advertises the network by BGP: its subnets are in the set of those that it does.
+    pub advertised: bool,
     /// Rows of a topology that noverlay built itself.
     pub built: bool,
+    /// Gateway routers are bound to more than one chassis (`options:chassis`): the zone has several nodes.
+    pub several_nodes: bool,
 }
 
 /// Key of `external_ids` by which OVN-Kubernetes tells what a row is for.
 pub(super) const OWNER_TYPE: &str = "k8s.ovn.org/owner-type";
 /// Owner type of that NAT row.
 pub(super) const NO_OVERLAY_SNAT: &str = "NoOverlayClusterSubnetSNAT";
+/// Owner type of the Address_Sets of what it advertises.
+pub(super) const ADVERTISED: &str = "AdvertisedNetwork";
 
 /// Where they are looked for.
 #[derive(Debug, Clone, Copy)]
@@ -57,7 +63,10 @@ pub struct Scene<'a> {
 pub fn signs(replica: &Replica, scene: Scene<'_>) -> Result<Signs, AccessError> {
     let (ic_node, owner_type, of): (Atom, Atom, Atom) =
         ("ic-node".into(), OWNER_TYPE.into(), "network".into());
-    let mut signs = Signs::default();
+    let mut signs = Signs {
+        several_nodes: gateway_chassis(replica)?.len() > 1,
+        ..Signs::default()
+    };
     let mut ways = BTreeSet::new();
     let routes = replica.table(Table::StaticRoute.name())?;
     for record in replica.table(Table::Router.name())?.values() {
@@ -93,6 +102,12 @@ pub fn signs(replica: &Replica, scene: Scene<'_>) -> Result<Signs, AccessError> 
         signs.no_overlay_snat |= says(record, &owner_type, NO_OVERLAY_SNAT)?
             && says(record, &of, scene.network.as_str())?;
     }
+    for record in replica.table(Table::AddressSet.name())?.values() {
+        let addresses = record.get::<BTreeSet<&str>>("addresses")?;
+        let mut whole = scene.whole.iter().map(ToString::to_string);
+        signs.advertised |= says(record, &owner_type, ADVERTISED)?
+            && whole.any(|subnet| addresses.contains(subnet.as_str()));
+    }
     let keys = OwnerKeys::new();
     for table in [Table::Router, Table::Switch] {
         for record in replica.table(table.name())?.values() {
@@ -101,6 +116,18 @@ pub fn signs(replica: &Replica, scene: Scene<'_>) -> Result<Signs, AccessError> 
         }
     }
     Ok(signs)
+}
+
+/// The chassis that gateway routers are bound to.
+fn gateway_chassis(replica: &Replica) -> Result<BTreeSet<&str>, AccessError> {
+    let mut all = BTreeSet::new();
+    for record in replica.table(Table::Router.name())?.values() {
+        if record.get::<&str>("name")?.starts_with("GR_") {
+            let mut options = record.get::<BTreeMap<&str, &str>>("options")?;
+            all.extend(options.remove("chassis"));
+        }
+    }
+    Ok(all)
 }
 
 /// Where a route leads to by its destination; nothing of one by source, to `discard`, or that OVN-Kubernetes imported.

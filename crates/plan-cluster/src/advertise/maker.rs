@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::frr::{FrrConfiguration, NAMELESS_NEIGHBOR};
-use model::intent::{RouteAdvertisements, TargetVrf};
+use model::intent::{OUTBOUND_SNAT, RouteAdvertisements, TargetVrf};
 use model::network::Topology;
 use model::node::{Fact, Node};
 use model::user_network::NO_OVERLAY;
@@ -427,6 +427,6 @@ pub(super) fn sorted(mut list: Vec<Prefix>) -> Vec<Prefix> {
 /// Why a node's pods of a network are not announced.
 fn unguarded(network: &NetworkName) -> String {
     format!(
-        "network {network}: its pods' packets take OVN-Kubernetes' tunnels on the node, and nothing would keep others from its pods; allowed: a network that is led past them ([default] transport = no-overlay, annotation {NO_OVERLAY})"
+        "network {network}: its pods' packets take OVN-Kubernetes' tunnels on the node, and nothing would keep others from its pods; allowed: a network that is led past them ([default] transport = no-overlay, annotation {NO_OVERLAY}), or a layer-3 one that is advertised into the default VRF with annotation {OUTBOUND_SNAT} = enabled or disabled on this object (then the node's NodeRoutes says what it waits for)"
     )
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use model::frr::FrrConfiguration;
 use model::node::Node;
-use model::{Family, Network, NodeName, ObjectKey};
+use model::{Family, Network, NodeName, ObjectKey, Prefix};
 
 use super::Draft;
 use super::draft::Facts;
@@ -151,10 +151,12 @@ fn shares<'a>(
         for node in kept {
             // Beside OVN-Kubernetes pods that the node takes no packets for are not carried on.
             let of_node = world.nodes.get(node);
-            let takes = of_node.is_some_and(|of| of.underlay_ready.contains_key(&network.name));
-            let originated = originated.filter(|_| !world.beside || takes);
+            let takes = |prefix: &Prefix| {
+                of_node.is_some_and(|of| of.underlay_ready.takes(&network.name, prefix))
+            };
             let own = originated.and_then(|by_node| by_node.get(node.as_str()));
-            let list = sorted(own.cloned().unwrap_or_default());
+            let mut list = sorted(own.cloned().unwrap_or_default());
+            list.retain(|prefix| !world.beside || takes(prefix));
             let of_node = carried.entry(node).or_default();
             if !list.is_empty() {
                 of_node.insert(&network.name, list);

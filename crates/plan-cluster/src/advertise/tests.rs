@@ -11,7 +11,7 @@ use crate::samples::{
     settle,
 };
 use crate::{MANAGED_BY, RA_KEY};
-use model::frr::Remains;
+use model::frr::{Neighbor, Remains, Router};
 use model::node::Fact;
 use model::selector::LabelSelector;
 use model::{Asn, NodeName, Prefix};
@@ -144,9 +144,7 @@ fn of_several_networks_that_a_node_announces_those_go_that_it_takes_no_packets_f
             .keep
             .iter()
             .filter_map(|key| world.frr[key].as_ref().ok());
-        let routers = planned.chain(kept).flat_map(|object| &object.routers);
-        let all: BTreeSet<Prefix> = routers.flat_map(|router| router.prefixes.clone()).collect();
-        all.iter().map(ToString::to_string).collect()
+        prefixes_of(planned.chain(kept))
     };
     let before = announced(&world);
     assert_eq!(before.len(), 2, "{before:?}");
@@ -174,6 +172,151 @@ fn of_several_networks_that_a_node_announces_those_go_that_it_takes_no_packets_f
     }
     world.nodes.get_mut(&n1).unwrap().underlay_ready.clear();
     assert_eq!(announced(&world), Vec::<String>::new());
+}
+
+/// What objects announce, each once.
+fn prefixes_of<'a>(objects: impl Iterator<Item = &'a Arc<FrrConfiguration>>) -> Vec<String> {
+    let routers = objects.flat_map(|object| &object.routers);
+    let all: BTreeSet<Prefix> = routers.flat_map(|router| router.prefixes.clone()).collect();
+    all.iter().map(ToString::to_string).collect()
+}
+
+#[test]
+fn while_nothing_is_planned_what_stands_loses_what_its_node_takes_no_packets_for() {
+    let mut world = mk_managed();
+    world.beside = true;
+    for n in ["n1", "n2"] {
+        ready(world.nodes.get_mut(&NodeName::from(n)).unwrap(), "default");
+    }
+    settle(&mut world);
+    // What is new is not planned.
+    let n3 = NodeName::from("n3");
+    ready(world.nodes.get_mut(&n3).unwrap(), "default");
+    let fabric = fabric::base_name();
+    let still = only_withdrawn(&world, &fabric);
+    assert!(still.desired.is_empty() && still.surplus.is_empty());
+    let standing = world.frr.values().filter_map(|object| object.as_ref().ok());
+    assert_eq!(prefixes_of(standing), ["10.128.1.0/24", "10.128.2.0/24"]);
+    let n1 = NodeName::from("n1");
+    world.nodes.get_mut(&n1).unwrap().underlay_ready.clear();
+    let back = only_withdrawn(&world, &fabric);
+    assert!(back.surplus.is_empty(), "they are the node's sessions, too");
+    assert_eq!(back.desired.len(), 1);
+    assert_eq!(prefixes_of(back.desired.values()), Vec::<String>::new());
+    let object = back.desired.values().next().unwrap();
+    let before = world.frr[&object.key].as_ref().unwrap();
+    let peers = |object: &FrrConfiguration| -> Vec<String> {
+        let neighbors = object.routers.iter().flat_map(|router| &router.neighbors);
+        neighbors
+            .map(|neighbor| neighbor.peer.as_str().to_owned())
+            .collect()
+    };
+    assert_eq!(peers(object), peers(before));
+    let kept = back.keep.iter().map(|key| world.frr[key].as_ref().unwrap());
+    assert_eq!(prefixes_of(kept), ["10.128.2.0/24"]);
+    // By an administrator's RouteAdvertisements: what announces nothing any more goes.
+    let mut world = with_user_ra(mk_world());
+    world.beside = true;
+    add(&mut world, mk_source("src", &["172.30.0.9"]));
+    ready(world.nodes.get_mut(&n1).unwrap(), "default");
+    settle(&mut world);
+    let stays = only_withdrawn(&world, "user");
+    assert!(stays.surplus.is_empty() && stays.desired.is_empty());
+    let others = stays.keep.clone();
+    assert_eq!(others.len(), 1);
+    // Also where the Node has lost the label that it is selected by; one that does not tell for which node it was made goes by that.
+    let mut without = world.clone();
+    without.nodes.get_mut(&n1).unwrap().labels.clear();
+    assert_eq!(only_withdrawn(&without, "user").keep, others);
+    for object in world.frr.values_mut() {
+        let object = Arc::make_mut(object.as_mut().unwrap());
+        object.annotations.clear();
+    }
+    assert_eq!(only_withdrawn(&world, "user").keep, others);
+    // A node that does not tell its subnets takes all of them.
+    let default = NetworkName::default_network();
+    let word = [(default, Vec::new())].into();
+    world.nodes.get_mut(&n1).unwrap().underlay_ready = word;
+    assert_eq!(only_withdrawn(&world, "user").keep, others);
+    world.nodes.get_mut(&n1).unwrap().underlay_ready.clear();
+    let goes = only_withdrawn(&world, "user");
+    assert_eq!(goes.surplus, others);
+    assert!(goes.desired.is_empty() && goes.keep.is_empty());
+}
+
+/// A router of a VRF that takes in the routes of another, if any.
+fn router(vrf: &str, imports: Option<&str>, prefixes: &[&str]) -> Router {
+    let prefixes = prefixes.iter().map(|prefix| prefix.parse().unwrap());
+    Router {
+        vrf: vrf.to_owned(),
+        imports: imports.into_iter().map(str::to_owned).collect(),
+        prefixes: prefixes.collect(),
+        ..Router::new(Asn::try_from(64_512).unwrap())
+    }
+}
+
+/// VRF, number of prefixes, and whether neighbors are told any, of each router that announces while nothing is planned.
+fn announcing(world: &World) -> Vec<String> {
+    let plan = only_withdrawn(world, "user");
+    let kept = plan.keep.iter().map(|key| world.frr[key].clone().unwrap());
+    let objects = plan.desired.values().cloned().chain(kept);
+    let routers = objects.flat_map(|object| object.routers.clone());
+    let announcing = routers.filter(|router| !router.prefixes.is_empty());
+    let told = |router: Router| {
+        let tells =
+            |n: &Neighbor| !n.advertise.prefixes.is_empty() || !n.advertise.local_prefs.is_empty();
+        let is_told = router.neighbors.iter().any(tells);
+        let told = if is_told { " told" } else { "" };
+        format!("{} {}{told}", router.vrf, router.prefixes.len())
+    };
+    announcing.map(told).collect()
+}
+
+#[test]
+fn what_a_networks_vrf_announces_stays_where_another_vrf_loses_the_same_prefix() {
+    let mut world = mk_world();
+    world.beside = true;
+    let red = mk_cudn("red", 1);
+    let mut blue = mk_cudn("blue", 2);
+    blue.network.as_mut().unwrap().subnets = red.network.as_ref().unwrap().subnets.clone();
+    put_network(&mut world, red, 1);
+    put_network(&mut world, blue, 2);
+    // An EgressIP is no node's subnet, wherever it is; all else is, also where no network has it any more.
+    let (own, egress, elsewhere) = ("10.61.1.0/24", "10.61.1.77/32", "198.18.0.1/32");
+    let prefix: Prefix = own.parse().unwrap();
+    let n1 = NodeName::from("n1");
+    let networks = ["cluster_udn_red", "cluster_udn_blue"].map(NetworkName::from);
+    let ready = networks.clone().map(|network| (network, vec![prefix]));
+    world.nodes.get_mut(&n1).unwrap().underlay_ready = ready.into();
+    let mut neighbor = mk_source("x", &["172.30.0.9"]).routers[0].neighbors[0].clone();
+    neighbor.advertise.prefixes = vec![prefix];
+    neighbor.advertise.local_prefs = vec![(200, vec![prefix])];
+    let mut blue = router("blue", None, &[own]);
+    blue.neighbors = vec![neighbor];
+    let mut object = mk_source("ovnk-generated-x", &[]);
+    object.labels = [MANAGED_BY, (RA_KEY, "user")]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .into();
+    object.node_selector = LabelSelector::label("kubernetes.io/hostname", "n1");
+    object.routers = vec![
+        router("red", None, &[own, egress]),
+        blue,
+        router("mp9-udn-vrf", None, &[own]),
+        router("", Some("mp9-udn-vrf"), &[own, elsewhere]),
+        router("green", None, &[elsewhere, egress]),
+        router("", Some("red"), &["10.99.1.0/24"]),
+    ];
+    add(&mut world, object);
+    let all = ["red 2", "blue 1 told", "mp9-udn-vrf 1", " 2", "green 2"];
+    assert_eq!(announcing(&world), all);
+    let ready = &mut world.nodes.get_mut(&n1).unwrap().underlay_ready;
+    ready.remove(&networks[1]);
+    // By the node's word somebody may be there.
+    let but_blue = ["red 2", "mp9-udn-vrf 1", " 2", "green 2"];
+    assert_eq!(announcing(&world), but_blue);
+    let ready = &mut world.nodes.get_mut(&n1).unwrap().underlay_ready;
+    ready.insert(networks[0].clone(), vec!["10.61.2.0/24".parse().unwrap()]);
+    assert_eq!(announcing(&world), ["red 1", " 1", "green 2"]);
 }
 
 /// The node says that it takes packets for its subnets of a network.

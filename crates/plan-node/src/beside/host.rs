@@ -2,7 +2,7 @@
 //! In: a network's share of the node. Out: entries, sets and chains.
 //! Invariant: nobody reaches a pod from outside who did not before, and nothing that is steered is translated: `guard` and `post` are
 //! part of it, never left out.
-//! Not here: BGP's routes, which others write; OVN (`north`).
+//! Not here: BGP's routes, which others write; OVN (`north`); what goes between pods and the outside (`external`).
 //!
 //! ```text
 //!  2898  from NET to NET        main, routes longer than NET    pods' packets, both ways
@@ -25,7 +25,6 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use model::address::{Family, Prefix};
-use model::gateway::GatewayMode;
 use model::names::management_device;
 use model::nft::{AddressSet, Chain, Hook, Ruleset, Table};
 use model::route::MAIN_TABLE;
@@ -167,24 +166,19 @@ pub fn no_rules() -> Ruleset {
 }
 
 /// The table of the packet filter; empty while the node has no pods. `uplinks`: devices of the network's VRF beside its management port.
-/// `is_known`: others have had the time to learn routes to the node's pods.
 ///
 /// - `raw`: what goes between pods passes no chain that translates, whoever has one: it is not tracked. What is for the host itself
 ///   is, so that answers find their way back through `post`.
 /// - `post`: what the host sends to pods of another node bears the address of its management port, as over the tunnel. With the
 ///   node's address the other node would give it the address of its own port, which every policy lets in. To pods of a network of users
 ///   the host has no way.
-/// - `keep`: what pods send to the outside has their own address where that is wanted and the packet comes by the host (local gateway
-///   mode): translated to what it is, so that no later chain is asked (`nat` chains see a connection once) and conntrack knows
-///   the way back. Towards nodes and API servers, which need no way back to pods, nothing changes.
 /// - `guard`: where pods' subnets are announced, anybody outside could open connections to pods, which come in as the node itself;
 ///   and what OVN handed over for a subnet whose route has just gone must not go back into OVN, where it would circle. What somebody
 ///   else translated to a pod of this node (a port of the host) is tracked, and passes.
 #[must_use]
-pub fn ruleset(view: NetworkView<'_>, uplinks: &[String], is_known: bool) -> Ruleset {
+pub fn ruleset(view: NetworkView<'_>, uplinks: &[String]) -> Ruleset {
     let mut ruleset = no_rules();
     let (mut raw, mut post, mut guard) = (Vec::new(), Vec::new(), Vec::new());
-    let mut keep = Vec::new();
     let families = view.share.host_subnets.iter().map(Prefix::family);
     for family in families.collect::<BTreeSet<Family>>() {
         let pods = pods(view, family);
@@ -194,40 +188,37 @@ pub fn ruleset(view: NetworkView<'_>, uplinks: &[String], is_known: bool) -> Rul
         ruleset.sets.insert(pods.clone(), set);
         raw.extend(untracked(view, family, uplinks));
         guard.extend(guarded(view, family));
-        if !view.name().is_default() {
-            continue;
-        }
-        post.extend(of_the_host(view, family));
-        if is_known && keeps_addresses(view) {
-            let name = format!("translated-{}", family.version());
-            keep.extend(kept(view, family, &name));
-            ruleset.sets.insert(name, translated(view, family));
+        if view.name().is_default() {
+            post.extend(of_the_host(view, family));
         }
     }
-    if ruleset.sets.is_empty() {
-        return ruleset;
-    }
-    for (name, kind, hook, priority, rules) in [
-        ("raw", "filter", "prerouting", -300, raw),
-        ("keep", "nat", "postrouting", 98, keep),
-        ("post", "nat", "postrouting", 99, post),
-        ("guard", "filter", "forward", 0, guard),
-    ] {
-        if rules.is_empty() {
-            continue;
-        }
-        let hook = Some(Hook {
-            kind,
-            hook,
-            priority,
-        });
-        let chain = Chain { hook, rules };
-        ruleset.chains.insert(name.to_owned(), chain);
-    }
+    put_chain(&mut ruleset, ("raw", "filter", "prerouting", -300), raw);
+    put_chain(&mut ruleset, ("post", "nat", "postrouting", 99), post);
+    put_chain(&mut ruleset, GUARD, guard);
     ruleset
 }
 
-fn pods(view: NetworkView<'_>, family: Family) -> String {
+/// Name, type, hook and priority of a base chain.
+type BaseChain = (&'static str, &'static str, &'static str, i32);
+
+pub(super) const GUARD: BaseChain = ("guard", "filter", "forward", 0);
+
+/// Adds a chain, unless it has no rules.
+pub(super) fn put_chain(ruleset: &mut Ruleset, chain: BaseChain, rules: Vec<String>) {
+    let (name, kind, hook, priority) = chain;
+    let hook = Some(Hook {
+        kind,
+        hook,
+        priority,
+    });
+    if !rules.is_empty() {
+        ruleset
+            .chains
+            .insert(name.to_owned(), Chain { hook, rules });
+    }
+}
+
+pub(super) fn pods(view: NetworkView<'_>, family: Family) -> String {
     pods_of(view.share.network.id, family)
 }
 
@@ -292,46 +283,4 @@ fn guarded(view: NetworkView<'_>, family: Family) -> [String; 2] {
         format!("{from_outside} {ip} daddr @{pods} {ip} saddr != @{pods} ct state new drop"),
         format!("{from_port} {ip} saddr @{pods} {ip} daddr @{pods} ct state untracked drop"),
     ]
-}
-
-/// What gives pods' packets the addresses that they have, but towards what is in a set.
-fn kept(view: NetworkView<'_>, family: Family, set: &str) -> Vec<String> {
-    let (ip, bridge) = (nft_family(family), &view.node.gateway.bridge);
-    let device = management_device(view.share.network.id);
-    let own = view.share.host_subnets.iter();
-    let of_family = own.filter(|subnet| subnet.family() == family);
-    let with_port = of_family.filter_map(|subnet| Some((subnet, subnet.nth(2)?)));
-    with_port
-        .map(|(subnet, management)| {
-            format!(
-                "iifname \"{device}\" oifname \"{bridge}\" {ip} saddr {subnet} {ip} saddr != {management} {ip} daddr != @{set} snat {ip} to {ip} saddr"
-            )
-        })
-        .collect()
-}
-
-/// Whether pods leave with their own addresses. In shared gateway mode their packets leave by OVN-Kubernetes' gateway router, and those
-/// of networks of users by its cluster router, which translate them ([`is_translated_all_the_same`]).
-fn keeps_addresses(view: NetworkView<'_>) -> bool {
-    let is_local = view.node.mode == GatewayMode::Local;
-    wants_own_addresses(view) && is_local && view.name().is_default()
-}
-
-fn wants_own_addresses(view: NetworkView<'_>) -> bool {
-    view.no_overlay().is_some() && !view.outbound_snat()
-}
-
-/// Whether pods leave with the node's address although that is not wanted (`outbound-snat`, `outboundSNAT`).
-#[must_use]
-pub fn is_translated_all_the_same(view: NetworkView<'_>) -> bool {
-    wants_own_addresses(view) && !keeps_addresses(view)
-}
-
-/// Destinations towards which pods' packets stay what they are without ours.
-fn translated(view: NetworkView<'_>, family: Family) -> AddressSet {
-    let hosts = view.node.always_translated().into_iter().map(Prefix::host);
-    let services = view.node.service_cidrs.iter().copied();
-    let all = view.share.network.prefixes().chain(services).chain(hosts);
-    let elements = all.filter(|prefix| prefix.family() == family).collect();
-    AddressSet { family, elements }
 }

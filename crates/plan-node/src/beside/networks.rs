@@ -11,6 +11,7 @@ use model::network::{Network, Topology, Transport};
 use model::problem::Problem;
 use model::user_network::UserTransport;
 
+use crate::beside::Overlays;
 use crate::beside::steps::Step;
 use crate::{Declared, NetworkView, Snapshot, Undeclared};
 
@@ -32,6 +33,7 @@ pub type Asked = BTreeMap<NetworkName, Wish>;
 pub fn networks(
     declared: &Declared,
     asked: Option<&Asked>,
+    overlays: &Overlays,
     owners: Option<&BTreeSet<NetworkName>>,
     has_begun: impl Fn(&NetworkName) -> bool,
 ) -> (Vec<Network>, Undeclared) {
@@ -39,9 +41,16 @@ pub fn networks(
     let stands = |name: &NetworkName| owners.is_none_or(|all| all.contains(name));
     let wished =
         |name: &NetworkName| asked.and_then(|asked| asked.get(name)?.transport.as_ref().ok());
-    let is_ours = |name: &NetworkName| wished(name).is_some() || stands(name) || has_begun(name);
+    let is_advertised = |name: &NetworkName| overlays.advertised.contains_key(name);
+    let is_ours = |name: &NetworkName| {
+        wished(name).is_some() || is_advertised(name) || stands(name) || has_begun(name)
+    };
     let ours = declared.networks.values().filter(|n| is_ours(&n.name));
-    let ours = ours.map(|network| as_asked(network, wished(&network.name)));
+    let ours = ours.map(|network| {
+        let mut network = as_asked(network, wished(&network.name));
+        network.advertised.default_vrf |= is_advertised(&network.name);
+        network
+    });
     let may_stand = owners.is_none_or(|all| all.iter().any(|name| !name.is_default()));
     let undeclared = Undeclared {
         // Where nothing stands of any of them, none of them is missed.
@@ -100,7 +109,8 @@ pub fn taken(
     let mut others = snapshot.here().filter(|(other, of)| {
         let network = &of.share.network;
         let may_be_led = is_led(other) || !kept.contains(*other);
-        let is_asked = network.transport.no_overlay().is_some() && may_be_led;
+        let is_routed = network.transport.no_overlay().is_some() || network.advertised.default_vrf;
+        let is_asked = is_routed && may_be_led;
         // One that has begun is in the way until it has gone back, but of one that is asked for and that others have been told of.
         let stands = step(other) > Step::Absent && (!is_asked || step(name) < Step::Ready);
         // Nodes have routes to the default network's pods whatever way their packets take.

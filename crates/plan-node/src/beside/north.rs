@@ -46,13 +46,23 @@ pub fn pods(network: &NetworkName, family: Family) -> RowKey {
     RowKey::root(Table::AddressSet, name)
 }
 
+/// Name of the set of destinations that are inside of the cluster.
+pub(super) fn internal(network: &NetworkName, family: Family) -> RowKey {
+    let name = format!(
+        "noverlay_internal_{}_{}",
+        identifier(network),
+        family.version()
+    );
+    RowKey::root(Table::AddressSet, name)
+}
+
 /// The rows that are to be ours by their names, and the ports that ours refer to: that of the switch, and that of the router by which
 /// packets leave for it.
 #[must_use]
 pub fn keys(network: &NetworkName, node: &NodeName) -> Vec<RowKey> {
     let port = RowKey::root(Table::SwitchPort, network.management_lsp(node));
     let leaves_by = RowKey::root(Table::RouterPort, nb::rtos(&network.switch(node)));
-    let sets = Family::ALL.map(|family| [routed(network, family), pods(network, family)]);
+    let sets = Family::ALL.map(|family| [routed, pods, internal].map(|set| set(network, family)));
     [port, leaves_by, port_group(network)]
         .into_iter()
         .chain(sets.into_iter().flatten())
@@ -190,7 +200,7 @@ fn steering(view: NetworkView<'_>, builder: &mut RowsBuilder) {
 }
 
 /// The families of which the node has pods.
-fn families(view: NetworkView<'_>) -> BTreeSet<Family> {
+pub(super) fn families(view: NetworkView<'_>) -> BTreeSet<Family> {
     view.share.host_subnets.iter().map(Prefix::family).collect()
 }
 

@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::address::{Family, Prefix};
 use model::names::{NetworkName, NodeName, management_device};
-use model::nb::{Columns, CtInvMatch, Owner};
+use model::nb::{ByGateway, Columns, CtInvMatch, Owner};
 use model::node::annotation;
 
-use crate::beside::host;
-use crate::beside::north;
+use crate::beside::external::{self, External};
 use crate::beside::steps::Step;
+use crate::beside::{Overlay, host, north};
 use crate::bridge::FlowTable;
 use crate::learn::{self, Inputs};
 use crate::snapshot::{NetworkView, Snapshot};
@@ -21,13 +21,23 @@ use crate::{Plan, Unknown, annotations};
 /// Steps by network.
 pub type Steps = BTreeMap<NetworkName, Step>;
 
-/// Networks that BGP's routes are known of.
+/// What is known of how networks are routed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Routed {
     /// The kernel has routes to other nodes' pods.
     pub others: BTreeSet<NetworkName>,
     /// Others have had the time to learn those to this node's pods.
     pub own: BTreeSet<NetworkName>,
+    /// Nobody has looked at the kernel's routes yet: the rules that lead the host's packets into the tunnels may be wanted.
+    pub unseen: BTreeSet<NetworkName>,
+    /// Those that are not on their way back.
+    pub wanted: BTreeSet<NetworkName>,
+    /// Those that keep their overlay and are reached from outside.
+    pub overlays: BTreeMap<NetworkName, Overlay>,
+    /// Those whose traffic to the outside is to go by the host, or was before their way back began.
+    pub by_host: BTreeSet<NetworkName>,
+    /// What has to leave by gateway routers.
+    pub by_gateway: BTreeSet<ByGateway>,
 }
 
 /// Rows of NAT by which OVN-Kubernetes translates whatever leaves for a network's management port.
@@ -47,7 +57,9 @@ pub fn plan(
         .filter_map(|(name, view)| Some((view, *steps.get(name)?)))
         .collect();
     let names = here.iter().map(|(view, _)| view.name());
-    let unknown = unknown(snapshot, steps, names);
+    let is_below = |name: &&NetworkName| steps.get(*name).is_some_and(|step| *step < Step::Host);
+    let unseen = routed.unseen.iter().filter(is_below);
+    let unknown = unknown(snapshot, steps, names, unseen);
     let mut plan = Plan {
         unknown,
         north: BTreeMap::new(),
@@ -65,17 +77,19 @@ pub fn plan(
         steps: steps.clone(),
     };
     let mut learned = learn::plan(snapshot);
+    let internal = external::internal(snapshot);
     for (view, step) in here {
+        let external = external_at(view, step, routed, &internal);
         if step >= Step::Untracked {
             let translated = translations.get(view.name()).map_or(&[][..], Vec::as_slice);
-            let rows = north::plan(view, step >= Step::Steering, translated);
+            let mut rows = north::plan(view, step >= Step::Steering, translated);
+            external::add_rows(view, external, &routed.by_gateway, &mut rows);
             plan.north.insert(Owner::Network(view.name().clone()), rows);
         }
         if step >= Step::Filtered {
-            // Pods' own addresses are of use outside where somebody knows a way back to them.
-            let is_known = step >= Step::Steering && routed.own.contains(view.name());
-            let uplinks = uplinks(snapshot, view);
-            plan.nft.extend(host::ruleset(view, &uplinks, is_known));
+            plan.nft.extend(external::ruleset(view, external));
+            plan.nft
+                .extend(host::ruleset(view, &uplinks(snapshot, view)));
         }
         if step >= Step::Host {
             plan.steering.extend(host::entries(view));
@@ -94,11 +108,35 @@ pub fn plan(
     plan
 }
 
-/// Networks that nothing is planned for, beside those that something is (`planned`) and those that are at the first step.
+/// What is in force of the network's traffic with the outside: it comes last and goes first.
+fn external_at<'a>(
+    view: NetworkView<'_>,
+    step: Step,
+    routed: &Routed,
+    internal: &'a BTreeSet<Prefix>,
+) -> External<'a> {
+    let (ingress, outbound_snat) = match (view.no_overlay(), routed.overlays.get(view.name())) {
+        _ if !step.serves_outside(routed.wanted.contains(view.name())) => (false, true),
+        (Some(options), _) => (false, options.outbound_snat),
+        (None, Some(overlay)) => (true, overlay.outbound_snat),
+        (None, None) => (false, true),
+    };
+    External {
+        ingress,
+        // Pods' own addresses are of use outside where somebody knows a way back to them.
+        own_addresses: !outbound_snat && routed.own.contains(view.name()),
+        masquerade: routed.by_host.contains(view.name()),
+        internal,
+    }
+}
+
+/// Networks that nothing is planned for, beside those that something is (`planned`) and those that are at the first step; and those of
+/// which not all that they need could be seen.
 fn unknown<'a>(
     snapshot: &'a Snapshot,
     steps: &'a Steps,
     planned: impl Iterator<Item = &'a NetworkName>,
+    unseen: impl Iterator<Item = &'a NetworkName>,
 ) -> Unknown {
     let gone = steps.iter().filter(|(_, step)| **step == Step::Absent);
     let gone = gone.map(|(name, _)| name);
@@ -111,6 +149,7 @@ fn unknown<'a>(
     // What is not planned for may be a network's that has not been listed, and while nothing was looked at rows may be those of a
     // topology that noverlay built before.
     let is_open = snapshot.unlisted || known.is_empty();
+    let names = names.chain(unseen.cloned());
     Unknown::new(names.collect(), is_open.then_some(known))
 }
 
@@ -134,7 +173,7 @@ fn fill_set(snapshot: &Snapshot, view: NetworkView<'_>, step: Step, inputs: &mut
     inputs.scope.fallbacks.clear();
     inputs.scope.fallbacks_known = true;
     inputs.learns &= view.share.network.transport.no_overlay().is_some();
-    let of_peers = if step >= Step::Steering {
+    let of_peers = if step >= Step::Steering && view.no_overlay().is_some() {
         routable(snapshot, view)
     } else {
         Vec::new()

@@ -25,6 +25,10 @@ pub struct Found {
     pub own_subnet_route: bool,
     /// Rows that noverlay built itself stand there.
     pub built: bool,
+    /// OVN-Kubernetes advertises the network itself.
+    pub advertised: bool,
+    /// The database holds gateway routers of several nodes.
+    pub several_nodes: bool,
     /// Sysctls that must be 1 for pods' packets to be forwarded and are not.
     pub not_forwarding: Vec<String>,
     /// A packet's source is to be reachable over the bridge that it came in by (`rp_filter` 1 of the bridge or of all).
@@ -47,6 +51,10 @@ pub fn forbids(view: NetworkView<'_>, found: &Found, others: bool) -> Option<Pro
     if found.built {
         let text = "OVN_Northbound holds routers or switches that noverlay built ([ovn] topology = build); adopt is for those of OVN-Kubernetes, on a node that was never built by noverlay";
         return problem("BuiltByNoverlay", text.to_owned());
+    }
+    if found.several_nodes {
+        let text = "OVN_Northbound holds gateway routers of several chassis; allowed: OVN-Kubernetes with interconnect and one zone for each node";
+        return problem("ZoneHasSeveralNodes", text.to_owned());
     }
     if !found.router || !found.port {
         let missing = if found.router {
@@ -73,10 +81,22 @@ pub fn forbids(view: NetworkView<'_>, found: &Found, others: bool) -> Option<Pro
         );
         return problem(OVN_KUBERNETES_ROUTES, text);
     }
+    if found.advertised && view.no_overlay().is_none() {
+        let text = "OVN-Kubernetes advertises the overlay itself; one of both has to leave it to the other";
+        return problem(OVN_KUBERNETES_ROUTES, text.to_owned());
+    }
     if others && !found.tunnels {
         let text = "no route of the cluster router leads to another node over tunnels (external_ids:ic-node): OVN-Kubernetes runs the network without an overlay itself, and one of both has to leave it to the other; or no other node is up";
         return problem(NO_ROUTES_OVER_TUNNELS, text.to_owned());
     }
+    of_the_host(view, found)
+}
+
+/// What of the host forbids it.
+fn of_the_host(view: NetworkView<'_>, found: &Found) -> Option<Problem> {
+    let name = view.name();
+    let problem =
+        |reason, text: String| Some(Problem::new(format!("network {name}"), reason, text));
     if !found.vrf {
         let device = name.vrf_device(view.share.network.id).unwrap_or_default();
         let text = format!(

@@ -37,6 +37,15 @@ pub enum Step {
     Steering,
 }
 
+impl Step {
+    /// Whether traffic between pods and the outside goes by the host. Unlike that between pods it cannot change its way without breaking
+    /// connections, so it stays while a network that is `wanted` steps back for a repair.
+    #[must_use]
+    pub fn serves_outside(self, wanted: bool) -> bool {
+        self == Self::Steering || (wanted && self == Self::Ready)
+    }
+}
+
 /// How much of a part stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {

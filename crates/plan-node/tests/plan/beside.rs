@@ -78,7 +78,7 @@ fn a_node_without_pods_has_nothing() {
         host::entries(view.get()),
         model::steering::Entries::default()
     );
-    let ruleset = host::ruleset(view.get(), &[], true);
+    let ruleset = host::ruleset(view.get(), &[]);
     assert!(ruleset.is_empty() && ruleset.table == nft::Table::Own);
 }
 
@@ -123,7 +123,7 @@ fn a_second_subnet_of_a_network_has_rules_of_its_own() {
 
 #[test]
 fn the_packet_filter_is_a_table_of_our_own_with_three_chains_for_each_family() {
-    let ruleset = host::ruleset(mk_dual_view(1).get(), &[], true);
+    let ruleset = host::ruleset(mk_dual_view(1).get(), &[]);
     assert_eq!(ruleset.table, nft::Table::Own);
     let rules = |chain: &str| ruleset.chains[chain].rules.clone();
     assert_eq!(
@@ -144,48 +144,6 @@ fn the_packet_filter_is_a_table_of_our_own_with_three_chains_for_each_family() {
     );
     assert_eq!(rules("raw").len(), 4, "a rule for each device and family");
     assert_eq!(ruleset.sets.len(), 2);
-}
-
-#[test]
-fn pods_keep_their_addresses_towards_the_outside_where_that_is_wanted_and_the_host_forwards_them() {
-    let mut view = mk_dual_view(1);
-    view.node.service_cidrs = vec!["172.31.0.0/16".parse().unwrap()];
-    view.node.api_servers = ["172.30.0.101".parse().unwrap()].into();
-    let keeps = |view: &View| {
-        host::ruleset(view.get(), &[], true)
-            .chains
-            .contains_key("keep")
-    };
-    for mode in [GatewayMode::Local, GatewayMode::Shared] {
-        view.node.mode = mode;
-        assert!(!keeps(&view), "{mode:?}: OVN-Kubernetes' translation stays");
-        assert!(!host::is_translated_all_the_same(view.get()));
-    }
-    view.no_overlay(|options| options.outbound_snat = false);
-    assert!(!keeps(&view) && host::is_translated_all_the_same(view.get()));
-    view.node.mode = GatewayMode::Local;
-    assert!(!host::is_translated_all_the_same(view.get()));
-    let ruleset = host::ruleset(view.get(), &[], true);
-    let chain = &ruleset.chains["keep"];
-    assert_eq!(chain.hook.as_ref().unwrap().priority, 98);
-    assert_eq!(
-        chain.rules,
-        [
-            "iifname \"ovn-k8s-mp0\" oifname \"br-ex\" ip saddr 10.128.1.0/24 ip saddr != 10.128.1.2 ip daddr != @translated-v4 snat ip to ip saddr",
-            "iifname \"ovn-k8s-mp0\" oifname \"br-ex\" ip6 saddr fd01:0:0:1::/64 ip6 saddr != fd01:0:0:1::2 ip6 daddr != @translated-v6 snat ip6 to ip6 saddr",
-        ]
-    );
-    let elements = |name: &str| {
-        let elements = ruleset.sets[name].elements.iter();
-        elements.map(ToString::to_string).collect::<Vec<_>>()
-    };
-    let v4 =
-        "10.128.0.0/16 172.30.0.1/32 172.30.0.2/32 172.30.0.3/32 172.30.0.101/32 172.31.0.0/16";
-    assert_eq!(elements("translated-v4").join(" "), v4);
-    assert_eq!(elements("translated-v6"), ["fd01::/48"]);
-    // On the way back to the tunnels nothing is kept any more.
-    view.share.network.transport = model::network::Transport::Geneve;
-    assert!(!keeps(&view) && !host::is_translated_all_the_same(view.get()));
 }
 
 /// A snapshot of nodes n1 (own), n2 and n3, of which `ready` say that they take packets from the physical network.
@@ -324,7 +282,12 @@ fn what_forbids_the_way_past_the_tunnels_is_said_in_words() {
     assert_eq!(forbids(view.get(), &found(|_| ()), true), None);
     let alone = found(|found| found.tunnels = false);
     assert_eq!(forbids(view.get(), &alone, false), None, "the only node");
-    let all: [Case; 9] = [
+    let all: [Case; 10] = [
+        (
+            |f| f.several_nodes = true,
+            "ZoneHasSeveralNodes",
+            "one zone",
+        ),
         (|f| f.tunnels = false, "NoRoutesOverTunnels", "ic-node"),
         (
             |f| f.own_subnet_route = true,
@@ -426,17 +389,29 @@ fn routes_to_pods_that_nobody_is_led_by_are_kept_from_the_hosts_packets() {
     assert_eq!(rules(Step::Host, true), rules(Step::Host, false));
 }
 
-/// What others' chains have to accept, where pods keep their addresses, too.
+/// An agent that has just started takes away no rule that another one left, before it has looked at the routes.
 #[test]
-fn nobody_has_to_accept_what_is_translated_all_the_same() {
-    let mut view = mk_dual_view(1);
-    view.node.mode = GatewayMode::Local;
-    view.no_overlay(|options| options.outbound_snat = false);
-    let ruleset = host::ruleset(view.get(), &[], true);
-    assert!(ruleset.sets.contains_key("translated-v4"));
-    let between = host::between(&ruleset);
-    let between: Vec<String> = between.iter().map(ToString::to_string).collect();
-    assert_eq!(between, ["10.128.0.0/16", "fd01::/48"]);
+fn before_anybody_has_looked_at_the_routes_no_rule_is_surplus() {
+    let default = NetworkName::default_network();
+    let snapshot = snapshot_with(&["n2"]);
+    let is_whole = |step: Step, is_seen: bool| {
+        let routed = Routed {
+            unseen: (!is_seen).then(|| default.clone()).into_iter().collect(),
+            ..Routed::default()
+        };
+        let steps = [(default.clone(), step)].into();
+        let plan = beside::plan(&snapshot, &steps, &routed, &Translations::new());
+        assert!(
+            plan.learn.contains_key(&default),
+            "{step:?}: who would look?"
+        );
+        plan.is_complete()
+    };
+    for step in [Step::Absent, Step::Untracked, Step::Filtered] {
+        assert!(is_whole(step, true) && !is_whole(step, false), "{step:?}");
+    }
+    // The rules that stand then do not hang on routes.
+    assert!(is_whole(Step::Host, false));
 }
 
 #[test]

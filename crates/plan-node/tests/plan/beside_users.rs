@@ -8,12 +8,12 @@ use model::network::{MissingRoute, Network, NoOverlay, Routing, Transport};
 use model::user_network::UserTransport;
 use plan_node::beside::signs::sysctls;
 use plan_node::beside::steps::Step;
-use plan_node::beside::{self, Asked, Routed, Steps, Translations, Wish, host, north};
+use plan_node::beside::{self, Asked, Overlays, Routed, Steps, Translations, Wish, host, north};
 use plan_node::{Declared, NetworkShare, Share, UnknownShare, Vrf};
 use testkit::{View, mk_layer2_network, mk_link, mk_snapshot, mk_user_network, mk_view};
 
 /// Network `red` on n1: pods 10.150.1.0/24 of 10.150.0.0/16, VRF `red` with table 1008.
-fn mk_red() -> View {
+pub(crate) fn mk_red() -> View {
     let mut view = mk_view(1);
     view.share = share("cluster_udn_red", 1, "10.150.0.0/16/24", "10.150.1.0/24");
     view
@@ -35,7 +35,7 @@ fn share(name: &str, id: u16, subnet: &str, own: &str) -> NetworkShare {
 
 /// The row by which OVN-Kubernetes translates what leaves for the management port, with the columns that a recording of shared gateway
 /// mode has in it.
-fn recorded() -> Columns {
+pub(crate) fn recorded() -> Columns {
     let text = |text: &str| Value::Text(text.to_owned());
     let none = || Value::Set(BTreeSet::new());
     Columns::from([
@@ -153,7 +153,7 @@ fn what_comes_from_the_wire_is_led_into_the_vrf_and_the_host_has_no_way() {
 fn the_packet_filter_sees_a_packet_of_a_vrf_by_each_of_its_devices() {
     let red = mk_red();
     let uplinks = ["eth1".to_owned()];
-    let ruleset = host::ruleset(red.get(), &uplinks, true);
+    let ruleset = host::ruleset(red.get(), &uplinks);
     let chains: Vec<&str> = ruleset.chains.keys().map(String::as_str).collect();
     assert_eq!(chains, ["guard", "raw"], "the host sends nothing to pods");
     let raw = |device: &str| {
@@ -177,7 +177,7 @@ fn the_packet_filter_sees_a_packet_of_a_vrf_by_each_of_its_devices() {
     );
     assert_eq!(host::sets_of(0), ["pods-v4", "pods-v6"]);
     // With the default network in one table.
-    let mut both = host::ruleset(mk_view(1).get(), &[], true);
+    let mut both = host::ruleset(mk_view(1).get(), &[]);
     both.extend(ruleset);
     assert_eq!(both.sets.len(), 2);
     assert_eq!(both.chains["raw"].rules.len(), 6);
@@ -314,10 +314,13 @@ fn the_annotation_alone_counts() {
         let asked = wish(&network.name, asked);
         // Rows stand, so that it is planned for, whatever is asked.
         let owners = [network.name.clone()].into();
-        let (all, undeclared) =
-            beside::networks(&declared(&[network]), Some(&asked), Some(&owners), |_| {
-                false
-            });
+        let (all, undeclared) = beside::networks(
+            &declared(&[network]),
+            Some(&asked),
+            &Overlays::default(),
+            Some(&owners),
+            |_| false,
+        );
         assert_eq!(all[0].transport, transport, "{asked:?}");
         assert!(!undeclared.unlisted);
     }
@@ -329,7 +332,13 @@ fn a_network_that_nobody_asks_for_is_none_of_ours_unless_something_of_it_stands(
     let name = &red.name;
     let declared = declared(&[&red]);
     let count = |asked: &Asked, owners: &BTreeSet<NetworkName>, begun: bool| {
-        let (all, undeclared) = beside::networks(&declared, Some(asked), Some(owners), |_| begun);
+        let (all, undeclared) = beside::networks(
+            &declared,
+            Some(asked),
+            &Overlays::default(),
+            Some(owners),
+            |_| begun,
+        );
         assert!(!undeclared.unlisted);
         all.len()
     };
@@ -349,7 +358,13 @@ fn before_annotations_are_listed_what_stands_is_asked_for_by_somebody() {
     let default: BTreeSet<NetworkName> = [NetworkName::default_network()].into();
     let both = || [NetworkName::default_network(), red.name.clone()].into();
     for (owners, unlisted) in [(None, true), (Some(both()), true), (Some(default), false)] {
-        let (all, undeclared) = beside::networks(&declared, None, owners.as_ref(), |_| false);
+        let (all, undeclared) = beside::networks(
+            &declared,
+            None,
+            &Overlays::default(),
+            owners.as_ref(),
+            |_| false,
+        );
         assert_eq!(all, [], "nobody knows by which way it is to go");
         // Where nothing stands of any network of users, the default one goes its way.
         assert_eq!(undeclared.unlisted, unlisted, "{owners:?}");

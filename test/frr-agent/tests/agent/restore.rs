@@ -76,6 +76,56 @@ fn watched_as_the_profile_says(fixture: &Fixture) {
     });
 }
 
+/// FRR takes what is said of BFD also where nobody does it.
+#[test]
+fn a_bfdd_that_does_not_run_is_told_where_a_session_is_to_be_watched_and_nowhere_else() {
+    if lacks_tools() {
+        return;
+    }
+    let mut fixture = Fixture::start("");
+    fixture.start_agent();
+    fixture.peer_with("", "");
+    let far = fixture.both_up();
+    fixture.state_says("lastReloadResult", "success", 10);
+    fixture.frr.hold("bfdd", true).unwrap();
+    fixture.frr.signal("bfdd", "KILL").unwrap();
+    // It is noticed within five seconds, and costs nobody anything.
+    std::thread::sleep(Duration::from_secs(8));
+    fixture.state_says("lastReloadResult", "success", 1);
+    let watched = "  bgp: {bfdProfiles: [{name: fast, receiveInterval: 250, transmitInterval: 260}], routers: [{asn: 64512, neighbors: [{address: NEAR, asn: 64512, connectTime: 1s, bfdProfile: fast}]}]}";
+    fixture.object("watched", &watched.replace("NEAR", NEAR));
+    fixture.state_says("lastReloadResult", "bfdd does not run", 20);
+    fixture.runs(&format!("neighbor {NEAR} bfd profile fast"), 5);
+    until("it is counted as behind", 10, || {
+        let behind = fixture.metric("noverlay_frr_out_of_sync_seconds", "");
+        if behind >= 1.0 {
+            Ok(())
+        } else {
+            Err(behind.to_string())
+        }
+    });
+    // Nothing is loaded again and again for it.
+    let reloads = fixture.metric("noverlay_frr_reloads_total", "");
+    std::thread::sleep(Duration::from_secs(12));
+    assert!((fixture.metric("noverlay_frr_reloads_total", "") - reloads).abs() < 0.5);
+    // One that dies under watched sessions is missed as well, however briefly it ran, and while the objects are of no use.
+    for _ in 0..3 {
+        fixture.frr.hold("bfdd", false).unwrap();
+        fixture.state_says("lastReloadResult", "success", 30);
+        fixture.frr.hold("bfdd", true).unwrap();
+        fixture.frr.signal("bfdd", "KILL").unwrap();
+        fixture.state_says("lastReloadResult", "bfdd does not run", 20);
+    }
+    fixture.object("contradicts", "  bgp: {routers: [{asn: 64999}]}");
+    fixture.state_says("lastConversionResult", "failed", 10);
+    fixture.state_says("lastReloadResult", "bfdd does not run", 5);
+    fixture.delete("contradicts");
+    fixture.state_says("lastConversionResult", "success", 10);
+    fixture.frr.hold("bfdd", false).unwrap();
+    fixture.state_says("lastReloadResult", "success", 30);
+    fixture.far_is_undisturbed(far);
+}
+
 /// FRR's shell shows what any of the daemons holds. Filters are held by several, so one that lost them looks as if it had
 /// them; a bgpd without its filters accepts and announces nothing, with every session established.
 #[test]

@@ -109,19 +109,22 @@ impl ThirdParty {
             4 => {
                 let ids = Datum::map(Vec::<(&str, &str)>::new());
                 let row = Row::new().with("external_ids", ids);
-                if self.send(testbed, update(id, row)).await {
+                let stripped = as_seen(own, id).update(ROUTES, vec![Condition::uuid(id)], row);
+                if self.send(testbed, stripped).await {
                     self.keep(own, ROUTER, false);
                 }
             }
             5 => {
-                let moved = mutate(ROUTER, Mutation::delete("static_routes", vec![id]));
+                let gone = Mutation::delete("static_routes", vec![id]);
+                let moved = and(as_seen(own, id), ROUTER, gone);
                 let moved = and(moved, "GR_n2", Mutation::insert("static_routes", vec![id]));
                 if self.send(testbed, moved).await {
                     self.keep(own, "GR_n2", true);
                 }
             }
             _ => {
-                let shared = mutate("GR_n2", Mutation::insert("static_routes", vec![id]));
+                let more = Mutation::insert("static_routes", vec![id]);
+                let shared = and(as_seen(own, id), "GR_n2", more);
                 if self.send(testbed, shared).await {
                     self.keep(own, "GR_n2", true);
                 }
@@ -221,6 +224,14 @@ fn insert(row: Row) -> (Transaction, Uuid) {
     let transaction = Transaction::new(DATABASE).insert(ROUTES, id, row);
     let refer = Mutation::insert("static_routes", vec![id]);
     (and(transaction, ROUTER, refer), id)
+}
+
+/// Nothing is done where the row is no more as it was seen: an edit of a moment ago may not have been observed yet.
+fn as_seen(row: &RouteSeen, id: Uuid) -> Transaction {
+    let columns = Row::new()
+        .with("ip_prefix", row.prefix.as_str())
+        .with("nexthop", row.nexthop.as_str());
+    Transaction::new(DATABASE).guard(ROUTES, vec![Condition::uuid(id)], columns)
 }
 
 fn update(id: Uuid, row: Row) -> Transaction {

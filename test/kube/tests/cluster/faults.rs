@@ -7,7 +7,7 @@
 )]
 
 mod allocations;
-mod annotated;
+pub(crate) mod annotated;
 mod events;
 mod foreign;
 mod leading;

@@ -1,4 +1,5 @@
 //! The cluster-manager and the CRDs on a real API server. One program: each more costs its linking.
+mod admission;
 mod configuration;
 mod conflicts;
 mod crds;
@@ -6,10 +7,15 @@ mod declared;
 mod documents;
 mod faults;
 mod features;
+mod guides;
 mod harness;
+mod install;
 mod manager;
+mod manifests;
 mod networks;
+mod page;
 mod rules;
 mod schema;
+mod secured;
 mod sessions;
 mod topology;

@@ -81,8 +81,9 @@ fn the_shipped_configuration_is_taken(api: &ApiServer) {
     for (folder, of_ovn) in [
         ("base", build),
         ("overlays/standalone", build),
-        ("overlays/openshift", build),
+        ("overlays/openshift", adopt),
         ("overlays/with-ovn-kubernetes", adopt),
+        ("overlays/kind", adopt),
     ] {
         let folder = top().join("manifests").join(folder);
         let list = api.output(&["kustomize", folder.to_str().unwrap()]);

@@ -23,13 +23,13 @@ use crate::apiserver::{get, kubectl};
 use crate::look::{entry, rows};
 use crate::node::ovs::{br_ex, nbctl};
 use crate::objects::{self, items};
-use crate::run::{now, tell, tool};
+use crate::run::{now, rest, tell, tool};
 use crate::state::{Lab, Node, text, write_whole};
 
 /// OVN-Kubernetes writes the bridge's flows so often; the host's part it repairs within a minute or two.
 const ROUND: Duration = Duration::from_secs(15);
 /// How often it looks for what happened.
-const LOOK: Duration = Duration::from_millis(500);
+const LOOK: Duration = Duration::from_secs(1);
 const HOST_CIDRS: &str = "k8s.ovn.org/host-cidrs";
 
 /// What a node had at the handover.
@@ -97,6 +97,14 @@ pub(crate) fn replace_flows(lab: &Lab, node: &str) -> Result<()> {
         .args([&flows])
         .run()
         .map(drop)
+}
+
+/// Has it keep more flows on the bridge, as OVN-Kubernetes does for a node port, or these no more.
+pub(super) fn keep_flows(lab: &Lab, node: &str, flows: &str, are_kept: bool) -> Result<()> {
+    let file = flows_file(lab, node);
+    let others = std::fs::read_to_string(&file)?.replace(flows, "");
+    write_whole(&file, &(others + if are_kept { flows } else { "" }))?;
+    replace_flows(lab, node)
 }
 
 /// Changes rows of its own and writes them again as at a sync of the gateway.
@@ -184,10 +192,11 @@ fn found(lab: &Lab, node: &str) -> Result<Found> {
 pub(crate) fn play(lab: &Lab, node: &str) -> Result<()> {
     let mut player = Player::start(lab, node)?;
     loop {
-        std::thread::sleep(LOOK);
+        let begun = now();
         if let Err(error) = player.turn() {
             tell(&format!("{error:#}"));
         }
+        rest(LOOK, begun.elapsed());
     }
 }
 

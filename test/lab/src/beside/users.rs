@@ -21,7 +21,7 @@ use crate::run::{each, tool};
 use crate::state::{Lab, Node};
 
 /// Annotation of a ClusterUserDefinedNetwork.
-const NO_OVERLAY: &str = "noverlay.io/no-overlay";
+pub(super) const NO_OVERLAY: &str = "noverlay.io/no-overlay";
 /// What tunnels are sent to.
 const GENEVE: &str = "udp port 6081";
 
@@ -84,7 +84,7 @@ pub(crate) fn lead(lab: &Lab, past: bool) -> Result<()> {
     })
 }
 
-/// Deletes the row by which a network is translated on its way to the host, and makes it anew: ours are made of it.
+/// Deletes the row by which a network is translated on its way to the host, and makes it anew: ours are made of it, and stay meanwhile.
 pub(crate) fn translation(lab: &Lab, node: &Node) -> Result<()> {
     for network in over_tunnels(lab) {
         let router = cluster_router(network);
@@ -103,14 +103,14 @@ pub(crate) fn translation(lab: &Lab, node: &Node) -> Result<()> {
         nbctl(lab, &node.name)
             .args(["remove", "logical_router", &router, "nat", &uuid])
             .run()?;
-        wait("ours have not gone with theirs", || Ok(ours()? < before))?;
+        std::thread::sleep(std::time::Duration::from_secs(3));
+        ensure!(ours()? == before, "{router}: ours have gone with theirs");
         nbctl(lab, &node.name)
             .args(["--id=@row", "create", "nat"])
             .args(columns)
             .args(["options:stateless=false", "external_port_range=32768-60999"])
             .args(["--", "add", "logical_router", &router, "nat", "@row"])
             .run()?;
-        wait("ours have not come back", || Ok(ours()? == before))?;
     }
     wait("networks are not led", || Ok(unled(lab)?.is_empty()))
 }

@@ -7,6 +7,7 @@ use super::*;
 fn around() -> Surroundings {
     Surroundings {
         programs: "/build".into(),
+        images: None,
         fields: BTreeMap::from([("spec.nodeName", "n1".to_owned())]),
         config: "/lab/config".into(),
         account: "/lab/account".into(),

@@ -10,6 +10,7 @@ use anyhow::{Context, Result, bail};
 use nix::sys::signal::Signal;
 
 use super::change::{again, under_traffic};
+use super::churn::{Chance, attachments, pods};
 use super::stream::{Way, serve, ways};
 use crate::apiserver::{get, kubectl};
 use crate::beside::player::{self, replace_flows};
@@ -20,7 +21,7 @@ use crate::networks;
 use crate::node::ovs::nbctl;
 use crate::ovn_kubernetes;
 use crate::process;
-use crate::run::{each, tell, tool, wall};
+use crate::run::{each, tool};
 use crate::state::{Lab, Node};
 
 /// An event: what it is called, and what makes it.
@@ -46,7 +47,10 @@ const EVENTS: [Event; 13] = [
         again(lab, "ovn-controller", Signal::SIGKILL)
     }),
     ("an address comes to a node's bridge and goes", address),
-    ("all node-agents stopped for ten seconds (SIGSTOP)", still),
+    (
+        "all node-agents stopped for ten seconds (SIGSTOP)",
+        |lab, _| still(lab, 10),
+    ),
     ("the policy of a node deleted by hand", |lab, node| {
         by_hand(lab, node, "logical_router_policy", "priority=1010")
     }),
@@ -65,7 +69,12 @@ const EVENTS: [Event; 13] = [
 ];
 
 /// What the imitation does.
-const OF_IMITATION: [Event; 5] = [
+const OF_IMITATION: [Event; 7] = [
+    ("pods added and deleted on all nodes", pods),
+    (
+        "NetworkAttachmentDefinitions rewritten at random",
+        attachments,
+    ),
     ("the bridge's flows replaced on all nodes, ten times", flows),
     (
         "gateway rows of the imitation changed and written again on all nodes, ten times",
@@ -104,7 +113,7 @@ const STARTED: Duration = Duration::from_secs(20);
 const TRANSLATION: &str = "the row that others translate by deleted on a node, and made again";
 
 /// With networks of users over tunnels.
-const OF_USERS: [Event; 5] = [
+const OF_USERS: [Event; 6] = [
     ("networks of users past the tunnels", |lab, _| {
         users::carried(lab, false)?;
         users::lead(lab, true)?;
@@ -114,6 +123,13 @@ const OF_USERS: [Event; 5] = [
         "all node-agents killed and started again while they are",
         |lab, _| {
             again(lab, "node-agent", Signal::SIGKILL)?;
+            users::carried(lab, true)
+        },
+    ),
+    (
+        "NetworkAttachmentDefinitions rewritten at random",
+        |lab, node| {
+            attachments(lab, node)?;
             users::carried(lab, true)
         },
     ),
@@ -166,7 +182,7 @@ fn all(lab: &Lab, transport: &str) -> Result<()> {
     follow(&other)
 }
 
-fn steered(lab: &Lab) -> Result<()> {
+pub(super) fn steered(lab: &Lab) -> Result<()> {
     wait("not past the tunnels on each node", || {
         Ok(unsteered(lab)?.is_empty())
     })
@@ -181,8 +197,17 @@ fn one_by_one(lab: &Lab, _: &Node) -> Result<()> {
         configure_node_agent(&back, node)?;
         wait("it is not back", || is_back(lab, node))?;
     }
-    for node in &lab.nodes {
+    // One node is steered, then two, then three: each to those before it, and they to it.
+    let families = lab.values.families().len();
+    for (before, node) in lab.nodes.iter().enumerate() {
         configure_node_agent(lab, node)?;
+        for Node { name, .. } in lab.nodes.iter().take(before + 1) {
+            wait(&format!("{name} does not lead to {before} others"), || {
+                let policies = rows(lab, name, "logical_router_policy", &["priority=1010"])?;
+                Ok(!policies.is_empty()
+                    && crate::beside::steered(lab, name)?.len() == before * families)
+            })?;
+        }
     }
     steered(lab)
 }
@@ -238,32 +263,6 @@ fn start_again(lab: &Lab, signal: Signal) -> Result<()> {
     });
     started.into_iter().collect::<Result<()>>()?;
     steered(lab)
-}
-
-/// Numbers at random. The seed is told: with `NOVERLAY_SEED` the same happens again.
-struct Chance(u64);
-
-impl Chance {
-    fn told() -> Self {
-        let seed = std::env::var("NOVERLAY_SEED").ok();
-        let seed = seed.and_then(|text| text.parse().ok());
-        let seed: u64 = seed.unwrap_or_else(|| u64::from(wall().subsec_nanos()));
-        tell(&format!("    NOVERLAY_SEED={seed}"));
-        Self(seed)
-    }
-
-    fn below(&mut self, bound: u64) -> u64 {
-        // Knuth's linear congruential generator: its upper bits are good enough for what happens when.
-        self.0 = (self.0)
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        (self.0 >> 33) % bound
-    }
-
-    fn node<'a>(&mut self, lab: &'a Lab) -> Result<&'a Node> {
-        let number = self.below(u64::try_from(lab.nodes.len())?);
-        lab.nodes.get(usize::try_from(number)?).context("a node")
-    }
 }
 
 fn anew(lab: &Lab, _: &Node) -> Result<()> {
@@ -325,7 +324,7 @@ fn two_writers(lab: &Lab, _: &Node) -> Result<()> {
     Ok(())
 }
 
-fn still(lab: &Lab, _: &Node) -> Result<()> {
+pub(super) fn still(lab: &Lab, seconds: u64) -> Result<()> {
     let signal = |signal: Signal| {
         for node in &lab.nodes {
             process::send(&process::record(lab, &node.name, "node-agent")?, signal)?;
@@ -333,7 +332,7 @@ fn still(lab: &Lab, _: &Node) -> Result<()> {
         Ok(())
     };
     signal(Signal::SIGSTOP)?;
-    std::thread::sleep(Duration::from_secs(10));
+    std::thread::sleep(Duration::from_secs(seconds));
     signal(Signal::SIGCONT)
 }
 

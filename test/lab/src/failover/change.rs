@@ -4,8 +4,6 @@
 //! still, and how many new flows between pods bore another address than the pod's own: those must be none, because at no
 //! moment of a change may pods' traffic to pods be translated.
 
-use std::io::{Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -15,8 +13,7 @@ use super::pinger::{Losses, Pinger};
 use super::stream::{Exchanges, Seen, Streams, Way, serve, ways};
 use super::topology::is_tolerable;
 use crate::apiserver::kubectl;
-use crate::daemons::{configure_agents, configure_managers};
-use crate::netns::inside;
+use crate::daemons::{configure_agents, configure_managers, not_ready};
 use crate::networks::{self, UserNetwork};
 use crate::node::ovs::nbctl;
 use crate::pods::has_switch_named;
@@ -33,8 +30,6 @@ const AROUND: Duration = Duration::from_secs(3);
 const TURNS: u32 = 6;
 /// Of so many flows one may be without an answer.
 const UNANSWERED: u64 = 20;
-/// Where node-agents serve their readiness.
-const HEALTH: u16 = 9101;
 /// A network that comes and goes; no lab has these addresses unless it is asked to.
 const PASSING: &str = "passing=10.219.0.0/16/24";
 
@@ -76,8 +71,21 @@ pub(super) fn demonstrate(lab: &Lab) -> Result<bool> {
 }
 
 pub(super) fn under_traffic(
+    traffic: (&Lab, &[Way]),
+    name: &str,
+    change: impl FnOnce() -> Result<()>,
+) -> Result<bool> {
+    costs(traffic, name, &[], change)
+}
+
+/// One of the things that a change must not cost.
+pub(super) const LOST_PINGS: &str = "pings were lost";
+
+/// Tells what a change costs; whether that is no more than what is `excused`.
+pub(super) fn costs(
     (lab, ways): (&Lab, &[Way]),
     name: &str,
+    excused: &[&str],
     change: impl FnOnce() -> Result<()>,
 ) -> Result<bool> {
     let pinger = Pinger::of(ways)?;
@@ -97,7 +105,8 @@ pub(super) fn under_traffic(
     for line in [lost.shown(), seen.shown(), exchanges.shown()] {
         tell(&format!("    {line}"));
     }
-    let wrong = wrong(&lost, &seen, &exchanges);
+    let mut wrong = wrong(&lost, &seen, &exchanges);
+    wrong.retain(|cost| !excused.contains(cost));
     for line in &wrong {
         tell(&format!("    FAIL: {line}"));
     }
@@ -116,7 +125,7 @@ fn wrong(lost: &Losses, seen: &Seen, exchanges: &Exchanges) -> Vec<&'static str>
             "too many flows were not answered",
         ),
         (!exchanges.broken.is_empty(), "connections broke"),
-        (!is_tolerable(lost), "pings were lost"),
+        (!is_tolerable(lost), LOST_PINGS),
     ];
     let found = all.into_iter().filter(|(is_so, _)| *is_so);
     found.map(|(_, text)| text).collect()
@@ -155,7 +164,7 @@ fn switch_snat(lab: &Lab) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn again(lab: &Lab, daemon: &str, signal: Signal) -> Result<()> {
+pub(crate) fn again(lab: &Lab, daemon: &str, signal: Signal) -> Result<()> {
     let one = |node: &Node| {
         let record = process::record(lab, &node.name, daemon)?;
         process::stop(lab, &node.name, daemon, signal)?;
@@ -163,7 +172,7 @@ pub(super) fn again(lab: &Lab, daemon: &str, signal: Signal) -> Result<()> {
     };
     each(&lab.nodes, one).into_iter().collect::<Result<()>>()?;
     let works = |node: &Node| match daemon {
-        "node-agent" => is_ready(&lab.namespace(&node.name)),
+        "node-agent" => (not_ready(lab, &node.name).iter()).all(|(name, _)| *name != daemon),
         // It answers when its ovn-controller has made flows of all rows.
         _ => nbctl(lab, &node.name)
             .args(["--wait=hv", "sync"])
@@ -179,19 +188,6 @@ pub(super) fn again(lab: &Lab, daemon: &str, signal: Signal) -> Result<()> {
     // It reads, compares, and writes where something differs.
     std::thread::sleep(Duration::from_secs(5));
     Ok(())
-}
-
-/// Whether a node-agent says that its first passes are done.
-fn is_ready(namespace: &str) -> bool {
-    let asked = inside(namespace, || {
-        let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, HEALTH))?;
-        stream.set_read_timeout(Some(Duration::from_secs(2)))?;
-        stream.write_all(b"GET /readyz HTTP/1.0\r\n\r\n")?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        Ok(answer)
-    });
-    asked.is_ok_and(|answer| answer.lines().next().is_some_and(|l| l.contains(" 200 ")))
 }
 
 fn come(lab: &Lab, network: &UserNetwork) -> Result<()> {

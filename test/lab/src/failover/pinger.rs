@@ -150,6 +150,7 @@ impl Losses {
         let sent = sent.and_then(|(_, rest)| rest.split(' ').next());
         let sent: u64 = sent.context("how many it has sent")?.parse()?;
         let mut answered = std::collections::BTreeSet::new();
+        let (mut first, mut began) = (None, 0);
         let (mut last, mut longest) = (None, 0.0_f64);
         for line in answers.lines().filter(|line| line.contains(" bytes from ")) {
             let after = |mark: &str| line.split_once(mark).map(|(_, rest)| rest);
@@ -164,10 +165,19 @@ impl Losses {
             let time: f64 = time.context("time")?.parse()?;
             longest = last.map_or(0.0, |last| longest.max(time - last));
             self.note(sequence.saturating_sub(previous + 1), last, time);
+            if first.is_none() {
+                (first, began) = (Some(time), sequence);
+            }
             last = Some(time);
         }
         let end = answered.last().copied().unwrap_or(0);
-        self.note(sent.saturating_sub(end), last, last.unwrap_or(0.0));
+        let missing = sent.saturating_sub(end);
+        self.note(missing, last, last.unwrap_or(0.0));
+        // Nobody wrote down when the last ones were sent: at the pace of those that were answered.
+        let pace = first.zip(last).map_or(PACE, |(first, last)| {
+            (last - first) / end.saturating_sub(began).max(1) as f64
+        });
+        longest = longest.max(missing as f64 * pace.max(PACE));
         let lost = sent.saturating_sub(u64::try_from(answered.len())?);
         self.pairs += 1;
         self.sent += sent;
@@ -268,6 +278,12 @@ mod tests {
         let told = "a -> b 2; most in a row 2, from 00:00:10.010 to 00:00:10.500 UTC";
         assert_eq!(gap.losses(), told);
         assert_eq!(count(&[(1, 10.0)], 40).lost, 39);
+        // Those after the last answer were no shorter a time.
+        let cut: Vec<(u64, f64)> = (1_u32..=50)
+            .map(|n| (n.into(), 10.0 + 0.02 * f64::from(n)))
+            .collect();
+        let silence = count(&cut, 100).longest.0;
+        assert!((silence - 1.0).abs() < 0.01, "{silence}");
         assert_eq!(count(&[], 40).lost, 40);
     }
 }

@@ -208,6 +208,15 @@ pub(crate) fn drop_ingress(lab: &Lab, namespace: &str, device: &str) -> Result<(
     tool("nft").args([rule]).inside(namespace).run().map(drop)
 }
 
+/// Deletes a device with its chain of [`drop_ingress`], which newer kernels keep for the next device of that name.
+pub(crate) fn delete_port(lab: &Lab, namespace: &str, device: &str) -> Result<()> {
+    if !lab.outward.by_kernel() {
+        let chain = format!("delete chain netdev lab in-{device}");
+        tool("nft").args([chain]).inside(namespace).run()?;
+    }
+    batch(namespace, &format!("link del {device}"))
+}
+
 /// OVS reads raw packets: checksums must be finished and segments must be cut.
 pub(crate) fn no_offload(namespace: &str, device: &str) -> Result<()> {
     let words = format!("-K {device} tx off rx off tso off gso off gro off");

@@ -43,6 +43,9 @@ const PAUSE: Duration = Duration::from_millis(30);
 
 /// Line 6.
 pub(super) fn and_leave(world: &mut World<'_>) -> Result<Verdict> {
+    if world.lab.is_steered() {
+        return super::beside::join_and_leave(world.lab);
+    }
     let steps = Steps::begin();
     let used: Vec<u32> = world.lab.nodes.iter().map(|node| node.index).collect();
     let index = Values::free_index(&used).context("the underlay is full")?;

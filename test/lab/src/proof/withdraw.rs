@@ -25,7 +25,7 @@ use crate::run::{each, now, tool, until};
 use crate::state::{Lab, Node, PodAddress};
 
 /// How long the others may still have the route.
-const LIMIT: Duration = Duration::from_secs(2);
+pub(super) const LIMIT: Duration = Duration::from_secs(2);
 /// How long the way back may take.
 const BACK: Duration = Duration::from_secs(10);
 
@@ -39,7 +39,12 @@ pub(super) fn and_restore(world: &mut World<'_>) -> Result<Verdict> {
     let (node, pod) = pods.first().context("no pod is attached")?;
     let mut remarks = Vec::new();
     for own in &pod.addresses {
-        match one_subnet(lab, &pods, node, own)? {
+        let verdict = if lab.is_steered() {
+            super::beside::withdraw(lab, node, own)?
+        } else {
+            one_subnet(lab, &pods, node, own)?
+        };
+        match verdict {
             Ok(remark) if pod.addresses.len() == 1 => remarks.push(remark),
             Ok(remark) => remarks.push(format!("{}: {remark}", own.subnet)),
             Err(failure) => return Ok(Err(failure)),
@@ -61,18 +66,7 @@ fn one_subnet(lab: &Lab, pods: &[Attached], node: &Node, pod: &PodAddress) -> Re
             seen,
         )));
     }
-    let applier = process::record(lab, &node.name, lab.applier()).ok();
-    if let Some(record) = &applier {
-        process::send(record, Signal::SIGSTOP)?;
-    }
-    let family = pod.family();
-    let withdrawn = announce(lab, node, family, &format!("no {statement}"))
-        .and_then(|()| gone(lab, &others, node, pod));
-    let restored = announce(lab, node, family, &statement);
-    if let Some(record) = &applier {
-        process::send(record, Signal::SIGCONT)?;
-    }
-    restored?;
+    let withdrawn = while_withdrawn(lab, node, pod, || gone(lab, &others, node, pod));
     let start = now();
     let missing = unreached(lab, pods, start + BACK);
     let seconds = match withdrawn? {
@@ -109,6 +103,26 @@ fn one_subnet(lab: &Lab, pods: &[Attached], node: &Node, pod: &PodAddress) -> Re
     Ok(Ok(format!(
         "gone everywhere after {seconds:.2} s, {COUNT} pings from each other pod went {went}, reached again {back:.2} s after its return"
     )))
+}
+
+/// Does something while the node's bgpd does not announce the subnet.
+pub(super) fn while_withdrawn<T>(
+    lab: &Lab,
+    node: &Node,
+    pod: &PodAddress,
+    job: impl FnOnce() -> Result<T>,
+) -> Result<T> {
+    let applier = process::record(lab, &node.name, lab.applier()).ok();
+    if let Some(record) = &applier {
+        process::send(record, Signal::SIGSTOP)?;
+    }
+    let (family, statement) = (pod.family(), format!("network {}", pod.subnet));
+    let done = announce(lab, node, family, &format!("no {statement}")).and_then(|()| job());
+    let restored = announce(lab, node, family, &statement);
+    if let Some(record) = &applier {
+        process::send(record, Signal::SIGCONT)?;
+    }
+    restored.and(done)
 }
 
 /// Whether packets for a pod subnet without a route take the default route: what nobody says otherwise of with unmanaged routing.

@@ -7,11 +7,12 @@
 use std::process::Child;
 use std::time::Duration;
 
+use crate::beside_writers;
 use crate::failover::lost_pings_alone;
 use crate::harness::{Standing, able, call, command, name, wait};
 
 /// Events of `hack/lab failover --only beside`.
-const EVENTS: usize = 18;
+const EVENTS: usize = 20;
 /// What `hack/lab check-imitation` looks at.
 const RECORDED: usize = 65;
 
@@ -23,8 +24,7 @@ fn pods_are_led_past_the_tunnels_and_keep_their_ways_whatever_comes_and_goes() {
     let lab = Standing::up(&["--adopt"]);
     let said = lab.prove(&["--quiet", "10"]);
     said.assert_all_hold();
-    // Lines 1 to 5 and 7.
-    assert_eq!(said.text.matches("  ok ").count(), 6, "{}", said.text);
+    assert_eq!(said.text.matches("  ok ").count(), 8, "{}", said.text);
     // What is compared at the end is not the same now.
     let said = call(&["transport", "no-overlay"]);
     for part in ["OVN_Northbound", "rules", "routes", "table inet noverlay"] {
@@ -44,9 +44,12 @@ fn pods_are_led_past_the_tunnels_and_keep_their_ways_whatever_comes_and_goes() {
         said.text
     );
     lab.prove(&["--only", "1,2,3,5"]).assert_all_hold();
+    beside_writers::nobody_writes_what_is_anothers(&lab);
     the_imitation_does_what_was_recorded();
     lab.prove(&["--only", "1,2,3,5"]).assert_all_hold();
     a_drained_node_keeps_outsiders_from_its_pods(&lab, &lab.node(1));
+    lab.recovers("1,2,3,5");
+    beside_writers::a_node_goes_back_while_ovn_kubernetes_advertises(&lab);
     leave_nothing_and_say_so(&lab);
 }
 
@@ -63,6 +66,76 @@ fn local_gateway_mode_both_families_and_pods_with_their_own_addresses_outside() 
     a_host_that_drops_or_does_not_forward_goes_back(&lab, &lab.node(0));
     what_ovn_kubernetes_routes_itself_is_left_to_it(&lab, &lab.node(0));
     what_is_written_counts_when_flows_have_followed(&lab);
+}
+
+/// Who reaches pods in each form of the network.
+fn access(more: &[&str]) -> Standing {
+    let lab = Standing::up(&[&["--adopt", "--families", "dual"], more].concat());
+    let said = call(&["check-access"]);
+    assert!(said.good, "{}", said.text);
+    // Five forms, each by itself and with three features; and a restart.
+    assert_eq!(said.text.matches("access  ok").count(), 21);
+    lab
+}
+
+#[test]
+fn services_policies_and_egress_ips_hold_in_each_form_and_nodes_are_uninstalled() {
+    if able() {
+        uninstalled(&access(&[]));
+    }
+}
+
+#[test]
+fn with_local_gateways_and_unmanaged_routing_the_same_reach_pods() {
+    if able() {
+        access(&["--gateway-mode", "local", "--routing", "unmanaged"]);
+    }
+}
+
+#[test]
+fn the_tunnels_carry_pods_while_frr_or_a_node_is_away() {
+    if !able() {
+        return;
+    }
+    let _lab = Standing::up(&["--adopt"]);
+    let said = call(&["failover", "--only", "beside-outages"]);
+    assert!(said.good && lost_pings_alone(&said, 4), "{}", said.text);
+}
+
+/// `noverlay uninstall-node` says that nothing is left when nothing is, and else why not.
+fn uninstalled(lab: &Standing) {
+    let admin = lab.dir("underlay").join("admin.kubeconfig");
+    let admin = format!("--kubeconfig={}", admin.display());
+    let uninstall = |more: &[&str]| call(&[&["noverlay", &admin, "uninstall-node"], more].concat());
+    let first = lab.node(0);
+    let said = uninstall(&[&first, "nobody"]);
+    assert!(!said.good && said.text.contains("no Node \"nobody\""));
+    let said = call(&["noverlay", "uninstall-node", "--all"]);
+    assert!(
+        !said.good && said.text.contains("forbidden"),
+        "the read-only account"
+    );
+    let nodes = call(&["kubectl", "get", "nodes", "-o", "jsonpath={..annotations}"]);
+    assert!(nodes.good && !nodes.text.contains("uninstall"));
+    let said = uninstall(&[&first, "--timeout=4"]);
+    assert!(!said.good && said.text.contains("not done after 4 s"));
+    let said = uninstall(&["--all"]);
+    assert!(said.good && said.text.matches("nothing is left").count() == 3);
+    let said = uninstall(&[&first]);
+    assert!(said.good && said.text.contains("no node-agent reports"));
+    // Agents end as their DaemonSet's do: what they have not removed by now stays.
+    for number in 0..3 {
+        lab.daemon("stop", &lab.node(number), "node-agent");
+    }
+    call(&[
+        "kubectl",
+        "annotate",
+        "nodes",
+        "--all",
+        "noverlay.io/uninstall-",
+    ]);
+    let said = call(&["transport", "geneve"]);
+    assert!(said.good && said.text.contains("as they were found"));
 }
 
 #[test]
@@ -326,7 +399,8 @@ fn what_is_written_counts_when_flows_have_followed(lab: &Standing) {
     };
     let group = "--columns=name find port_group name=noverlay_mp_default";
     let policy = "--columns=priority find logical_router_policy priority=1010";
-    assert!(call(&["transport", "geneve"]).good);
+    let said = call(&["transport", "geneve"]);
+    assert!(said.good, "{}", said.text);
 
     lab.daemon("freeze", &still, "ovn-controller");
     let follows = Follows::begin("no-overlay");

@@ -1,9 +1,9 @@
-//! What the API server and FRR say, read with kubectl and vtysh.
+//! What the API server and FRR say, read with kubectl and vtysh, and objects that tests write.
 //! In: words, a lab. Out: JSON, counts. Not here: what is expected of it.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::harness::{Standing, command};
+use crate::harness::{Standing, call, command};
 
 /// What kubectl prints as JSON; null where it fails.
 pub(crate) fn kubectl(words: &[&str]) -> Value {
@@ -51,4 +51,35 @@ pub(crate) fn of_network(
     let found = conditions.iter().find(|one| has(one, "type", kind))?;
     let (status, reason) = (word(found, "status")?, word(found, "reason")?);
     Some((status, reason, word(found, "message")?))
+}
+
+/// Runs kubectl, which must succeed.
+pub(crate) fn must(words: &[&str]) {
+    let said = call(&[&["kubectl"], words].concat());
+    assert!(said.good, "{}", said.text);
+}
+
+/// Applies an object as the administrator.
+pub(crate) fn apply(lab: &Standing, object: &Value) {
+    let file = lab.dir("underlay").join("object.json");
+    std::fs::write(&file, object.to_string()).unwrap();
+    must(&["apply", "-f", &file.to_string_lossy()]);
+}
+
+/// A namespace and its primary network without an overlay, both of this name.
+pub(crate) fn tenant(lab: &Standing, name: &str, cidr: &str) {
+    let labels = json!({"tenant": name, "k8s.ovn.org/primary-user-defined-network": ""});
+    let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}});
+    let network = json!({
+        "apiVersion": "k8s.ovn.org/v1", "kind": "ClusterUserDefinedNetwork", "metadata": {"name": name},
+        "spec": {
+            "namespaceSelector": {"matchLabels": {"tenant": name}},
+            "network": {
+                "topology": "Layer3", "layer3": {"role": "Primary", "subnets": [{"cidr": cidr, "hostSubnet": 24}]},
+                "transport": "NoOverlay", "noOverlay": {"outboundSNAT": "Enabled", "routing": "Managed"},
+            },
+        },
+    });
+    apply(lab, &namespace);
+    apply(lab, &network);
 }

@@ -1,6 +1,5 @@
 //! What the product must survive.
 
-use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -163,9 +162,7 @@ fn a_killed_leader_is_followed_within_20_s_and_nothing_but_the_lease_is_written(
             "ping", "-n", "-q", "-i", "0.1", "-c", "230", "-W", "1", &target,
         ],
     );
-    let audit = std::fs::metadata(lab.dir("underlay").join("audit.log"))
-        .unwrap()
-        .len();
+    let already = lab.writes_of("cluster-manager").len();
     lab.daemon("stop", "underlay", killed);
     let start = Instant::now();
     let followed = wait(TAKEOVER, || {
@@ -180,11 +177,11 @@ fn a_killed_leader_is_followed_within_20_s_and_nothing_but_the_lease_is_written(
     let pinged = ping.wait_with_output().unwrap();
     let summary = String::from_utf8_lossy(&pinged.stdout).into_owned();
     assert!(summary.contains(" 0% packet loss"), "{summary}");
-    let written = written_by_managers(&lab, audit);
-    assert_eq!(
-        written,
-        BTreeSet::from(["leases".to_owned()]),
-        "what the managers wrote"
+    let written = lab.writes_of("cluster-manager").split_off(already);
+    let leases = |[_, resource, ..]: &[String; 4]| resource == "leases";
+    assert!(
+        !written.is_empty() && written.iter().all(leases),
+        "what the managers wrote: {written:?}"
     );
     lab.daemon("start", "underlay", killed);
 }
@@ -205,33 +202,6 @@ fn holder() -> Option<String> {
     let list: Value = serde_json::from_slice(&said.stdout).ok()?;
     let holder = list.pointer("/items/0/spec/holderIdentity")?.as_str()?;
     (!holder.is_empty()).then(|| holder.to_owned())
-}
-
-/// Resources that the managers wrote after this place of the audit log.
-fn written_by_managers(lab: &Standing, from: u64) -> BTreeSet<String> {
-    let log = std::fs::read(lab.dir("underlay").join("audit.log")).unwrap();
-    let new = String::from_utf8_lossy(
-        log.get(usize::try_from(from).unwrap()..)
-            .unwrap_or_default(),
-    )
-    .into_owned();
-    let mut found = BTreeSet::new();
-    for event in new
-        .lines()
-        .filter_map(|line| serde_json::from_str::<Value>(line).ok())
-    {
-        let word = |path: &str| {
-            event
-                .pointer(path)
-                .and_then(Value::as_str)
-                .unwrap_or("")
-                .to_owned()
-        };
-        if word("/user/username") == "system:serviceaccount:noverlay-system:cluster-manager" {
-            found.insert(word("/objectRef/resource"));
-        }
-    }
-    found
 }
 
 #[test]

@@ -44,6 +44,12 @@ pub(crate) fn seed() -> u64 {
     })
 }
 
+/// The folder of the programs that were built with these tests.
+pub(crate) fn built() -> PathBuf {
+    let program = std::env::current_exe().unwrap();
+    program.ancestors().nth(2).unwrap().to_owned()
+}
+
 fn hack_lab() -> PathBuf {
     std::path::absolute("../../hack/lab").expect("tests run in a folder")
 }
@@ -249,6 +255,39 @@ impl Standing {
         Path::new("/run/noverlay-lab").join(name()).join(node)
     }
 
+    /// What a service account of ours has asked of the API server so far, by its audit log.
+    pub(crate) fn requests_of(&self, account: &str) -> Vec<Value> {
+        let user = format!("system:serviceaccount:noverlay-system:{account}");
+        let log = std::fs::read(self.dir("underlay").join("audit.log")).unwrap();
+        let log = String::from_utf8_lossy(&log);
+        // The last line may be half written.
+        let events = log
+            .lines()
+            .filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        events
+            .filter(|event| event.pointer("/user/username") == Some(&Value::from(user.as_str())))
+            .collect()
+    }
+
+    /// What a service account of ours has written so far: verb, resource, name and time of each request.
+    pub(crate) fn writes_of(&self, account: &str) -> Vec<[String; 4]> {
+        let all = self.requests_of(account);
+        let word = |event: &Value, path| {
+            let word = event.pointer(path).and_then(Value::as_str);
+            word.unwrap_or_default().to_owned()
+        };
+        let paths = [
+            "/verb",
+            "/objectRef/resource",
+            "/objectRef/name",
+            "/requestReceivedTimestamp",
+        ];
+        all.iter()
+            .map(|event| paths.map(|path| word(event, path)))
+            .filter(|[verb, ..]| !["get", "list", "watch"].contains(&verb.as_str()))
+            .collect()
+    }
+
     /// The configuration file of one of our daemons.
     pub(crate) fn config(&self, node: &str, daemon: &str) -> PathBuf {
         self.dir(node).join(daemon).join("config/noverlay.conf")
@@ -356,6 +395,12 @@ impl Standing {
 
 impl Drop for Standing {
     fn drop(&mut self) {
+        // A daemon that died is the likeliest reason, and `down` removes its last words.
+        if std::thread::panicking()
+            && let Ok(deaths) = std::fs::read_to_string(self.dir("deaths.log"))
+        {
+            println!("daemons that died:\n{deaths}");
+        }
         let said = call(&["down"]);
         // A test that has failed already says more than this.
         if !std::thread::panicking() {

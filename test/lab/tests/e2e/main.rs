@@ -14,6 +14,7 @@
 
 mod advertised;
 mod beside;
+mod beside_writers;
 mod cluster;
 mod egress_ip;
 mod failover;
@@ -22,11 +23,15 @@ mod families;
 mod follow;
 mod frr_k8s;
 mod harness;
+mod images;
+mod installed;
 mod layer2;
 mod local_gateway;
+mod monitored;
 mod one_lab;
 mod overlay;
 mod policies;
+mod reference;
 mod repairs;
 mod routing;
 mod sabotage;

@@ -3,10 +3,12 @@
 //!
 //! At the end of each part everything is as it was before. Judged by kernel, FRR, OVN and exit statuses.
 
+mod denied;
 mod frozen;
 mod frr;
 mod rights;
 mod status;
+mod used;
 
 use std::time::{Duration, Instant};
 
@@ -34,7 +36,29 @@ fn with_the_rights_of_the_manifests_and_through_what_stands_still_all_work_is_do
     part("zebra is stopped", frr::zebra_is_stopped);
     part("bgpd does not listen", frr::bgp_listen_disabled);
     part("API server frozen", frozen::api_server);
+    part("an object becomes a route", |_| {
+        let said = call(&["measure", "--object-to-route", "--runs", "1"]);
+        assert!(said.good, "{}", said.text);
+    });
     let whole = wait(Duration::from_secs(20), || call(&["status"]).good);
     assert!(whole, "status is not good in the end, or a daemon has died");
     lab.recovers("1,5");
+}
+
+#[test]
+fn no_daemon_has_a_right_that_it_does_not_use() {
+    if !able() {
+        return;
+    }
+    let lab = Standing::up(&[]);
+    used::each_right_is_used(&lab);
+}
+
+#[test]
+fn each_rbac_rule_is_missed_when_it_is_denied() {
+    if !able() {
+        return;
+    }
+    let lab = Standing::up(&[]);
+    denied::each_rule_is_missed(&lab);
 }

@@ -1,5 +1,7 @@
 //! Networks of users that OVN-Kubernetes built, and that an annotation wants past its tunnels.
 
+use std::collections::BTreeMap;
+
 use kube_tests::{ApiServer, tools, until};
 use serde_json::{Value, json};
 
@@ -46,7 +48,7 @@ fn says(api: &ApiServer, wanted: &str) {
 }
 
 /// Two nodes with their ids and subnets.
-fn nodes(api: &ApiServer) {
+pub(crate) fn nodes(api: &ApiServer) {
     for n in 1..=2 {
         let node = format!("n{n}");
         api.node(&node, &format!("172.30.0.{n}"));
@@ -68,7 +70,7 @@ fn mk_theirs(api: &ApiServer) {
 }
 
 /// Network red as OVN-Kubernetes made it, over tunnels.
-fn mk_red(api: &ApiServer) {
+pub(crate) fn mk_red(api: &ApiServer) {
     api.apply(
         "{apiVersion: v1, kind: Namespace, metadata: {name: red, labels: {tenant: red, k8s.ovn.org/primary-user-defined-network: ''}}}\n---\n\
          {apiVersion: k8s.ovn.org/v1, kind: ClusterUserDefinedNetwork, metadata: {name: red, finalizers: [k8s.ovn.org/user-defined-network-protection]}, \
@@ -171,8 +173,32 @@ fn a_network_of_others_is_announced_while_its_annotation_asks_for_it_and_its_obj
     drop(daemon);
 }
 
+/// FRRConfigurations but for the pods that they announce.
+fn configured(api: &ApiServer) -> BTreeMap<String, Value> {
+    let mut all: Vec<Value> = api.items("frrconfigurations");
+    for object in &mut all {
+        let routers = object.pointer_mut("/spec/bgp/routers");
+        let routers = routers.and_then(Value::as_array_mut).into_iter().flatten();
+        for router in routers {
+            router.as_object_mut().unwrap().remove("prefixes");
+            let neighbors = router.get_mut("neighbors").and_then(Value::as_array_mut);
+            for neighbor in neighbors.into_iter().flatten() {
+                neighbor.as_object_mut().unwrap().remove("toAdvertise");
+            }
+        }
+    }
+    let what = |object: &Value| {
+        (
+            object["metadata"]["name"].to_string(),
+            object["spec"].clone(),
+        )
+    };
+    all.iter().map(what).collect()
+}
+
 #[test]
-fn while_ovn_kubernetes_advertises_itself_nothing_that_is_announced_is_touched() {
+fn while_ovn_kubernetes_advertises_itself_nothing_is_announced_anew_but_what_a_node_takes_no_packets_for_goes()
+ {
     let Some(tools) = tools() else { return };
     let api = ApiServer::start(tools);
     nodes(&api);
@@ -197,23 +223,34 @@ fn while_ovn_kubernetes_advertises_itself_nothing_that_is_announced_is_touched()
             _ => Err(daemon.said()),
         }
     });
-    let objects = || {
-        let all = ["frrconfigurations", "routeadvertisements"].map(|kind| api.items(kind));
+    let advertisements = || {
         let version = |object: &Value| object["metadata"]["resourceVersion"].to_string();
-        all.map(|all| all.iter().map(version).collect::<Vec<_>>())
+        let all = api.items("routeadvertisements");
+        all.iter().map(version).collect::<Vec<_>>()
     };
     // Who asks for a network now is told why nothing comes of it.
     api.kubectl(&["annotate", CUDN, "red", ASKED]);
     says(&api, "False AdvertisedByOvnKubernetes");
-    let before = objects();
-    // Both would be written, and taken away, if they were ours to write.
-    api.kubectl(&["annotate", "node", "n1", "noverlay.io/underlay-ready-"]);
+    let before = advertisements();
+    // But for pods the nodes' FRRs are configured as before: their sessions stay.
+    let configured = || configured(&api);
+    let configured_before = configured();
+    assert!(configured_before.len() >= 2);
+    // It would be written if it were ours to write.
     let ready = READY.replace(DEFAULT[0], OTHER_DEFAULT);
     api.kubectl(&["annotate", "node", "n2", &ready]);
-    std::thread::sleep(std::time::Duration::from_secs(5));
-    assert_eq!(objects(), before);
-    annotate("k8s.ovn.org/route-advertisements-");
+    // A node that goes back waits until it is announced no more.
+    api.kubectl(&["annotate", "node", "n1", "noverlay.io/underlay-ready-"]);
     announces(&api, "n1", &[]);
+    // Nor when it takes packets again.
+    api.kubectl(&["annotate", "node", "n1", READY]);
+    std::thread::sleep(std::time::Duration::from_secs(5));
+    assert_eq!(announced(&api, "n1"), Vec::<String>::new());
+    assert_eq!(announced(&api, "n2"), Vec::<String>::new());
+    assert_eq!(advertisements(), before);
+    assert_eq!(configured(), configured_before);
+    annotate("k8s.ovn.org/route-advertisements-");
+    announces(&api, "n1", &BOTH);
     announces(&api, "n2", &[OTHER_DEFAULT]);
     says(&api, "True NoOverlayTransportAccepted");
     drop(daemon);

@@ -18,7 +18,7 @@ use nix::unistd::Pid;
 use serde_json::Value;
 
 use super::{Complaint, Layer};
-use crate::apiserver::{USERS, audit_log};
+use crate::apiserver::{USERS, audit_log, is_read};
 use crate::node::frr::{DAEMONS, vtysh};
 use crate::run::{Tool, each, of_another_namespace, tool};
 use crate::state::{Lab, text};
@@ -145,7 +145,8 @@ fn writes(lab: &Lab) -> Result<Vec<String>> {
     let events = log
         .lines()
         .filter_map(|line| serde_json::from_str::<Value>(line).ok());
-    Ok(events.filter_map(|event| write(&event)).collect())
+    let written = events.filter(|event| !is_read(event));
+    Ok(written.filter_map(|event| write(&event)).collect())
 }
 
 /// A write as one line; `None` for the leases that leader and API server renew all the time.

@@ -105,8 +105,8 @@ pub(super) fn restart_writes_nothing(lab: &Standing) {
     let folder = behind(&test_node);
     let proxies = ["ovnnb_db.sock", "db.sock"]
         .map(|socket| Proxy::start(&folder.join(socket), &test_node.sockets().join(socket)));
-    let audit = written(lab);
-    assert!(!audit.is_empty(), "the audit log names no agent");
+    let written = lab.writes_of("node-agent");
+    assert!(!written.is_empty(), "the audit log names no agent");
     let (mut agent, log) = start_proxied(&test_node, &folder);
     ready(&test_node.node, AGENT, READY);
     std::thread::sleep(QUIET);
@@ -126,7 +126,11 @@ pub(super) fn restart_writes_nothing(lab: &Standing) {
     for word in ["changed the kernel", "wrote the bridge's flows"] {
         assert!(!said.contains(word), "the restarted agent {word}:\n{said}");
     }
-    assert_eq!(written(lab), audit, "writes to the API server");
+    assert_eq!(
+        lab.writes_of("node-agent"),
+        written,
+        "writes to the API server"
+    );
     assert_eq!(test_node.rows().unwrap(), before);
     repairs_through(&test_node, &proxies[0], &before);
     let start = Instant::now();
@@ -189,29 +193,6 @@ fn start_proxied(test_node: &TestNode<'_>, folder: &Path) -> (Child, PathBuf) {
         .stderr(output)
         .spawn();
     (child.unwrap(), log)
-}
-
-/// Writes of all node-agents in the audit log.
-fn written(lab: &Standing) -> Vec<String> {
-    let log = std::fs::read(lab.dir("underlay").join("audit.log")).unwrap();
-    let mut found = Vec::new();
-    for line in String::from_utf8_lossy(&log).lines() {
-        let Ok(event) = serde_json::from_str::<Value>(line) else {
-            continue;
-        };
-        let word = |path: &str| event.pointer(path).and_then(Value::as_str).unwrap_or("");
-        let reads = ["get", "list", "watch"].contains(&word("/verb"));
-        if word("/user/username").ends_with(":node-agent") && !reads {
-            found.push(format!(
-                "{} {} {} at {}",
-                word("/verb"),
-                word("/objectRef/resource"),
-                word("/objectRef/name"),
-                word("/requestReceivedTimestamp")
-            ));
-        }
-    }
-    found
 }
 
 /// Each daemon is ready while it runs, ends within two seconds of SIGTERM, and what

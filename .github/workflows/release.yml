@@ -1,0 +1,56 @@
+name: release
+on:
+  push:
+    tags: ['v[0-9]+.[0-9]+.[0-9]+*']
+permissions:
+  contents: read
+jobs:
+  build:
+    runs-on: ubuntu-24.04
+    # The images have Debian 12's packages in them.
+    container:
+      image: debian:12
+    timeout-minutes: 60
+    steps:
+      - name: git, curl and certificates for the steps below
+        run: apt-get update && apt-get install -y --no-install-recommends git curl ca-certificates gcc g++ libc6-dev python3
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with: {persist-credentials: false, fetch-depth: 0}
+      - name: Rust, as rust-toolchain.toml says
+        run: |
+          curl --proto =https --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal --default-toolchain none
+          echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
+          "$HOME/.cargo/bin/rustup" toolchain install
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: NOVERLAY_REGISTRY="ghcr.io/${GITHUB_REPOSITORY,,}" hack/release release
+        shell: bash
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with: {name: release, path: release, if-no-files-found: error}
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+      packages: write
+      id-token: write
+      attestations: write
+    steps:
+      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+        with: {name: release, path: release}
+      - run: cd release && sha256sum --check SHA256SUMS
+      - uses: actions/attest-build-provenance@e8998f949152b193b063cb0ec769d69d929409be # v2.4.0
+        with: {subject-path: 'release/*'}
+      # By digest: what the manifests name is what was built.
+      - name: images into the registry
+        env:
+          TOKEN: ${{ github.token }}
+        run: |
+          tar -xf release/noverlay-*-images.tar
+          printf %s "$TOKEN" | skopeo login ghcr.io -u "$GITHUB_ACTOR" --password-stdin
+          for name in cluster-manager node-agent frr-agent; do
+            skopeo copy --preserve-digests "oci:$(echo noverlay-*-images):$name" "docker://ghcr.io/${GITHUB_REPOSITORY,,}/$name:$GITHUB_REF_NAME"
+          done
+      - name: the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --verify-tag --title "$GITHUB_REF_NAME" --notes "See CHANGELOG.md in the archive." release/*

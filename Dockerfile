@@ -1,0 +1,24 @@
+# The images of hack/image, for pipelines that build with a container engine. The context is the folder of root file systems:
+#
+#   hack/image /tmp/images
+#   docker build -f Dockerfile --target node-agent -t noverlay/node-agent /tmp/images/root
+#
+# Files and entry points are those of the OCI layout. Digests and the mode of /tmp differ, and the labels are missing.
+
+FROM scratch AS cluster-manager
+COPY cluster-manager/ /
+ENV PATH=/usr/sbin:/usr/bin
+WORKDIR /
+ENTRYPOINT ["cluster-manager"]
+
+FROM scratch AS node-agent
+COPY node-agent/ /
+ENV PATH=/usr/sbin:/usr/bin
+WORKDIR /
+ENTRYPOINT ["node-agent"]
+
+FROM scratch AS frr-agent
+COPY frr-agent/ /
+ENV PATH=/usr/sbin:/usr/bin
+WORKDIR /
+ENTRYPOINT ["frr-agent"]

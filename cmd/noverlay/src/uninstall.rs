@@ -1,0 +1,123 @@
+//! `noverlay uninstall-node`: nodes beside OVN-Kubernetes as they were found.
+//! In: names of nodes, a kubeconfig that may patch them. Out: an annotation on each; a line for each when its agent is done, or why not.
+//! Invariant: no Node is changed unless all that are named exist; only the agent says that it is done, by removing its annotations last.
+//! Not here: removing rows, rules and tables, and in which order (node-agent).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use api::node_routes::{BUILT, NodeRoutes};
+use k8s_openapi::api::core::v1::Node;
+use kube::api::{ListParams, Patch, PatchParams};
+use kube::{Api, ResourceExt};
+use model::node::annotation::{HOST_MTU, UNDERLAY_READY, UNINSTALL};
+use serde_json::json;
+use tokio::time::Instant;
+
+use crate::print;
+
+/// Between two looks at the Nodes.
+const PAUSE: Duration = Duration::from_secs(2);
+
+/// Which nodes.
+#[derive(Debug, clap::Args)]
+pub struct UninstallArguments {
+    /// Names of Nodes. Each keeps two ip rules while others announce their pods to it.
+    #[arg(required_unless_present = "all", conflicts_with = "all")]
+    pub nodes: Vec<String>,
+    /// All Nodes.
+    #[arg(long)]
+    pub all: bool,
+    /// How long to wait for the agents; they go on after it.
+    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    pub timeout: u32,
+}
+
+/// Whether no agent of these nodes reports anything any more.
+pub(crate) async fn uninstall(
+    arguments: &UninstallArguments,
+    kubeconfig: Option<&Path>,
+) -> anyhow::Result<bool> {
+    let client = kube_edge::connect(kubeconfig).await?;
+    let nodes: Api<Node> = Api::all(client.clone());
+    let existing = installed(&nodes).await?;
+    if let Some(name) = arguments
+        .nodes
+        .iter()
+        .find(|name| !existing.contains_key(*name))
+    {
+        bail!("there is no Node {name:?}; nothing was changed");
+    }
+    let is_meant = |name: &&String| arguments.all || arguments.nodes.contains(name);
+    let mut open: BTreeSet<String> = existing.keys().filter(is_meant).cloned().collect();
+    let patch = Patch::Merge(json!({"metadata": {"annotations": {UNINSTALL: "true"}}}));
+    for name in &open {
+        let patched = nodes
+            .patch_metadata(name, &PatchParams::default(), &patch)
+            .await;
+        patched.with_context(|| format!("cannot annotate Node {name}"))?;
+    }
+    print(&format!(
+        "waiting for node-agents; to undo: kubectl annotate node NODE {UNINSTALL}-\n"
+    ));
+    let deadline = Instant::now() + Duration::from_secs(arguments.timeout.into());
+    loop {
+        // An API server that is away for a moment stops no agent.
+        if let Ok(now) = installed(&nodes).await {
+            for name in open.extract_if(.., |name| now.get(name) != Some(&true)) {
+                print(&format!(
+                    "{name}: {}\n",
+                    ended(existing.get(&name) == Some(&true), now.contains_key(&name))
+                ));
+            }
+        }
+        if open.is_empty() || Instant::now() >= deadline {
+            break;
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    for name in &open {
+        let why = reported(&Api::all(client.clone()), name).await;
+        let why = why.as_deref().unwrap_or(
+            "its NodeRoutes says nothing; does a node-agent with [ovn] topology = adopt run there?",
+        );
+        print(&format!(
+            "{name}: not done after {} s: {why}\n",
+            arguments.timeout
+        ));
+    }
+    Ok(open.is_empty())
+}
+
+/// What is known of a node that has no annotation of an agent now.
+fn ended(had_agent: bool, exists: bool) -> &'static str {
+    match (had_agent, exists) {
+        (true, true) => "nothing is left",
+        (false, true) => {
+            "no node-agent reports there: it has left before, or has not run since the Node was made"
+        }
+        (_, false) => "the Node was deleted meanwhile; what is left on the host is not known",
+    }
+}
+
+/// By Node, whether it has annotations of a node-agent.
+async fn installed(nodes: &Api<Node>) -> anyhow::Result<BTreeMap<String, bool>> {
+    let all = nodes.list_metadata(&ListParams::default()).await;
+    let all = all.context("cannot list Nodes")?.into_iter().map(|node| {
+        let has = |key| node.annotations().contains_key(key);
+        (node.name_any(), has(HOST_MTU) || has(UNDERLAY_READY))
+    });
+    Ok(all.collect())
+}
+
+/// What a node's agent says that it waits for.
+async fn reported(reports: &Api<NodeRoutes>, node: &str) -> Option<String> {
+    let status = reports.get(node).await.ok()?.status?;
+    status.networks.iter().find_map(|network| {
+        let mut conditions = network.conditions.iter();
+        let built = conditions.find(|c| c.type_ == BUILT && c.status == "False")?;
+        Some(format!("network {}: {}", network.name, built.message))
+    })
+}

@@ -1,0 +1,52 @@
+//! Whether a daemon is ready: named conditions, for `/readyz` and as a metric.
+//! In: conditions as they become true and false. Out: those that are missing. Not here: serving them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use prometheus::core::Collector;
+use prometheus::proto::MetricFamily;
+use prometheus::{IntGaugeVec, Opts};
+
+/// The conditions of `/readyz`, by name. Cheap to clone.
+#[derive(Debug, Clone, Default)]
+pub struct Readiness(Arc<Mutex<BTreeMap<&'static str, bool>>>);
+
+impl Readiness {
+    /// Sets one condition; a condition that was never set does not count, so set all to false at start.
+    pub fn set(&self, name: &'static str, ready: bool) {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .insert(name, ready);
+    }
+
+    /// Names of the conditions that are false; empty means ready (if there is a condition at all).
+    #[must_use]
+    pub fn missing(&self) -> Vec<&'static str> {
+        let map = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if map.is_empty() {
+            return vec!["start"];
+        }
+        map.iter()
+            .filter(|(_, ready)| !**ready)
+            .map(|(name, _)| *name)
+            .collect()
+    }
+
+    /// `noverlay_ready{condition}`: 1 where a condition is true, 0 where it is not.
+    pub(crate) fn gather(&self) -> Vec<MetricFamily> {
+        let options = Opts::new(
+            "noverlay_ready",
+            "1 where a condition of /readyz is true, 0 where the daemon is not ready for want of it",
+        );
+        let Ok(gauges) = IntGaugeVec::new(options, &["condition"]) else {
+            return Vec::new();
+        };
+        let conditions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        for (name, ready) in conditions.iter() {
+            gauges.with_label_values(&[name]).set(i64::from(*ready));
+        }
+        gauges.collect()
+    }
+}

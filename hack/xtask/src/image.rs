@@ -1,0 +1,139 @@
+//! Images of the daemons, without a container engine: root file systems, an OCI image layout, bills of materials, checksums.
+//!
+//! In: a folder of built programs, this Debian machine's packages. Out: in a folder, `root/IMAGE` for each image, `oci` (OCI image
+//! layout 1.0, one manifest an image), `IMAGE.spdx.json`, `SHA256SUMS`. Invariant: the same programs and packages give the same bytes,
+//! whenever and wherever it runs. Not here: building the programs (`hack/image`).
+
+mod layout;
+mod root;
+mod spdx;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+
+use self::layout::Layout;
+use self::root::Root;
+
+/// What one image is made of.
+pub(crate) struct Image {
+    /// Its name, and that of its daemon.
+    pub(crate) name: &'static str,
+    /// Our programs in it.
+    programs: &'static [&'static str],
+    /// Programs of Debian's that it runs.
+    tools: &'static [&'static str],
+    /// Debian packages that it needs whole, but for documents; `{python}` is this machine's, as `python3.11`.
+    packages: &'static [&'static str],
+    /// Further files of Debian's packages; `{arch}` is this machine's.
+    files: &'static [&'static str],
+}
+
+/// All of them. `noverlay` itself is where somebody who looks for what is wrong runs it: beside an agent.
+const IMAGES: [Image; 3] = [
+    Image {
+        name: "cluster-manager",
+        programs: &["cluster-manager"],
+        tools: &[],
+        packages: &[],
+        files: &[],
+    },
+    Image {
+        name: "node-agent",
+        programs: &["node-agent", "noverlay"],
+        tools: &["/usr/sbin/nft", "/usr/bin/ovs-ofctl"],
+        packages: &[],
+        files: &[],
+    },
+    // Of one version of FRR: that which this machine has, as the node's has to be.
+    Image {
+        name: "frr-agent",
+        programs: &["frr-agent"],
+        tools: &["/usr/bin/vtysh", "/usr/bin/python3"],
+        packages: &["lib{python}-minimal", "lib{python}-stdlib"],
+        files: &[
+            "/usr/lib/frr/frr-reload.py",
+            // vtysh asks PAM.
+            "/etc/pam.d/frr",
+            "/usr/lib/{arch}-linux-gnu/security/pam_permit.so",
+        ],
+    },
+];
+
+/// Makes all images of `programs` in `to`, which is made anew; `commit` is what they are built of.
+///
+/// # Errors
+/// A program, a package or a file that is not there; what cannot be written.
+pub(crate) fn make(top: &Path, programs: &Path, to: &Path, commit: &str) -> Result<()> {
+    let mut layout = Layout::new(&to.join("oci"))?;
+    let mut made = Vec::new();
+    for image in &IMAGES {
+        let root = root_of(image, programs, &to.join("root"))?;
+        let size = layout.add(image, &root, commit)?;
+        let bill = to.join(format!("{}.spdx.json", image.name));
+        let crates = spdx::crates(top, image.programs)?;
+        let text = spdx::bill(image.name, commit, &root.packages, &crates)?;
+        std::fs::write(&bill, text).with_context(|| format!("cannot write {}", bill.display()))?;
+        made.push(bill);
+        said(image, &root, size);
+    }
+    made.extend(layout.finish()?);
+    sums(to, &made)
+}
+
+/// The root file system of one image, in a folder of its name.
+///
+/// # Errors
+/// As of [`make`].
+fn root_of(image: &Image, programs: &Path, to: &Path) -> Result<Root> {
+    let mut root = Root::new(&to.join(image.name))?;
+    for program in image.programs {
+        root.program(&programs.join(program))?;
+    }
+    for file in image.tools {
+        root.tool(Path::new(file))?;
+    }
+    for package in image.packages {
+        root.package(&package.replace("{python}", &python()?))?;
+    }
+    for file in image.files {
+        root.file(Path::new(&file.replace("{arch}", std::env::consts::ARCH)))?;
+    }
+    root.finish()?;
+    Ok(root)
+}
+
+/// The file name of this machine's python3.
+fn python() -> Result<String> {
+    let path = std::fs::canonicalize("/usr/bin/python3").context("there is no python3")?;
+    let name = path.file_name().and_then(|name| name.to_str());
+    Ok(name.context("python3 has no name")?.to_owned())
+}
+
+#[expect(
+    clippy::print_stdout,
+    reason = "what a person who builds it wants to see"
+)]
+fn said(image: &Image, root: &Root, compressed: u64) {
+    let mib = |bytes: u64| format!("{}.{} MiB", bytes >> 20, ((bytes & 0xf_ffff) * 10) >> 20);
+    println!(
+        "{}: {} files, {}, compressed {}",
+        image.name,
+        root.files(),
+        mib(root.bytes()),
+        mib(compressed)
+    );
+}
+
+/// `SHA256SUMS` of files, by their place in the folder, as sha256sum(1) reads it.
+fn sums(to: &Path, files: &[PathBuf]) -> Result<()> {
+    let mut lines = Vec::new();
+    for file in files {
+        let bytes =
+            std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+        let place = file.strip_prefix(to).unwrap_or(file);
+        lines.push(format!("{}  {}\n", layout::digest(&bytes), place.display()));
+    }
+    lines.sort();
+    std::fs::write(to.join("SHA256SUMS"), lines.concat()).context("cannot write SHA256SUMS")
+}

@@ -1,0 +1,198 @@
+//! An OCI image layout on disk (image-spec 1.0: image-layout.md, manifest.md, config.md, layer.md).
+//!
+//! In: root file systems. Out: `oci-layout`, `index.json`, `blobs/sha256`. Invariant: nothing of this machine or of this hour is in it:
+//! names are sorted, times 0, owners root. Not here: which files there are (`root`).
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail};
+use flate2::{Compression, GzBuilder};
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use tar::{Builder, EntryType, Header};
+
+use super::Image;
+use super::root::Root;
+
+const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
+const CONFIG: &str = "application/vnd.oci.image.config.v1+json";
+const LAYER: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
+
+/// The beginning of time, as RFC 3339 has it.
+const CREATED: &str = "1970-01-01T00:00:00Z";
+
+/// A layout that is being written.
+pub(crate) struct Layout {
+    folder: PathBuf,
+    manifests: Vec<Value>,
+    written: Vec<PathBuf>,
+}
+
+impl Layout {
+    /// Begins with an empty one.
+    pub(crate) fn new(folder: &Path) -> Result<Self> {
+        if folder.exists() {
+            std::fs::remove_dir_all(folder)
+                .with_context(|| format!("cannot empty {}", folder.display()))?;
+        }
+        let blobs = folder.join("blobs/sha256");
+        std::fs::create_dir_all(&blobs)
+            .with_context(|| format!("cannot make {}", blobs.display()))?;
+        Ok(Self {
+            folder: folder.to_owned(),
+            manifests: Vec::new(),
+            written: Vec::new(),
+        })
+    }
+
+    /// Adds an image; the size of its layer, bytes.
+    pub(crate) fn add(&mut self, image: &Image, root: &Root, commit: &str) -> Result<u64> {
+        let archive = archive(root.folder())?;
+        let mut zip = GzBuilder::new().write(Vec::new(), Compression::default());
+        std::io::Write::write_all(&mut zip, &archive).context("cannot compress")?;
+        let zipped = zip.finish().context("cannot compress")?;
+        let labels = json!({
+            "org.opencontainers.image.title": format!("noverlay {}", image.name),
+            "org.opencontainers.image.licenses": "Apache-2.0",
+            "org.opencontainers.image.revision": commit,
+        });
+        let versions: BTreeMap<String, &String> = root
+            .packages
+            .iter()
+            .filter(|(package, _)| *package == "frr" || *package == "nftables")
+            .map(|(package, version)| (format!("io.noverlay.{package}.version"), version))
+            .collect();
+        let mut all = labels.as_object().cloned().unwrap_or_default();
+        all.extend(versions.into_iter().map(|(key, of)| (key, json!(of))));
+        let config = json!({
+            "created": CREATED,
+            "architecture": architecture()?,
+            "os": "linux",
+            "config": {
+                "Env": ["PATH=/usr/sbin:/usr/bin"],
+                "Entrypoint": [image.name],
+                "WorkingDir": "/",
+                "Labels": all,
+            },
+            "rootfs": {"type": "layers", "diff_ids": [format!("sha256:{}", digest(&archive))]},
+            "history": [{"created": CREATED, "created_by": "hack/image"}],
+        });
+        let layer = self.blob(LAYER, &zipped)?;
+        let config = self.blob(CONFIG, config.to_string().as_bytes())?;
+        let manifest = json!({
+            "schemaVersion": 2, "mediaType": MANIFEST, "config": config, "layers": [layer],
+        });
+        let mut manifest = self.blob(MANIFEST, manifest.to_string().as_bytes())?;
+        if let Some(map) = manifest.as_object_mut() {
+            let name = json!({"org.opencontainers.image.ref.name": image.name});
+            map.insert("annotations".to_owned(), name);
+            let platform = json!({"architecture": architecture()?, "os": "linux"});
+            map.insert("platform".to_owned(), platform);
+        }
+        self.manifests.push(manifest);
+        Ok(zipped.len() as u64)
+    }
+
+    /// Writes what refers to the images; all files of the layout.
+    pub(crate) fn finish(mut self) -> Result<Vec<PathBuf>> {
+        let index = json!({"schemaVersion": 2, "manifests": self.manifests});
+        for (name, value) in [
+            ("oci-layout", json!({"imageLayoutVersion": "1.0.0"})),
+            ("index.json", index),
+        ] {
+            let path = self.folder.join(name);
+            std::fs::write(&path, value.to_string())
+                .with_context(|| format!("cannot write {}", path.display()))?;
+            self.written.push(path);
+        }
+        Ok(self.written)
+    }
+
+    /// Writes a blob; its descriptor.
+    fn blob(&mut self, media_type: &str, bytes: &[u8]) -> Result<Value> {
+        let digest = digest(bytes);
+        let path = self.folder.join("blobs/sha256").join(&digest);
+        std::fs::write(&path, bytes).with_context(|| format!("cannot write {}", path.display()))?;
+        self.written.push(path);
+        Ok(json!({
+            "mediaType": media_type,
+            "digest": format!("sha256:{digest}"),
+            "size": bytes.len(),
+        }))
+    }
+}
+
+/// SHA-256, in hexadecimal digits.
+pub(super) fn digest(bytes: &[u8]) -> String {
+    let hash = Sha256::digest(bytes);
+    hash.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// As the image specification spells it (Go's GOARCH).
+fn architecture() -> Result<&'static str> {
+    match std::env::consts::ARCH {
+        "x86_64" => Ok("amd64"),
+        "aarch64" => Ok("arm64"),
+        other => bail!("no image for {other}; allowed: x86_64, aarch64"),
+    }
+}
+
+/// A folder as an archive.
+fn archive(folder: &Path) -> Result<Vec<u8>> {
+    let mut paths = Vec::new();
+    walk(folder, &mut paths)?;
+    paths.sort();
+    let mut builder = Builder::new(Vec::new());
+    for path in paths {
+        let name = path.strip_prefix(folder)?.to_owned();
+        let metadata = std::fs::symlink_metadata(&path)?;
+        let mut header = Header::new_gnu();
+        header.set_mtime(0);
+        header.set_uid(0);
+        header.set_gid(0);
+        header.set_size(0);
+        let said = || format!("cannot archive {}", path.display());
+        if metadata.is_symlink() {
+            header.set_entry_type(EntryType::Symlink);
+            header.set_mode(0o777);
+            let target = std::fs::read_link(&path)?;
+            builder
+                .append_link(&mut header, &name, &target)
+                .with_context(said)?;
+        } else if metadata.is_dir() {
+            header.set_entry_type(EntryType::Directory);
+            header.set_mode(if name == Path::new("tmp") {
+                0o1777
+            } else {
+                0o755
+            });
+            builder
+                .append_data(&mut header, &name, std::io::empty())
+                .with_context(said)?;
+        } else {
+            header.set_entry_type(EntryType::Regular);
+            header.set_mode(metadata.permissions().mode() & 0o755);
+            header.set_size(metadata.len());
+            builder
+                .append_data(&mut header, &name, File::open(&path)?)
+                .with_context(said)?;
+        }
+    }
+    builder.into_inner().context("cannot archive")
+}
+
+fn walk(folder: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
+    let entries =
+        std::fs::read_dir(folder).with_context(|| format!("cannot read {}", folder.display()))?;
+    for entry in entries {
+        let entry = entry?;
+        found.push(entry.path());
+        if entry.file_type()?.is_dir() {
+            walk(&entry.path(), found)?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,194 @@
+//! The commands of docs/install.md, as they stand there, on a real API server that has what each situation says must be there.
+//! A cluster-manager runs with each configuration that they install. Not here: agents and `noverlay status` (test/lab, `installed`).
+#![expect(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "a test stops at the first surprise"
+)]
+
+use std::collections::BTreeSet;
+use std::os::unix::fs::symlink;
+
+use kube_tests::{ApiServer, tools, top, until};
+use serde_json::Value;
+
+use crate::harness::Manager;
+use crate::page::{blocks, run};
+
+const SYSTEM: &str = "noverlay-system";
+
+/// Objects that the deletion of our namespace would not take along, or that would keep daemons running.
+fn inventory(api: &ApiServer) -> BTreeSet<String> {
+    let kinds = "namespaces,crds,clusterroles,clusterrolebindings,roles,rolebindings,serviceaccounts,deployments,daemonsets,\
+                 poddisruptionbudgets,validatingadmissionpolicies,validatingadmissionpolicybindings";
+    let all = api.items(kinds);
+    // No controller finishes the deletion of a namespace here.
+    let staying = all.iter().filter(|o| o["status"]["phase"] != "Terminating");
+    staying
+        .map(|o| {
+            format!(
+                "{} {} {}",
+                o["kind"], o["metadata"]["namespace"], o["metadata"]["name"]
+            )
+        })
+        .collect()
+}
+
+/// Starts a manager with the installed ConfigMap, which must raise no warning.
+fn manager(api: &ApiServer) -> Manager {
+    let workloads = api.items("deployments,daemonsets");
+    for object in &workloads {
+        let name = object["metadata"]["name"].as_str().unwrap();
+        assert_eq!(
+            container(object)["image"],
+            format!("registry.example/noverlay/{name}:v1")
+        );
+    }
+    let map = workloads[0]["spec"]["template"]["spec"]["volumes"][0]["configMap"]["name"]
+        .as_str()
+        .unwrap();
+    let text = api.output(&[
+        "get",
+        "configmap",
+        map,
+        "-n",
+        SYSTEM,
+        "-o",
+        r"jsonpath={.data.noverlay\.conf}",
+    ]);
+    let (file, kubeconfig) = (api.path("noverlay.conf"), api.kubeconfig("cluster-manager"));
+    let here = format!(
+        "[metrics]\nbind-address = 127.0.0.1:0\n[kubernetes]\nkubeconfig = {}\n",
+        kubeconfig.display()
+    );
+    std::fs::write(&file, text + &here).unwrap();
+    let settings = settings::load(&file, settings::Daemon::ClusterManager).unwrap();
+    assert!(settings.warnings.is_empty(), "{:?}", settings.warnings);
+    // The same identity takes the Lease over at once.
+    Manager::follow("a", &file)
+}
+
+fn container(workload: &Value) -> &Value {
+    &workload["spec"]["template"]["spec"]["containers"][0]
+}
+
+/// Runs the blocks of a section. `advertisements`: how many there are after each but the last, which removes all; `None`: nothing is
+/// installed yet. `then`: what has to hold before the last.
+fn follow(api: &ApiServer, section: &str, advertisements: &[Option<usize>], then: impl FnOnce()) {
+    let folder = tempfile::tempdir().unwrap();
+    symlink(top().join("manifests"), folder.path().join("manifests")).unwrap();
+    api.node("n1", "192.0.2.1");
+    let before = inventory(api);
+    let mut steps = blocks("install.md", section, "sh");
+    let removal = steps.pop().unwrap();
+    assert_eq!(steps.len(), advertisements.len());
+    let mut running = None;
+    for (step, wanted) in steps.iter().zip(advertisements) {
+        // As by a reader who repeats a step.
+        for _ in 0..2 {
+            assert_eq!(run(api, folder.path(), step), Ok(()), "{step}");
+        }
+        let Some(wanted) = *wanted else { continue };
+        drop(running.take());
+        running = Some(manager(api));
+        until(
+            &format!("{wanted} RouteAdvertisements after {step}"),
+            30,
+            || {
+                api.try_kubectl(&["get", "lease", "noverlay-cluster-manager", "-n", SYSTEM])?;
+                let names = api.try_kubectl(&["get", "routeadvertisements", "-o", "name"])?;
+                (names.lines().count() == wanted).then_some(()).ok_or(names)
+            },
+        );
+    }
+    then();
+    drop(running);
+    let removal = removal.replace("kubectl delete", "kubectl delete --wait=false");
+    assert_eq!(run(api, folder.path(), &removal), Ok(()));
+    until("the cluster is as it was", 20, || {
+        let now = inventory(api);
+        let other: Vec<&String> = now.symmetric_difference(&before).collect();
+        other.is_empty().then_some(()).ok_or(format!("{other:?}"))
+    });
+}
+
+/// Kinds that OVN-Kubernetes, frr-k8s and the operator bring.
+fn foreign(api: &ApiServer) {
+    for file in std::fs::read_dir(top().join("manifests/crds")).unwrap() {
+        let name = file.unwrap().file_name().into_string().unwrap();
+        if name.contains("_") {
+            api.install(&name);
+        }
+    }
+    for namespace in [
+        "frr-k8s-system",
+        "openshift-dns",
+        "openshift-frr-k8s",
+        "openshift-ovn-kubernetes",
+        "ovn-kubernetes",
+    ] {
+        api.kubectl(&["create", "namespace", namespace]);
+    }
+}
+
+#[test]
+fn the_page_on_installation_does_what_it_says_of_ovn_kubernetes() {
+    let Some(tools) = tools() else { return };
+    let api = ApiServer::start_empty(tools);
+    foreign(&api);
+    run(
+        &api,
+        &top(),
+        &blocks("install.md", "Admission", "sh").concat(),
+    )
+    .unwrap();
+    follow(
+        &api,
+        "Beside OVN-Kubernetes",
+        &[None, Some(0), Some(1), Some(0)],
+        || (),
+    );
+}
+
+#[test]
+fn the_page_on_installation_does_what_it_says_of_openshift() {
+    let Some(tools) = tools() else { return };
+    let api = ApiServer::start_empty(tools);
+    foreign(&api);
+    let operator = "apiVersion: operator.openshift.io/v1\nkind: Network\nmetadata: {name: cluster}\nspec: {defaultNetwork: {type: OVNKubernetes, \
+         ovnKubernetesConfig: {routeAdvertisements: Enabled, transport: NoOverlay, noOverlayConfig: {outboundSNAT: Enabled, routing: Managed}, \
+         bgpManagedConfig: {bgpTopology: FullMesh}}}, additionalRoutingCapabilities: {providers: [FRR]}}";
+    until("the kind is served", 20, || {
+        api.try_kubectl_with(&["apply", "-f", "-"], operator)
+    });
+    follow(&api, "OpenShift", &[Some(1), Some(1)], || {
+        assert!(may_use(&api, "node-agent", "privileged"));
+        assert!(may_use(&api, "cluster-manager", "hostnetwork-v2"));
+        assert!(!may_use(&api, "cluster-manager", "privileged"));
+        let context = |kind: &str| container(&api.items(kind)[0])["securityContext"].clone();
+        assert_eq!(context("daemonsets")["seLinuxOptions"]["type"], "spc_t");
+        assert_eq!(
+            context("daemonsets")["capabilities"]["add"][2],
+            "DAC_OVERRIDE"
+        );
+        assert_eq!(context("deployments")["runAsUser"], Value::Null);
+        assert_eq!(context("deployments")["runAsNonRoot"], true);
+    });
+}
+
+/// Whether RBAC lets an account use these SecurityContextConstraints.
+fn may_use(api: &ApiServer, account: &str, name: &str) -> bool {
+    let review = serde_json::json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": {
+        "user": format!("system:serviceaccount:{SYSTEM}:{account}"),
+        "resourceAttributes": {"namespace": SYSTEM, "verb": "use", "group": "security.openshift.io", "resource": "securitycontextconstraints", "name": name},
+    }});
+    let words = ["create", "-f", "-", "-o", "jsonpath={.status.allowed}"];
+    api.try_kubectl_with(&words, &review.to_string()).unwrap() == "true"
+}
+
+#[test]
+fn the_page_on_installation_does_what_it_says_of_an_own_ovn() {
+    let Some(tools) = tools() else { return };
+    let api = ApiServer::start_empty(tools);
+    follow(&api, "Your own OVN", &[Some(1)], || ());
+}

@@ -1,0 +1,38 @@
+//! Commands of a page of docs/, run as they stand there.
+#![expect(clippy::unwrap_used, reason = "a test stops at the first surprise")]
+
+use std::path::Path;
+use std::process::Command;
+
+use kube_tests::{ApiServer, tools, top};
+
+/// The blocks of code of a language in a section of the second level, in order.
+pub(crate) fn blocks(page: &str, section: &str, language: &str) -> Vec<String> {
+    let page = std::fs::read_to_string(top().join("docs").join(page)).unwrap();
+    let head = format!("\n## {section}\n");
+    let (_, text) = page.split_once(&head).unwrap();
+    let text = text.split("\n## ").next().unwrap();
+    let mark = format!("\n```{language}\n");
+    let code = text.split(mark.as_str()).skip(1);
+    code.map(|code| code.split("\n```").next().unwrap().to_owned())
+        .collect()
+}
+
+/// Runs a script in a folder as the cluster's administrator; gives what it says where it fails.
+pub(crate) fn run(api: &ApiServer, folder: &Path, script: &str) -> Result<(), String> {
+    let mut path = tools().unwrap().into_os_string();
+    path.push(":");
+    path.push(std::env::var_os("PATH").unwrap());
+    let said = Command::new("bash")
+        .args(["-c", &format!("set -euo pipefail\n{script}")])
+        .current_dir(folder)
+        .env("KUBECONFIG", api.kubeconfig("admin"))
+        .env("HOME", api.path("home"))
+        .env("PATH", path)
+        .output()
+        .unwrap();
+    if said.status.success() {
+        return Ok(());
+    }
+    Err(String::from_utf8_lossy(&said.stdout).into_owned() + &String::from_utf8_lossy(&said.stderr))
+}
