@@ -70,6 +70,8 @@ pub(crate) fn adopt(lab: &mut Lab, wait: Duration, steps: Steps) -> Result<()> {
             started?;
         }
     }
+    // Not earlier: the imitation's network would have been built as one that OVN-Kubernetes advertises itself.
+    crate::unmanaged::apply(lab)?;
     steps.say("our daemons run beside it ([ovn] topology = adopt)");
     let last = until(wait, Duration::from_millis(200), || {
         unsteered(lab)

@@ -5,10 +5,11 @@
 //! namespace they were made in, so one process plays all hosts.
 
 use std::io::{ErrorKind, Read, Write};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use socket2::{Domain, Socket, Type};
 
 use crate::netns::inside;
 use crate::run::now;
@@ -54,8 +55,18 @@ pub(crate) fn tcp(namespace: &str, to: IpAddr) -> Result<SocketAddr> {
 /// The same where a load balancer has another port than the server. A packet that is lost costs no answer: within the time the
 /// kernel asks a second time.
 pub(crate) fn tcp_at(namespace: &str, to: SocketAddr) -> Result<SocketAddr> {
+    tcp_from(namespace, 0, to)
+}
+
+/// The same from a port of this number; 0: from any.
+pub(crate) fn tcp_from(namespace: &str, port: u16, to: SocketAddr) -> Result<SocketAddr> {
     inside(namespace, || {
-        let mut stream = TcpStream::connect_timeout(&to, PATIENCE)?;
+        let mut stream = Socket::new(Domain::for_address(to), Type::STREAM, None)?;
+        if port != 0 {
+            stream.set_reuse_address(true)?;
+            stream.bind(&any(to.ip(), port).into())?;
+        }
+        stream.connect_timeout(&to.into(), PATIENCE)?;
         stream.set_read_timeout(Some(PATIENCE))?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer)?;
@@ -122,12 +133,16 @@ pub(crate) fn refused(namespace: &str, to: IpAddr) -> Result<()> {
     })
 }
 
+/// The wildcard address of this one's family, with a port.
+pub(crate) fn any(like: IpAddr, port: u16) -> SocketAddr {
+    match like {
+        IpAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, port).into(),
+        IpAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, port).into(),
+    }
+}
+
 fn asking(from: u16, (to, port): (IpAddr, u16)) -> Result<UdpSocket> {
-    let any: IpAddr = match to {
-        IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
-        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
-    };
-    let socket = UdpSocket::bind((any, from))?;
+    let socket = UdpSocket::bind(any(to, from))?;
     socket.connect((to, port))?;
     socket.set_read_timeout(Some(Duration::from_millis(700)))?;
     Ok(socket)

@@ -119,7 +119,9 @@ pub(crate) fn up(wanted: &Wanted, steps: Steps) -> Result<Lab> {
     bare(&lab, steps)?;
     objects::create_nodes(&lab, &lab.nodes)?;
     example::apply(&lab)?;
-    unmanaged::apply(&lab)?;
+    if !lab.outward.adopt {
+        unmanaged::apply(&lab)?;
+    }
     networks::create(&lab)?;
     services::create(&lab)?;
     if let Some(folder) = &lab.ovn_kubernetes {

@@ -75,17 +75,14 @@ pub(super) fn under_traffic(
     name: &str,
     change: impl FnOnce() -> Result<()>,
 ) -> Result<bool> {
-    costs(traffic, name, &[], change)
+    costs(traffic, name, is_tolerable, change)
 }
 
-/// One of the things that a change must not cost.
-pub(super) const LOST_PINGS: &str = "pings were lost";
-
-/// Tells what a change costs; whether that is no more than what is `excused`.
+/// Tells what a change costs; whether that is nothing but pings that it `may_lose`.
 pub(super) fn costs(
     (lab, ways): (&Lab, &[Way]),
     name: &str,
-    excused: &[&str],
+    may_lose: fn(&Losses) -> bool,
     change: impl FnOnce() -> Result<()>,
 ) -> Result<bool> {
     let pinger = Pinger::of(ways)?;
@@ -105,8 +102,7 @@ pub(super) fn costs(
     for line in [lost.shown(), seen.shown(), exchanges.shown()] {
         tell(&format!("    {line}"));
     }
-    let mut wrong = wrong(&lost, &seen, &exchanges);
-    wrong.retain(|cost| !excused.contains(cost));
+    let wrong = wrong(!may_lose(&lost), &seen, &exchanges);
     for line in &wrong {
         tell(&format!("    FAIL: {line}"));
     }
@@ -114,7 +110,7 @@ pub(super) fn costs(
 }
 
 /// What a change must not cost, each in its own words.
-fn wrong(lost: &Losses, seen: &Seen, exchanges: &Exchanges) -> Vec<&'static str> {
+fn wrong(lost_too_many: bool, seen: &Seen, exchanges: &Exchanges) -> Vec<&'static str> {
     // Ways that saw nothing say nothing.
     let blind = seen.silent > 0 || exchanges.silent > 0 || seen.flows == 0;
     let all = [
@@ -125,7 +121,7 @@ fn wrong(lost: &Losses, seen: &Seen, exchanges: &Exchanges) -> Vec<&'static str>
             "too many flows were not answered",
         ),
         (!exchanges.broken.is_empty(), "connections broke"),
-        (!is_tolerable(lost), LOST_PINGS),
+        (lost_too_many, "pings were lost"),
     ];
     let found = all.into_iter().filter(|(is_so, _)| *is_so);
     found.map(|(_, text)| text).collect()

@@ -1,7 +1,7 @@
 //! Beside OVN-Kubernetes: what it costs when agents stand still for long, when FRR goes without a drain, and when a node is cut off.
 //!
-//! In: a lab of three nodes past the tunnels. Out: for each event what `change` tells. Where the routes themselves go, lost pings are told
-//! and not judged; no connection may break and no flow be translated, and the tunnels have to carry all pods while FRR is away.
+//! In: a lab of three nodes past the tunnels. Out: for each event what `change` tells. Where the routes themselves go, a pair may lose the pings
+//! of BFD's detection time; no connection may break and no flow be translated, and the tunnels have to carry all pods while FRR is away.
 
 use std::time::Duration;
 
@@ -9,7 +9,8 @@ use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 
 use super::beside::{steered, still};
-use super::change::{LOST_PINGS, costs, under_traffic};
+use super::change::{costs, under_traffic};
+use super::pinger::Losses;
 use super::stream::{serve, ways};
 use super::watched;
 use crate::beside::{self, wait};
@@ -23,6 +24,11 @@ use crate::state::{Lab, Node};
 
 /// How long FRR is away: longer than the hold time.
 const AWAY: Duration = Duration::from_secs(12);
+
+/// Whether no pair lost more pings than it sends in BFD's detection time: 3 x 250 ms, and `ping` sends one each 10 to 16 ms.
+fn is_within_bfd(losses: &Losses) -> bool {
+    losses.by_pair.iter().all(|(_, lost)| *lost <= 750 / 16)
+}
 
 /// `false` where an event cost more than it may.
 pub(super) fn demonstrate(lab: &Lab, node: &Node) -> Result<bool> {
@@ -43,7 +49,7 @@ pub(super) fn demonstrate(lab: &Lab, node: &Node) -> Result<bool> {
         ("killed", Signal::SIGKILL),
     ] {
         let name = format!("all of a node's FRR {how}, and started again");
-        good &= costs((lab, &all), &name, &[LOST_PINGS], || {
+        good &= costs((lab, &all), &name, is_within_bfd, || {
             without_frr(lab, node, signal)
         })?;
     }

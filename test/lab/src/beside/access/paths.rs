@@ -3,6 +3,7 @@
 //! In: a network's pods and how it is run. Out: paths to and from the pod of the first node, in each family.
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Result, bail};
@@ -21,6 +22,13 @@ pub(super) const LOCAL_PORT: u16 = 7009;
 /// Where pods take datagrams without answering, and those that arrived: a connection fails also where only its answers are lost.
 const ONE_WAY_PORT: u16 = 7010;
 static ARRIVED: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
+
+/// One after the other, below node ports. The kernel may choose the same one twice within seconds, at which the connection tracking of
+/// Open vSwitch 3.1's userspace datapath ends with a failed assertion.
+fn source_port() -> u16 {
+    static COUNT: AtomicU16 = AtomicU16::new(0);
+    12_000 + COUNT.fetch_add(1, Ordering::Relaxed) % 16_384
+}
 
 /// A pod and its node, in one family.
 pub(super) struct End {
@@ -82,19 +90,16 @@ impl Path {
     /// Tries it.
     pub(super) fn complaint(&self) -> Option<String> {
         let datagram = format!("{} {} {:?}", self.from, self.to, wall()).into_bytes();
+        let port = source_port();
         if self.is_refused() {
-            let any = if self.to.is_ipv4() {
-                "0.0.0.0:0"
-            } else {
-                "[::]:0"
-            };
+            let any = echo::any(self.to.ip(), port);
             let to = (self.to.ip(), ONE_WAY_PORT);
             // A host without a route cannot even send it.
             drop(inside(&self.from, || {
                 Ok(UdpSocket::bind(any)?.send_to(&datagram, to)?)
             }));
         }
-        let seen = echo::tcp_at(&self.from, self.to);
+        let seen = echo::tcp_from(&self.from, port, self.to);
         let has_arrived = ARRIVED
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
