@@ -40,6 +40,8 @@ pub fn check(bytes: &[u8]) {
             assert!(frr::compare::compare(one, one).is_empty());
             let there = frr::compare::compare(one, two).len();
             assert_eq!(there, frr::compare::compare(two, one).len());
+            let kept = frr::keep_sequence_numbers(one, two);
+            assert_eq!(frr::keep_sequence_numbers(one, &kept), kept);
         }
     }
 }

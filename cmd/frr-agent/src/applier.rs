@@ -82,8 +82,9 @@ impl Applier {
 
     /// Brings FRR to run the text; where it cannot be, to run the last good one.
     pub(crate) async fn apply(&mut self, text: &str, config: &NodeConfig) -> Outcome {
-        match self.bring(text, config).await {
-            Outcome::Holds => self.held(text).await,
+        let text = frr::keep_sequence_numbers(text, &self.last_good().unwrap_or_default());
+        match self.bring(&text, config).await {
+            Outcome::Holds => self.held(&text).await,
             outcome => outcome,
         }
     }

@@ -169,7 +169,8 @@ pub(crate) fn diff(
             well: false,
         });
     };
-    let differences = frr::compare::compare(&running, text);
+    let text = frr::keep_sequence_numbers(text, &running);
+    let differences = frr::compare::compare(&running, &text);
     Ok(Outcome {
         out: frr::compare::unified(&differences),
         err,

@@ -7,6 +7,7 @@ mod parse;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(crate) use parse::list_rule;
 pub use parse::parse;
 
 /// Context, outermost first (`router bgp 64512`, `address-family ipv4 unicast`) -> its lines.

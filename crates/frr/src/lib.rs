@@ -11,6 +11,7 @@ pub mod merge;
 pub mod render;
 pub mod router_id;
 pub mod select;
+pub mod sequence;
 
 pub use attribution::attribute;
 pub use config::{
@@ -22,6 +23,7 @@ pub use merge::merge;
 pub use render::render;
 pub use router_id::with_router_ids;
 pub use select::{Selected, select};
+pub use sequence::keep_sequence_numbers;
 
 #[cfg(test)]
 mod builders;

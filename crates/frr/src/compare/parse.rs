@@ -160,6 +160,11 @@ fn listed(ip: &str, name: &str, rest: &[&str], numbers: &mut BTreeMap<String, u3
         _ => return format!("{key} {}", rest.join(" ")),
     };
     *last = (*last).max(number.parse().unwrap_or(0));
+    format!("{key} seq {number} {}", list_rule(rest))
+}
+
+/// What follows the number in such a line.
+pub(crate) fn list_rule(rest: &[&str]) -> String {
     let bound = |word: &str| {
         let mut pairs = rest.windows(2);
         pairs.find_map(|pair| match *pair {
@@ -172,11 +177,11 @@ fn listed(ip: &str, name: &str, rest: &[&str], numbers: &mut BTreeMap<String, u3
     let (ge, le) = (bound("ge"), bound("le"));
     let net = match (net.as_str(), ge, le) {
         ("0.0.0.0/0", None, Some("32")) | ("::/0", None, Some("128")) => {
-            return format!("{key} seq {number} {state} any");
+            return format!("{state} any");
         }
         _ => net,
     };
-    let mut out = format!("{key} seq {number} {state} {net}");
+    let mut out = format!("{state} {net}");
     for (word, value) in [("ge", ge), ("le", le)] {
         if let Some(value) = value {
             out.push_str(&format!(" {word} {value}"));
