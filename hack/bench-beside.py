@@ -5,7 +5,10 @@ Rows of a pod (port, ACL, address) and of a Service come in one transaction, and
 import atexit, json, os, socket, subprocess, sys, time, uuid
 program, networks = sys.argv[1], int(sys.argv[2])
 def lab(words, text=""):
-    return subprocess.run([program, "--name", "beside", *words.split()], input=text, text=True, stdout=subprocess.PIPE, check=True).stdout
+    done = subprocess.run([program, "--name", "beside", *words.split()], input=text, text=True, stdout=subprocess.PIPE)
+    if done.returncode:
+        sys.exit(f"bench: lab {words[:80]}:\n{done.stdout}")
+    return done.stdout
 atexit.register(lab, "down")
 # Its status may be that a report is only coming yet; what counts is the next command's.
 subprocess.run([program, *"--name beside up --adopt --nodes 2 --no-prove --wait 240 --profile compat".split()], stdout=sys.stderr)
@@ -23,7 +26,7 @@ def ask(method, params):
         try:
             reply, end = decoder.raw_decode(held)
         except ValueError:
-            held += server.recv(1 << 20).decode()
+            held += server.recv(1 << 20).decode() or sys.exit("bench: ovsdb-server has closed the connection")
             continue
         held = held[end:].lstrip()
         if reply.get("method") == "echo":

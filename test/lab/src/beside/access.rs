@@ -21,7 +21,7 @@ use crate::apiserver::{get, kubectl};
 use crate::daemons::{self, MANAGERS};
 use crate::look::rows;
 use crate::networks::{self, Members};
-use crate::node::ovs::nbctl;
+use crate::node::ovs::{appctl, nbctl};
 use crate::process;
 use crate::run::{each, now, tell, until};
 use crate::state::Lab;
@@ -150,11 +150,16 @@ fn of_default(lab: &Lab, network: &Members, form: Form) -> Result<()> {
     }
     let ends = End::all(lab, network)?;
     let plain = paths::plain(lab, &ends, form, true)?;
-    hold(&form.shown(), &plain, patience())?;
+    hold(lab, &form.shown(), &plain, patience())?;
     for feature in Feature::ALL {
         feature.set(lab, &ends, true)?;
         let paths = feature.paths(lab, &ends, form)?;
-        hold(&format!("{}, {feature}", form.shown()), &paths, patience())?;
+        hold(
+            lab,
+            &format!("{}, {feature}", form.shown()),
+            &paths,
+            patience(),
+        )?;
         if feature == Feature::Services
             && form
                 == (Form::Advertised {
@@ -163,6 +168,7 @@ fn of_default(lab: &Lab, network: &Members, form: Form) -> Result<()> {
         {
             restart(lab)?;
             hold(
+                lab,
                 "the same after a restart of the daemons",
                 &[plain.clone(), paths].concat(),
                 // Less than an agent waits that begins anew with pods' own addresses.
@@ -203,6 +209,7 @@ fn of_users(lab: &Lab, all: &[Members], form: Form) -> Result<()> {
         }
     }
     hold(
+        lab,
         &format!("networks of users, {}", form.shown()),
         &paths,
         patience(),
@@ -256,11 +263,18 @@ fn restart(lab: &Lab) -> Result<()> {
 }
 
 /// Waits, for so long at most, until all paths are as they must be at once.
-fn hold(name: &str, paths: &[Path], limit: Duration) -> Result<()> {
+fn hold(lab: &Lab, name: &str, paths: &[Path], limit: Duration) -> Result<()> {
     let start = now();
     let mut wrong = Vec::new();
     let held = until(limit, Duration::from_millis(500), || {
         wrong = each(paths, Path::complaint).into_iter().flatten().collect();
+        if !wrong.is_empty() && !lab.outward.by_kernel() && lab.ovn_kubernetes.is_none() {
+            // Open vSwitch 3.1's userspace datapath may keep a cached flow with the actions of OpenFlow rules that were replaced, for as
+            // long as packets meet it. One that does not answer shows in the paths.
+            for node in &lab.nodes {
+                drop(appctl(lab, &node.name).and_then(|ctl| ctl.words("revalidator/purge").run()));
+            }
+        }
         wrong.is_empty().then_some(())
     });
     ensure!(held.is_some(), "{name}:\n    {}", wrong.join("\n    "));

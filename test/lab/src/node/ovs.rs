@@ -196,6 +196,13 @@ pub(crate) fn vsctl(lab: &Lab, node: &str) -> Tool {
         .args([format!("--db=unix:{socket}"), "--timeout=60".to_owned()])
 }
 
+/// `ovs-appctl` for the ovs-vswitchd of a node.
+pub(crate) fn appctl(lab: &Lab, node: &str) -> Result<Tool> {
+    let pid = process::record(lab, node, "ovs-vswitchd")?.pid;
+    let control = lab.ovs_dir(node).join(format!("ovs-vswitchd.{pid}.ctl"));
+    Ok(tool("ovs-appctl").args(["-t", &text(&control)]))
+}
+
 /// `ovn-nbctl` of a node.
 pub(crate) fn nbctl(lab: &Lab, node: &str) -> Tool {
     let socket = text(&lab.ovs_dir(node).join("ovnnb_db.sock"));

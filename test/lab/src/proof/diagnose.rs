@@ -11,12 +11,11 @@ use crate::family::Family;
 use crate::look::{
     frr_routes, gateway_router, imported, kernel_routes, members, router_rows, rows, sessions, word,
 };
-use crate::node::ovs::br_ex;
+use crate::node::ovs::{appctl, br_ex};
 use crate::objects::{frr_configured, reflectors, subnets};
 use crate::pods::has_switch;
-use crate::process;
 use crate::run::tool;
-use crate::state::{Lab, Node, Pod, PodAddress, text};
+use crate::state::{Lab, Node, Pod, PodAddress};
 
 /// A layer and what is wrong with it.
 pub(super) type Finding = (Layer, String);
@@ -53,11 +52,7 @@ pub(super) fn missing_pod(lab: &Lab, node: &Node) -> Finding {
 /// Packets of which Open vSwitch's datapath had no flow and that never came to ovs-vswitchd, where there are any: the node reaches
 /// nobody then, whatever flows the bridge has.
 fn lost(lab: &Lab, node: &Node) -> Option<String> {
-    let pid = process::record(lab, &node.name, "ovs-vswitchd").ok()?.pid;
-    let control = lab
-        .ovs_dir(&node.name)
-        .join(format!("ovs-vswitchd.{pid}.ctl"));
-    let shown = tool("ovs-appctl").args(["-t", &text(&control), "dpctl/show", "-s"]);
+    let shown = appctl(lab, &node.name).ok()?.words("dpctl/show -s");
     let shown = shown.run().ok()?;
     let lookups = shown.lines().find(|line| line.contains("lookups:"))?.trim();
     let count =
