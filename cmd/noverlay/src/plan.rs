@@ -190,7 +190,9 @@ impl Nodes {
             };
             let (was, is) = (of(&old), of(&new));
             let text = |f: &Forecast| f.text.clone().unwrap_or_default();
-            let differences = frr::compare::compare(&text(&was), &text(&is));
+            let running = text(&was);
+            let wanted = frr::keep_sequence_numbers(&text(&is), &running);
+            let differences = frr::compare::compare(&running, &wanted);
             if is.text.is_some() && !differences.is_empty() {
                 out.differs
                     .insert(name.to_string(), frr::compare::unified(&differences));

@@ -30,14 +30,18 @@ pub fn keep_sequence_numbers(wanted: &str, running: &str) -> String {
     let mut changed = BTreeMap::new();
     for (key, entries) in unordered_lists(wanted) {
         let had = before.get(&key).into_iter().flatten();
-        let had: BTreeMap<&str, u32> = had.map(|e| (e.rule.as_str(), e.number)).collect();
-        let kept = |entry: &Entry| had.get(entry.rule.as_str()).copied();
-        let mut taken: BTreeSet<u32> = entries.iter().filter_map(kept).collect();
+        let had = had.filter(|had| entries.first().is_some_and(|e| e.permits == had.permits));
+        let mut numbers: BTreeMap<&str, u32> = had.map(|e| (e.rule.as_str(), e.number)).collect();
+        // Also by entries that go: the tool adds first, and then deletes by number.
+        let mut taken: BTreeSet<u32> = numbers.values().copied().collect();
         let mut candidates = 1..=u32::MAX;
         for entry in &entries {
-            let mut free = std::iter::once(entry.number).chain(&mut candidates);
-            let number = kept(entry).or_else(|| free.find(|number| taken.insert(*number)));
-            if let Some(number) = number.filter(|number| *number != entry.number) {
+            let number = *numbers.entry(&entry.rule).or_insert_with(|| {
+                let mut free = std::iter::once(entry.number).chain(&mut candidates);
+                free.find(|number| taken.insert(*number))
+                    .unwrap_or(entry.number)
+            });
+            if number != entry.number {
                 changed.insert(entry.line, number.to_string());
             }
         }
@@ -64,6 +68,7 @@ fn unordered_lists(text: &str) -> BTreeMap<ListKey<'_>, Vec<Entry>> {
         if let ["no", ip, word, name, ..] | [ip, word, name, ..] = *words.as_slice()
             && "ipv6".starts_with(ip)
             && "prefix-list".starts_with(word)
+            && !matches!(*words.as_slice(), [_, "prefix-list", _, "description", ..])
         {
             let key = (if ip == "ip" { ip } else { "ipv6" }, name);
             lists.entry(key).or_default().push(entry(line, &words));
@@ -72,10 +77,17 @@ fn unordered_lists(text: &str) -> BTreeMap<ListKey<'_>, Vec<Entry>> {
     let unordered = |(key, entries): (_, Vec<_>)| {
         let entries: Vec<Entry> = entries.into_iter().collect::<Option<_>>()?;
         let permits = entries.first()?.permits;
+        // Several objects may bring the same line.
+        let distinct: BTreeSet<_> = entries
+            .iter()
+            .map(|e| (e.permits, e.number, &e.rule))
+            .collect();
         let (mut numbers, mut rules) = (BTreeSet::new(), BTreeSet::new());
-        let mut all = entries.iter();
-        all.all(|e| e.permits == permits && numbers.insert(e.number) && rules.insert(&e.rule))
-            .then_some(())?;
+        for (action, number, rule) in distinct {
+            if action != permits || !numbers.insert(number) || !rules.insert(rule) {
+                return None;
+            }
+        }
         Some((key, entries))
     };
     lists.into_iter().filter_map(unordered).collect()
@@ -118,9 +130,16 @@ mod tests {
         let running = list(&[(1, 20), (2, 30), (3, 40)]);
         let wanted = list(&[(1, 10), (2, 11), (3, 20), (4, 40), (9, 50)]);
         let kept = keep_sequence_numbers(&wanted, &running);
-        assert_eq!(kept, list(&[(2, 10), (4, 11), (1, 20), (3, 40), (9, 50)]));
+        assert_eq!(kept, list(&[(4, 10), (5, 11), (1, 20), (3, 40), (9, 50)]));
         assert_eq!(keep_sequence_numbers(&wanted, &kept), kept);
         assert_eq!(keep_sequence_numbers(&wanted, ""), wanted);
+    }
+
+    #[test]
+    fn repeated_lines_and_a_description_change_nothing_of_that() {
+        let text = |entries| list(entries).repeat(2) + "ip prefix-list x description pods\n";
+        let kept = keep_sequence_numbers(&text(&[(5, 10), (10, 20)]), &text(&[(5, 20)]));
+        assert_eq!(kept, text(&[(1, 10), (5, 20)]));
     }
 
     #[test]
