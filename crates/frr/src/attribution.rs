@@ -18,7 +18,7 @@ pub fn attribute(config: &NodeConfig, line: &str) -> BTreeSet<ObjectKey> {
         .iter()
         .filter(|raw| {
             let mut lines = raw.config.lines().map(str::split_whitespace);
-            lines.any(|own| own.eq(words.iter().copied()))
+            lines.any(|own| unnumbered(own).eq(unnumbered(words.iter().copied())))
         })
         .map(|raw| raw.source.clone())
         .collect();
@@ -41,6 +41,14 @@ pub fn attribute(config: &NodeConfig, line: &str) -> BTreeSet<ObjectKey> {
     out
 }
 
+/// Words of a line without the number of a prefix-list entry, which may be another in frr.conf (`sequence`).
+fn unnumbered<'a>(words: impl Iterator<Item = &'a str> + Clone) -> impl Iterator<Item = &'a str> {
+    let has = |at: usize, word: &str| words.clone().nth(at) == Some(word);
+    let number = (has(1, "prefix-list") && has(3, "seq")).then_some(4);
+    let others = words.enumerate().filter(move |(at, _)| Some(*at) != number);
+    others.map(|(_, word)| word)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -59,6 +67,7 @@ mod tests {
                 )],
             ),
             mk_raw("c", 1, "router bgp 1\n  neighbor 172.31.9.2   foo\n"),
+            mk_raw("d", 1, "ip prefix-list x seq 5 permit foo\n"),
         ];
         let config = merged(&objects).unwrap();
         let names = |line: &str| -> Vec<String> {
@@ -69,6 +78,7 @@ mod tests {
         assert_eq!(names("neighbor 172.31.9.2 remote-as 1"), ["a", "b"]);
         assert_eq!(names("neighbor 10.0.0.9 activate"), ["b"]);
         assert_eq!(names("route-map 10.0.0.9-in permit 3"), ["b"]);
+        assert_eq!(names("ip prefix-list x seq 1 permit foo"), ["d"]);
         assert!(names("ip nht resolve-via-default").is_empty());
     }
 }

@@ -1,6 +1,5 @@
 //! FRR's reload tool is slow: no route goes that is to stay. It is broken: FRR goes on with what it runs, and nobody is told that it was changed.
 #![expect(
-    clippy::unwrap_used,
     clippy::indexing_slicing,
     clippy::disallowed_methods,
     reason = "a test stops at the first surprise"
