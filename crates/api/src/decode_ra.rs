@@ -3,6 +3,7 @@
 //! Invariant: what the schema refuses is refused here too, for schemas older than ours.
 //! Not here: which networks and nodes are meant (`plan-cluster`).
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use model::intent as m;
 use serde::Serialize;
 use serde_json::Value;
@@ -103,16 +104,19 @@ pub fn read_pod_advertisement(object: &impl Serialize) -> m::PodAdvertisement {
     }
 }
 
-/// A RouteAdvertisements with annotation `noverlay.io/outbound-snat`; `None` without it, and where the object cannot be read.
+/// A RouteAdvertisements with annotation `noverlay.io/outbound-snat`; `None` without it, and where the object is not of this kind's form.
+/// One with a wrong selector is not accepted, and selects all that it may have selected before: a mistake ends no advertisement.
 #[must_use]
 pub fn read_overlay_advertisement(object: &impl Serialize) -> Option<m::OverlayAdvertisement> {
     let typed: RouteAdvertisements = serde_json::to_value(object)
         .and_then(serde_json::from_value)
         .ok()?;
     let value = typed.metadata.annotations.as_ref()?.get(m::OUTBOUND_SNAT)?;
-    let decoded = m::RouteAdvertisements::try_from(&typed).ok()?;
+    let strict = m::RouteAdvertisements::try_from(&typed);
+    let accepted = strict.is_ok() && read_pod_advertisement(object).accepted == Some(true);
+    let decoded = strict.or_else(|_| without_mistakes(&typed)).ok()?;
     Some(m::OverlayAdvertisement {
-        accepted: read_pod_advertisement(object).accepted == Some(true),
+        accepted,
         outbound_snat: match value.to_ascii_lowercase().as_str() {
             "enabled" => Ok(true),
             "disabled" => Ok(false),
@@ -126,12 +130,51 @@ pub fn read_overlay_advertisement(object: &impl Serialize) -> Option<m::OverlayA
     })
 }
 
+/// The object with empty selectors in place of those that cannot be read, and without kinds of networks that are not supported.
+fn without_mistakes(object: &RouteAdvertisements) -> Result<m::RouteAdvertisements, String> {
+    let mut object = object.clone();
+    let spec = &mut object.spec;
+    spec.node_selector = LabelSelector::default();
+    spec.frr_configuration_selector = LabelSelector::default();
+    spec.network_selectors.retain_mut(|item| {
+        if network(item).is_err()
+            && let Some(inner) = &mut item.cluster_user_defined_network_selector
+        {
+            inner.network_selector = LabelSelector::default();
+        }
+        network(item).is_ok()
+    });
+    m::RouteAdvertisements::try_from(&object)
+}
+
 #[cfg(test)]
 mod tests {
     use model::intent::{PodAdvertisement, TargetVrf};
     use serde_json::json;
 
-    use super::read_pod_advertisement;
+    use super::{read_overlay_advertisement, read_pod_advertisement};
+
+    #[test]
+    fn an_annotated_object_with_a_wrong_selector_is_not_accepted_and_goes_on_selecting() {
+        let read = |operator: &str| {
+            let selector =
+                json!({"matchExpressions": [{"key": "a", "operator": operator, "values": ["b"]}]});
+            let object = json!({
+                "metadata": {"name": "pods", "annotations": {"noverlay.io/outbound-snat": "disabled"}},
+                "spec": {"advertisements": ["PodNetwork"], "nodeSelector": {}, "frrConfigurationSelector": selector,
+                    "networkSelectors": [{"networkSelectionType": "DefaultNetwork"},
+                        {"networkSelectionType": "ClusterUserDefinedNetworks", "clusterUserDefinedNetworkSelector": {"networkSelector": selector}}]},
+                "status": {"conditions": [{"type": "Accepted", "status": "True", "reason": "Accepted", "message": "",
+                    "lastTransitionTime": "2026-01-01T00:00:00Z"}]}});
+            read_overlay_advertisement(&object).unwrap()
+        };
+        let labels = [("a".to_owned(), "b".to_owned())].into();
+        for (operator, accepted) in [("In", true), ("in", false)] {
+            let read = read(operator);
+            assert_eq!((read.accepted, read.outbound_snat), (accepted, Ok(false)));
+            assert!(read.object.selects(None) && read.object.selects(Some(&labels)));
+        }
+    }
 
     #[test]
     fn what_is_said_of_pods_is_known_where_the_rest_cannot_be_read() {
