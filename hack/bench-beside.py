@@ -85,7 +85,8 @@ def adopt():
         -- --id=@n{number} create nat type=snat external_ip=169.254.0.{10 + 2 * number} logical_ip={net}.0.0/24 logical_port=rtos-{network}_n1
         -- --id=@r{number} create logical_router_static_route ip_prefix={net}.1.0/24 nexthop=100.88.0.3 external_ids:ic-node=n2
         -- create logical_router name={network}_ovn_cluster_router nat=@n{number} static_routes=@r{number}
-        -- ls-add {network}_n1 -- lsp-add {network}_n1 k8s-{network}_n1""" for number, _, network, net in each))
+        -- lrp-add {network}_ovn_cluster_router rtos-{network}_n1 0a:58:00:00:00:01 {net}.0.1/24
+        -- ls-add {network}_n1 -- lsp-add {network}_n1 k8s-{network}_n1 -- set logical_switch_port k8s-{network}_n1 addresses={net}.0.2""" for number, _, network, net in each))
     subnets = lambda third: {network: [f"{net}.{third}.0/24"] for _, _, network, net in each}
     for third, node in enumerate(["n1", "n2"]):
         annotate(node, "k8s.ovn.org/node-subnets", lambda value: value.update(subnets(third)))

@@ -4,9 +4,11 @@
 //! Invariant: before everything was looked at once, a network has no step, and nothing of it is touched.
 //! Not here: the order of steps (`plan_node::beside::steps`), what stands at each (`plan_node::beside`).
 
+mod by_host;
 mod given_way;
 mod learned;
 mod left_behind;
+mod preflight;
 mod sight;
 mod signs;
 mod translated;
@@ -24,21 +26,24 @@ use model::{Network, NetworkName};
 use ovsdb::Client;
 use plan_node::beside::signs::OVN_KUBERNETES_ROUTES;
 use plan_node::beside::steps::{Progress, Seen, Step};
-use plan_node::beside::{Asked, Overlays, Routed, Steps, Translations};
+use plan_node::beside::{Asked, Overlay, Overlays, Routed, Steps, Translations};
 use plan_node::{NetworkView, Snapshot};
 use telemetry::{Readiness, WarnOnce};
 use tokio::time::Instant;
 
+use self::by_host::ByHost;
 use self::given_way::GivenWay;
 pub(crate) use self::given_way::LEFT;
 use self::learned::Learned;
 use self::left_behind::LeftBehind;
 pub(crate) use self::left_behind::Reports;
+use self::preflight::Preflight;
 pub(crate) use self::sight::{Applied, Dropped, HostPart, Sight};
 use self::signs::Signs;
 use self::translated::Translated;
 use self::withdrawal::Withdrawal;
 use self::words::{STILL_ROUTED, why};
+pub(crate) use self::words::{drops_forwarded, rules_in_use};
 use crate::world::{NodeEntry, Unbuilt};
 
 /// The host's boot; rules and tables do not outlive it.
@@ -89,8 +94,8 @@ pub(crate) struct Beside {
     signs: Signs,
     /// Networks that something of this node forbids to lead past the tunnels.
     kept: BTreeSet<NetworkName>,
-    /// Networks whose traffic to the outside is to go by the host, or was before their way back began.
-    by_host: BTreeSet<NetworkName>,
+    preflight: Preflight,
+    by_host: ByHost,
     given_way: GivenWay,
     learned: Learned,
     /// Networks that peers are told of no more, and FRR may still announce.
@@ -126,7 +131,8 @@ impl Beside {
             progress: BTreeMap::new(),
             signs: Signs::default(),
             kept: BTreeSet::new(),
-            by_host: BTreeSet::new(),
+            preflight: Preflight::default(),
+            by_host: ByHost::default(),
             given_way: GivenWay::default(),
             learned: Learned::default(),
             withdrawal: Withdrawal::new(frr),
@@ -186,6 +192,8 @@ impl Beside {
         let mut nothing_left = true;
         let left_behind = self.left_behind(snapshot).await;
         self.withdrawal.begin(ASKED);
+        let waiting = self.waiting(snapshot, overlays);
+        self.preflight.look(&waiting).await;
         for (name, view) in snapshot.here() {
             let announced = own.map(|own| own.node.underlay_ready.contains_key(name));
             if let Err(message) = self.begin(view, announced, left_behind.as_ref()) {
@@ -202,9 +210,15 @@ impl Beside {
                 continue;
             }
             let no_overlay = view.share.network.transport.no_overlay();
-            let is_advertised = self.note_external(view, overlays, &mut advanced.routed);
-            let wish = if no_overlay.is_some() || is_advertised {
-                self.wish(snapshot, view, (own, asked))
+            // What OVN-Kubernetes advertises itself comes in by its gateway router, and has to leave by it.
+            let own_addresses = no_overlay.is_some_and(|of| !of.outbound_snat);
+            let is_its = own_addresses && self.signs.is_of_ovn_kubernetes(&self.north, view);
+            let overlay = overlays.advertised.get(name);
+            let overlay = overlay.filter(|_| no_overlay.is_none());
+            let by_host = overlay.is_some() || (own_addresses && !is_its);
+            self.note_external(name, overlay, by_host, &mut advanced.routed);
+            let wish = if no_overlay.is_some() || overlay.is_some() {
+                self.wish(snapshot, view, (own, asked), by_host)
             } else {
                 Wish::Tunnels
             };
@@ -215,10 +229,7 @@ impl Beside {
                 advanced.again = advanced.again.into_iter().chain([ASKED]).min();
             }
             nothing_left &= self.advance_one(name, announced, wish, &mut advanced);
-            // What OVN-Kubernetes advertises itself comes in by its gateway router, and has to leave by it.
-            if no_overlay.is_some_and(|of| !of.outbound_snat)
-                && self.signs.is_of_ovn_kubernetes(&self.north, view)
-            {
+            if is_its {
                 advanced.routed.own.remove(name);
             }
         }
@@ -238,27 +249,31 @@ impl Beside {
         advanced
     }
 
-    /// Notes what is asked of a network's traffic with the outside; whether it is an advertised overlay.
+    /// The networks that are asked for, and of which nothing stands.
+    fn waiting<'a>(&self, snapshot: &'a Snapshot, overlays: &Overlays) -> Vec<NetworkView<'a>> {
+        let waiting = snapshot.here().filter(|(name, view)| {
+            let is_asked = view.no_overlay().is_some() || overlays.advertised.contains_key(*name);
+            let has_begun = self.has_progress(&view.share.network) && self.has_begun(name);
+            is_asked && !has_begun && !self.is_leaving()
+        });
+        waiting.map(|(_, view)| view).collect()
+    }
+
+    /// Notes what is asked of a network's traffic with the outside.
     fn note_external(
         &mut self,
-        view: NetworkView<'_>,
-        overlays: &Overlays,
+        name: &NetworkName,
+        overlay: Option<&Overlay>,
+        by_host: bool,
         routed: &mut Routed,
-    ) -> bool {
-        let (name, no_overlay) = (view.name(), view.share.network.transport.no_overlay());
-        let overlay = overlays
-            .advertised
-            .get(name)
-            .filter(|_| no_overlay.is_none());
-        routed
-            .overlays
-            .extend(overlay.map(|overlay| (name.clone(), *overlay)));
-        let was = self.by_host.remove(name);
-        if no_overlay.map_or(was || overlay.is_some(), |of| !of.outbound_snat) {
-            self.by_host.insert(name.clone());
+    ) {
+        let overlay = overlay.map(|overlay| (name.clone(), *overlay));
+        routed.overlays.extend(overlay);
+        let step = self.step(name);
+        let policies = self.sight.seen(name, step).steering;
+        if self.by_host.masquerades(name, by_host, (step, policies)) {
             routed.by_host.insert(name.clone());
         }
-        overlay.is_some()
     }
 
     /// Notes whether all but annotations is gone, and tells who waits for it when these are, too.
@@ -398,6 +413,7 @@ impl Beside {
         snapshot: &Snapshot,
         view: NetworkView<'_>,
         (own, asked): (Option<&NodeEntry>, &Asked),
+        by_host: bool,
     ) -> Wish {
         let forbidden = self.signs.forbid(&self.north, snapshot, view);
         let sign = forbidden
@@ -438,11 +454,23 @@ impl Beside {
                 ),
             });
         }
-        if self.is_leaving() {
-            Wish::Tunnels
-        } else {
-            Wish::Past
+        if self.uninstall {
+            return Wish::Kept(Unbuilt {
+                reason: "Uninstalled",
+                message: format!(
+                    "the Node has annotation {}: nothing of noverlay is to stand on it",
+                    annotation::UNINSTALL
+                ),
+            });
         }
+        if self.is_leaving() {
+            return Wish::Tunnels;
+        }
+        if self.has_begun(view.name()) {
+            return Wish::Past;
+        }
+        let refusal = self.preflight.refusal(&self.north, view, by_host);
+        refusal.map_or(Wish::Past, Wish::Kept)
     }
 
     /// One step of one network; whether nothing of it is left.
@@ -468,21 +496,19 @@ impl Beside {
             tracing::info!(network, ?before, ?step, "next step beside OVN-Kubernetes");
         }
         advanced.again = advanced.again.into_iter().chain(again).min();
+        let on_its_way = why(step, wanted, seen, self.sight.trouble(name)).or_else(|| {
+            let waits = self.is_leaving() && self.sight.is_routed(name) == Some(true);
+            waits.then(|| STILL_ROUTED.to_owned())
+        });
         let unbuilt = match wish {
             Wish::Kept(mut kept) => {
-                let on_its_way = why(step, wanted, seen, self.sight.trouble(name));
                 let on_its_way = on_its_way.map(|way| format!("; {way}"));
                 kept.message.push_str(&on_its_way.unwrap_or_default());
                 Some(kept)
             }
             Wish::Past | Wish::Tunnels => {
                 let reason = if wanted { "NotSteered" } else { "StillSteered" };
-                let message = why(step, wanted, seen, self.sight.trouble(name));
-                let message = message.or_else(|| {
-                    let waits = self.is_leaving() && self.sight.is_routed(name) == Some(true);
-                    waits.then(|| STILL_ROUTED.to_owned())
-                });
-                message.map(|message| Unbuilt { reason, message })
+                on_its_way.map(|message| Unbuilt { reason, message })
             }
         };
         let unbuilt = unbuilt.map(|why| (name.clone(), why));

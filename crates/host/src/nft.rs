@@ -141,14 +141,18 @@ fn forward_drops(listing: &str) -> Vec<String> {
 
 /// Whether rules accept all that goes to a subnet and all that comes from it, each named as it is and nothing beside it.
 fn accepts(rules: &str, subnet: &Prefix) -> bool {
-    let family = match subnet.family() {
-        Family::V4 => "ip",
-        Family::V6 => "ip6",
-    };
+    let family = protocol(subnet.family());
     ["saddr", "daddr"].iter().all(|side| {
         let wanted = format!("{family} {side} {subnet} accept");
         rules.lines().any(|line| without_counters(line) == wanted)
     })
+}
+
+fn protocol(family: Family) -> &'static str {
+    match family {
+        Family::V4 => "ip",
+        Family::V6 => "ip6",
+    }
 }
 
 /// A rule without what it counts.
@@ -175,7 +179,7 @@ pub async fn apply(held: &Held, wanted: &Ruleset, complete: bool) -> Result<bool
     let mut changed = false;
     let comes = script(held, wanted, Part::Comes { complete });
     if let Some(script) = comes {
-        run(&["-f", "-"], Some(script)).await?;
+        run(&["-f", "-"], Some(confined(&script, wanted.table))).await?;
         changed = true;
     }
     if !complete && wanted.revoked.is_empty() {
@@ -193,10 +197,28 @@ pub async fn apply(held: &Held, wanted: &Ruleset, complete: bool) -> Result<bool
         revocation(held, wanted)
     };
     if let Some(script) = goes {
-        run(&["-f", "-"], Some(script)).await?;
+        run(&["-f", "-"], Some(confined(&script, wanted.table))).await?;
         changed = true;
     }
     Ok(changed)
+}
+
+/// Has nft and the kernel check what [`apply`] would add; nothing is changed.
+///
+/// # Errors
+/// When nft cannot be run, or one of both would refuse it.
+pub async fn check(held: &Held, wanted: &Ruleset) -> Result<(), NftError> {
+    let Some(script) = script(held, wanted, Part::Comes { complete: false }) else {
+        return Ok(());
+    };
+    let script = confined(&script, wanted.table);
+    run(&["--check", "-f", "-"], Some(script)).await.map(drop)
+}
+
+/// A script for which nft reads this table alone, because it ends by listing it. Otherwise nft reads the sets of all tables, and
+/// Debian 12's (1.0.6) ends with SIGSEGV at one that a newer nft (1.1.3) has declared by `type`, as OVN-Kubernetes does.
+fn confined(script: &str, table: Table) -> String {
+    format!("{script}list table {}\n", table.name())
 }
 
 async fn run(arguments: &[&str], input: Option<String>) -> Result<String, NftError> {
@@ -225,7 +247,10 @@ async fn run(arguments: &[&str], input: Option<String>) -> Result<String, NftErr
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     } else {
         let said = String::from_utf8_lossy(&output.stderr);
-        Err(NftError::Failed(said.trim().replace('\n', "; ")))
+        Err(NftError::Failed(match said.trim() {
+            "" => output.status.to_string(),
+            said => said.replace('\n', "; "),
+        }))
     }
 }
 
@@ -242,7 +267,9 @@ enum Part {
 fn script(held: &Held, wanted: &Ruleset, part: Part) -> Option<String> {
     let table = wanted.table.name();
     if part == Part::Goes && wanted.table == Table::Own && wanted.is_empty() {
-        return held.stands.then(|| format!("delete table {table}\n"));
+        // What `confined` lists in its place belongs to nft's process, and goes with it.
+        let script = format!("delete table {table}\nadd table {table} {{ flags owner; }}\n");
+        return held.stands.then_some(script);
     }
     let mut lines = vec![format!("add table {table}")];
     for (name, set) in &wanted.sets {
@@ -300,12 +327,10 @@ fn set_elements(
     if is_there {
         return;
     }
-    let kind = match set.family {
-        Family::V4 => "ipv4_addr",
-        Family::V6 => "ipv6_addr",
-    };
+    // Not by `type`: a newer nft of ours would make the host's older one crash (see `confined`).
+    let ip = protocol(set.family);
     lines.push(format!(
-        "add set {table} {name} {{ type {kind}; flags interval; auto-merge; }}"
+        "add set {table} {name} {{ typeof {ip} saddr; flags interval; auto-merge; }}"
     ));
     let wanted = set.ranges();
     let surplus: Option<Vec<(u128, u128)>> = stretches.map(|all| {

@@ -22,6 +22,33 @@ pub struct ByGateway {
     pub port: Option<(String, u16)>,
 }
 
+/// `ACL.priority` and `Logical_Router_Policy.priority` of our rows beside OVN-Kubernetes.
+pub mod priority {
+    /// The ACLs: above those of NetworkPolicies and isolation (1000 to 1100), below what an administrator puts first.
+    pub const ACL: i64 = 1200;
+    /// The policy for pods of other nodes: above those of egress (95 to 103); OVN-Kubernetes' others are 501, 1002 to 1005, and 9001.
+    pub const PODS: i64 = 1010;
+    /// The policy for the outside: below those of EgressIP and EgressService (95 to 103), which keep their ways.
+    pub const TO_HOST: i64 = 90;
+    /// Its exceptions.
+    pub const EXCEPTION: i64 = 91;
+}
+
+/// What stands where a network's rows are to go beside OVN-Kubernetes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Occupied {
+    /// Addresses in `Logical_Router_Port.networks` of the cluster router's port to the node's switch.
+    pub router_port: BTreeSet<std::net::IpAddr>,
+    /// Those in `Logical_Switch_Port.addresses` of the management port.
+    pub management_port: BTreeSet<std::net::IpAddr>,
+    /// Rows of somebody else that have a name of ours.
+    pub names: BTreeSet<RowKey>,
+    /// Those of our [`priority`]s that policies of somebody else have on the cluster router.
+    pub policies: BTreeSet<i64>,
+    /// An ACL of somebody else has [`priority::ACL`] in tier 0.
+    pub acl: bool,
+}
+
 /// `external_ids` key that marks every row of ours; its value is the network.
 pub const OWNER: &str = "noverlay.io/owner";
 

@@ -78,6 +78,20 @@ pub async fn destinations() -> Result<BTreeSet<Prefix>, SteeringError> {
     Ok(of_rules.chain(of_routes).collect())
 }
 
+/// What others have at our preferences and in our table; nothing is changed.
+///
+/// # Errors
+/// When the kernel cannot be read.
+pub async fn foreign() -> Result<Steered, SteeringError> {
+    let read = tokio::task::spawn_blocking(read);
+    let held = read.await.map_err(|_| SteeringError::Thread)??;
+    Ok(Steered {
+        done: Vec::new(),
+        taken: held.taken,
+        is_table_taken: held.is_table_taken,
+    })
+}
+
 async fn bring(handle: &Handle, wanted: &Entries, is_all: bool) -> Result<Steered, SteeringError> {
     let mut steered = Steered::default();
     for _ in 0..ROUNDS {

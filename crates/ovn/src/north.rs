@@ -8,6 +8,7 @@ mod beside;
 mod bindings;
 mod foreign;
 mod imports;
+mod prerequisites;
 mod quiet;
 mod signs;
 
@@ -21,6 +22,7 @@ pub use self::addresses::{Changes, addresses, changes};
 pub use self::beside::{by_gateway, conditions_beside, monitor_beside, translations};
 pub use self::foreign::{Named, OTHER_NODE, bound_elsewhere};
 pub use self::imports::{Imports, RouteChange, RouteFollower, decode_imports, imported_among};
+pub use self::prerequisites::occupied;
 pub use self::quiet::Quiet;
 pub use self::signs::{Scene, Signs, signs};
 use crate::columns::{children, columns, decode as decode_columns, optional_columns};

@@ -19,6 +19,7 @@ mod networks;
 pub mod north;
 mod overlays;
 mod plan;
+pub mod prerequisites;
 pub mod signs;
 pub mod steps;
 

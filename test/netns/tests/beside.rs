@@ -342,8 +342,10 @@ fn pods_that_keep_their_addresses_are_seen_by_them_outside_and_by_the_nodes_at_n
         view.node.mode = GatewayMode::Local;
         let peers = FAMILIES.iter().map(|f| f.peer.parse::<IpAddr>().unwrap());
         view.node.node_addresses.extend(peers);
-        let internal =
-            external::internal(&mk_snapshot(&view.node, std::slice::from_ref(&view.share)));
+        let internal = external::internal(
+            &mk_snapshot(&view.node, std::slice::from_ref(&view.share)),
+            &[].into(),
+        );
         let table = |own_addresses| {
             let in_force = External {
                 ingress: false,

@@ -111,6 +111,86 @@ async fn apply(wanted: &Ruleset) -> bool {
     nft::apply(&held, wanted, true).await.unwrap()
 }
 
+/// Set `a` in table `inet o`, by the message that nft 1.1.3 sends for `type ipv4_addr`: its user data describe the key by an
+/// expression that nft 1.0.6 has no reader for.
+fn mk_set_of_a_newer_nft() {
+    use nix::sys::socket::{
+        AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, send, socket,
+    };
+    let message = |kind: u16, flags: u16, body: &[u8]| {
+        let length = u32::try_from(16 + body.len()).unwrap().to_ne_bytes();
+        let (kind, flags) = (kind.to_ne_bytes(), flags.to_ne_bytes());
+        [&length[..], &kind, &flags, &[0; 8], body].concat()
+    };
+    let attributes: [(u16, &[u8]); 6] = [
+        (1, b"o\0\0\0"),
+        (2, b"a\0\0\0"),
+        (4, &[0, 0, 0, 7]),
+        (5, &[0, 0, 0, 4]),
+        (10, &[0, 0, 0, 1]),
+        (13, &[0, 4, 2, 0, 0, 0, 3, 8, 0, 4, 4, 0, 0, 0, 1, 0]),
+    ];
+    let mut set = vec![1, 0, 0, 0];
+    for (kind, value) in attributes {
+        set.extend(u16::try_from(4 + value.len()).unwrap().to_ne_bytes());
+        set.extend(kind.to_ne_bytes().iter().chain(value));
+    }
+    // NFNL_MSG_BATCH_BEGIN, NFT_MSG_NEWSET with NLM_F_CREATE, NFNL_MSG_BATCH_END.
+    let nftables = [0, 0, 0, 10];
+    let batch = [
+        message(16, 1, &nftables),
+        message(0xa09, 0x401, &set),
+        message(17, 1, &nftables),
+    ];
+    nft_command("add table inet o");
+    let netfilter = SockProtocol::NetlinkNetFilter;
+    let socket = socket(
+        AddressFamily::Netlink,
+        SockType::Raw,
+        SockFlag::empty(),
+        netfilter,
+    )
+    .unwrap();
+    send(
+        std::os::fd::AsRawFd::as_raw_fd(&socket),
+        &batch.concat(),
+        MsgFlags::empty(),
+    )
+    .unwrap();
+    let control = Command::new("nft")
+        .args(["list", "set", "inet", "o", "a"])
+        .output()
+        .unwrap();
+    assert_ne!(control.status.code(), Some(1), "the set is not there");
+    println!("nft, asked for that set: {}", control.status);
+}
+
+#[test]
+fn our_table_is_checked_written_and_deleted_beside_a_set_of_a_newer_nft() {
+    if absent(&["nft"]) {
+        return;
+    }
+    in_namespace(|| async {
+        mk_set_of_a_newer_nft();
+        let read = || async { nft::read(model::nft::Table::Own).await.unwrap() };
+        let whole = plan_node::beside::host::ruleset(mk_dual_view(1).get(), &[]);
+        nft::check(&read().await, &whole).await.unwrap();
+        let mut wrong = whole.clone();
+        wrong
+            .chains
+            .insert("more".to_owned(), chain(None, &["meta unknown 1"]));
+        let refused = nft::check(&read().await, &wrong).await.unwrap_err();
+        assert!(refused.to_string().contains("unknown"), "{refused}");
+        assert!(!nft_command("list chains").contains("noverlay"));
+        let less = plan_node::beside::host::ruleset(mk_view(1).get(), &[]);
+        for wanted in [whole, less, plan_node::beside::host::no_rules()] {
+            assert!(nft::apply(&read().await, &wanted, true).await.unwrap());
+            assert!(!nft::apply(&read().await, &wanted, true).await.unwrap());
+        }
+        assert!(!nft_command("list chains").contains("noverlay"));
+    });
+}
+
 #[test]
 fn a_ruleset_is_written_once_and_repaired_by_what_differs() {
     if absent(&["nft"]) {
@@ -389,7 +469,7 @@ fn advertised(mut view: testkit::View, is_so: bool) -> Ruleset {
         ingress: is_so,
         own_addresses: is_so,
         masquerade: true,
-        internal: &internal(&snapshot),
+        internal: &internal(&snapshot, &[].into()),
     };
     ruleset(view.get(), external)
 }

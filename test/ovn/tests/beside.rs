@@ -4,7 +4,7 @@
 //! `ovn-trace`. Invariant: what is somebody else's is the same after as before. Not here: OVN-Kubernetes itself, packets.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test")]
 
-use model::nb::{RowKey, Table};
+use model::nb::{Occupied, RowKey, Table};
 use model::{Family, NetworkName, NodeName};
 use ovn::north::{Scene, Signs};
 use ovn_tests::{Fixture, NORTHD_TOOLS, Northd, View};
@@ -604,22 +604,13 @@ async fn gateway_routers_of_two_chassis_are_a_zone_of_several_nodes() {
 }
 
 /// The installed schema, 23.03, without what came after 22.03 in tables that are followed (by `ovn-nb.ovsschema` of both tags).
-#[tokio::test]
-async fn with_the_schema_of_ovn_22_03_rows_are_written_and_found_again() {
+/// Rows are written and found again in a database whose schema was changed so.
+async fn with_schema(change: impl FnOnce(&mut serde_json::Value)) -> Option<Fixture> {
     if absent(NORTHD_TOOLS) {
-        return;
+        return None;
     }
     let server = ovsdb_tests::Server::start();
-    server.convert(|schema| {
-        for (place, name) in [
-            ("/tables", "Static_MAC_Binding"),
-            ("/tables/NAT/columns", "gateway_port"),
-            ("/tables/Logical_Switch_Port/columns", "mirror_rules"),
-        ] {
-            let within = schema.pointer_mut(place).unwrap().as_object_mut().unwrap();
-            assert!(within.remove(name).is_some(), "{name}");
-        }
-    });
+    server.convert(change);
     let keys = keys(&NetworkName::default_network(), &NodeName::from("n1"));
     let [client, hand] = [(); 2].map(|()| Fixture::connect_beside(server.socket(), &keys));
     ovsdb_tests::until_synced(&client).await;
@@ -636,6 +627,98 @@ async fn with_the_schema_of_ovn_22_03_rows_are_written_and_found_again() {
     let rows = plan(mk_dual_view(1).get(), true, &[]);
     assert_eq!(fixture.pass_over(&rows).await, rows.len());
     assert_eq!(found(&fixture), bare());
+    Some(fixture)
+}
+
+#[tokio::test]
+async fn with_the_schema_of_ovn_22_03_rows_are_written_and_found_again() {
+    with_schema(|schema| {
+        for (place, name) in [
+            ("/tables", "Static_MAC_Binding"),
+            ("/tables/NAT/columns", "gateway_port"),
+            ("/tables/Logical_Switch_Port/columns", "mirror_rules"),
+        ] {
+            let within = schema.pointer_mut(place).unwrap().as_object_mut().unwrap();
+            assert!(within.remove(name).is_some(), "{name}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn with_the_columns_of_ovn_26_03_an_acl_of_another_tier_is_not_in_the_way() {
+    let newer = with_schema(|schema| {
+        for (table, name, kind) in [
+            ("NAT", "match", "string"),
+            ("NAT", "priority", "integer"),
+            ("ACL", "tier", "integer"),
+        ] {
+            let columns = schema.pointer_mut(&format!("/tables/{table}/columns"));
+            let columns = columns.unwrap().as_object_mut().unwrap();
+            columns.insert(name.to_owned(), serde_json::json!({"type": kind}));
+        }
+    });
+    let Some(fixture) = newer.await else {
+        return;
+    };
+    let add = ["acl-add", "n1", "to-lport", "1200", "ip", "drop"];
+    fixture.nbctl(&add).await;
+    assert!(occupied(&fixture).acl);
+    // The installed ovn-nbctl does not know the column.
+    let update = r#"["OVN_Northbound", {"op": "update", "table": "ACL", "where": [["action", "==", "drop"]], "row": {"tier": 2}}]"#;
+    let socket = format!("unix:{}", fixture.server.socket().display());
+    let mut transact = std::process::Command::new("ovsdb-client");
+    assert!(
+        transact
+            .args(["transact", &socket, update])
+            .status()
+            .unwrap()
+            .success()
+    );
+    fixture.settle().await;
+    assert!(!occupied(&fixture).acl);
+}
+
+fn occupied(fixture: &Fixture) -> Occupied {
+    let keys = keys(&NetworkName::default_network(), &NodeName::from("n1"));
+    let read = |replica: &_| ovn::north::occupied(replica, "ovn_cluster_router", &keys);
+    fixture.client.with_replica(read).unwrap().unwrap()
+}
+
+#[tokio::test]
+async fn names_and_priorities_that_others_use_are_found_and_ours_are_not_taken_for_theirs() {
+    let Some((fixture, _northd)) = mk_fixture().await else {
+        return;
+    };
+    let ips = |all: [&str; 2]| all.map(|ip| ip.parse().unwrap()).into();
+    let free = Occupied {
+        router_port: ips(["10.128.1.1", "fd01:0:0:1::1"]),
+        management_port: ips(["10.128.1.2", "fd01:0:0:1::2"]),
+        ..Occupied::default()
+    };
+    fixture
+        .pass_over(&plan(mk_dual_view(1).get(), true, &[]))
+        .await;
+    assert_eq!(occupied(&fixture), free);
+    for words in [
+        "lr-policy-add ovn_cluster_router 1010 ip4.dst==192.0.2.1 drop",
+        "lr-add other -- lr-policy-add other 90 ip4 drop",
+        "acl-add n1 to-lport 1200 ip4.dst==192.0.2.1 drop",
+        "create address_set name=noverlay_internal_default_v4",
+    ] {
+        fixture.nbctl(&words.split(' ').collect::<Vec<_>>()).await;
+    }
+    let taken = Occupied {
+        names: [RowKey::root(
+            Table::AddressSet,
+            "noverlay_internal_default_v4",
+        )]
+        .into(),
+        policies: [1010].into(),
+        acl: true,
+        ..free
+    };
+    assert_eq!(occupied(&fixture), taken);
 }
 
 #[tokio::test]

@@ -2,6 +2,9 @@
 //! In: a step, what was seen. Out: sentences for the condition `Built`. Invariant: of a network that is where it is to be nothing is said.
 //! Not here: what follows.
 
+use model::Prefix;
+use model::steering::TABLE;
+use netlink::steering::Steered;
 use plan_node::beside::steps::{Part, Seen, Step};
 
 /// Why nothing is left to be done, and not nothing is left.
@@ -29,6 +32,35 @@ pub(super) fn why(step: Step, wanted: bool, seen: Seen, trouble: Option<String>)
         (_, false) => return Some(format!("it is on its way back to the tunnels, at step {step:?}")),
     };
     Some(format!("pods' packets take the tunnels: {waits}"))
+}
+
+/// What of others keeps our rules and routes from being written.
+pub(crate) fn rules_in_use(steered: &Steered) -> Option<String> {
+    if steered.is_table_taken {
+        return Some(format!(
+            "routing table {TABLE} holds routes of another protocol than {}; remove them, or find out who uses it",
+            model::steering::PROTOCOL
+        ));
+    }
+    let taken: Vec<String> = steered.taken.iter().map(ToString::to_string).collect();
+    (!taken.is_empty()).then(|| {
+        format!(
+            "ip rules of somebody else stand at preference {}; allowed: none at 2898 to 2901",
+            taken.join(", ")
+        )
+    })
+}
+
+/// What a chain of others drops of a network with subnets `own`; `lacking`: the subnets that the chain does not accept.
+pub(crate) fn drops_forwarded(chain: &str, lacking: &[Prefix], own: &[Prefix]) -> Option<String> {
+    let of_it = lacking.iter().filter(|subnet| own.contains(subnet));
+    let of_it: Vec<String> = of_it.map(ToString::to_string).collect();
+    (!of_it.is_empty()).then(|| {
+        format!(
+            "nftables chain {chain} drops what is forwarded, and has no rules that accept all that goes to {} and all that comes from there",
+            of_it.join(", ")
+        )
+    })
 }
 
 fn is_whole(seen: Seen) -> bool {

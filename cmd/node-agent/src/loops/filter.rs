@@ -12,7 +12,7 @@ use reconcile::{Action, Reconciler};
 use telemetry::{Chain, Readiness, WarnOnce};
 use tokio::sync::watch;
 
-use crate::beside::{Applied, Dropped, HostPart, Sight};
+use crate::beside::{Applied, Dropped, HostPart, Sight, drops_forwarded};
 use crate::keys::FilterKey;
 use crate::loops::failing::{Failing, Outcome};
 use crate::world::Planned;
@@ -52,19 +52,11 @@ impl FilterReconciler {
         }
         let mut dropped = Dropped::new();
         for (chain, lacking) in nft::dropping_forwarded(&subnets).await? {
-            let networks = plan.learn.iter().filter(|(_, inputs)| {
-                let mut own = inputs.scope.cluster_subnets.iter();
-                own.any(|own| lacking.contains(own))
-            });
-            for (network, inputs) in networks {
-                let own = &inputs.scope.cluster_subnets;
-                let of_it = lacking.iter().filter(|subnet| own.contains(subnet));
-                let of_it: Vec<String> = of_it.map(ToString::to_string).collect();
-                let text = format!(
-                    "nftables chain {chain} drops what is forwarded, and has no rules that accept all that goes to {} and all that comes from there",
-                    of_it.join(", ")
-                );
-                dropped.entry(network.clone()).or_insert(text);
+            for (network, inputs) in &plan.learn {
+                if let Some(text) = drops_forwarded(&chain, &lacking, &inputs.scope.cluster_subnets)
+                {
+                    dropped.entry(network.clone()).or_insert(text);
+                }
             }
         }
         Ok(dropped)

@@ -136,6 +136,8 @@ pub(crate) struct NorthReconciler {
     sight: Option<Sight>,
     /// How far flows have to have followed the database until rows are in force: access lists and what is not translated, and the policy.
     targets: BTreeMap<Owner, (i64, i64)>,
+    /// What this pass had to write was nothing that keeps the management port from tracking and translating.
+    lists_stand: bool,
 }
 
 /// Networks whose rows are not written, and why.
@@ -166,6 +168,7 @@ impl NorthReconciler {
             facts,
             sight: None,
             targets: BTreeMap::new(),
+            lists_stand: false,
         }
     }
 
@@ -284,7 +287,9 @@ impl NorthReconciler {
                     .with_replica(counted)
                     .ok_or(PassError::NoReplica)??;
             }
-            transact("north", &self.north, &transaction, &self.transactions).await?;
+            let written = transact("north", &self.north, &transaction, &self.transactions).await;
+            self.lists_stand = !in_force::changes_lists(&diff);
+            written?;
             if self.sight.is_some() {
                 self.note_target(owner, &diff);
             }
@@ -484,6 +489,7 @@ impl Reconciler for NorthReconciler {
             // The plan says why.
             return Action::AwaitChange;
         }
+        self.lists_stand = false;
         let outcome = self.rows(owner, &planned).await;
         match &outcome {
             Ok(_) => self.note_blocked(owner, None),

@@ -6,13 +6,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::steering::{Entries, TABLE};
-use netlink::steering::{self, Steered, SteeringError};
+use model::steering::Entries;
+use netlink::steering::{self, SteeringError};
 use reconcile::{Action, Reconciler};
 use telemetry::{Chain, Readiness, WarnOnce};
 use tokio::sync::watch;
 
-use crate::beside::{Applied, HostPart, Sight};
+use crate::beside::{Applied, HostPart, Sight, rules_in_use};
 use crate::keys::PortKey;
 use crate::loops::failing::{Failing, Outcome};
 use crate::world::Planned;
@@ -59,28 +59,8 @@ impl SteeringReconciler {
                 "somebody else changed rules or routes beside OVN-Kubernetes, repaired them"
             );
         }
-        Ok(in_the_way(wanted, &steered))
+        Ok(rules_in_use(&steered).filter(|_| *wanted != Entries::default()))
     }
-}
-
-/// What of others keeps ours from being written.
-fn in_the_way(wanted: &Entries, steered: &Steered) -> Option<String> {
-    if *wanted == Entries::default() {
-        return None;
-    }
-    if steered.is_table_taken {
-        return Some(format!(
-            "routing table {TABLE} holds routes of another protocol than {}; remove them, or find out who uses it",
-            model::steering::PROTOCOL
-        ));
-    }
-    let taken: Vec<String> = steered.taken.iter().map(ToString::to_string).collect();
-    (!taken.is_empty()).then(|| {
-        format!(
-            "ip rules of somebody else stand at preference {}; allowed: none at 2898 to 2901",
-            taken.join(", ")
-        )
-    })
 }
 
 impl Reconciler for SteeringReconciler {

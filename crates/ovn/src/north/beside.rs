@@ -9,15 +9,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use model::NetworkName;
-use model::nb::{BESIDE, ByGateway, Columns, OWNER, RowKey, Table, Value};
+use model::nb::{BESIDE, ByGateway, Columns, OWNER, RowKey, Table, Value, priority};
 use ovsdb::{AccessError, Condition, Datum, MonitorTable, Name, Record, Replica};
 
-use super::{OwnerKeys, external_id, monitor, signs};
+use super::{OwnerKeys, external_id, monitor, prerequisites, signs};
 use crate::columns::decode as decode_columns;
 
 const LOAD_BALANCER: &str = "Load_Balancer";
 
-/// Rows of ours, those that have one of the names in `keys`, NAT rows of the router ports in `keys`, routers and their routes, switches
+/// Rows of ours, those that have one of the names in `keys` or a priority of ours, NAT rows of the router ports in `keys`, routers and their routes, switches
 /// without what they refer to, what tells that OVN-Kubernetes routes or advertises a network itself, and how far flows have followed
 /// (`NB_Global.nb_cfg`, `hv_cfg`); and the load balancers of [`by_gateway`].
 #[must_use]
@@ -35,6 +35,9 @@ pub fn monitor_beside(keys: &[RowKey]) -> Vec<MonitorTable> {
         table
             .conditions
             .extend(of_table.into_iter().flatten().cloned());
+        if *table.table == *Table::Acl.name() {
+            table.optional.push(Cow::Borrowed(prerequisites::TIER));
+        }
         if *table.table == *Table::Switch.name() {
             let references = |column: &str| column == "ports" || column == "acls";
             table.columns.retain(|column| !references(column));
@@ -107,11 +110,12 @@ fn conditions(table: Table, keys: &[RowKey]) -> Vec<Condition> {
     let ours = || [has(BESIDE.0, BESIDE.1), has(OWNER, default.as_str())];
     let of_table = |table: Table| keys.iter().filter(move |key| key.table == table);
     let named = || of_table(table).map(|key| Condition::equal("name", key.id.as_str()));
+    let of_priority = |priority: i64| Condition::equal("priority", priority);
     match table {
         // Few, and none of a pod.
         Table::Router | Table::Switch | Table::StaticRoute | Table::StaticMacBinding => Vec::new(),
         Table::SwitchPort => named().collect(),
-        Table::PortGroup => named().chain(ours()).collect(),
+        Table::PortGroup | Table::RouterPort => named().chain(ours()).collect(),
         Table::AddressSet => {
             let of_others = has(signs::OWNER_TYPE, signs::ADVERTISED);
             named().chain(ours()).chain([of_others]).collect()
@@ -122,11 +126,15 @@ fn conditions(table: Table, keys: &[RowKey]) -> Vec<Condition> {
             let of_others = has(signs::OWNER_TYPE, signs::NO_OVERLAY_SNAT);
             of_ports.chain(ours()).chain([of_others]).collect()
         }
-        Table::RouterPort
-        | Table::GatewayChassis
-        | Table::Policy
-        | Table::Acl
-        | Table::GroupAcl => ours().into(),
+        Table::Policy => {
+            let all = [priority::PODS, priority::TO_HOST, priority::EXCEPTION];
+            all.map(of_priority).into_iter().chain(ours()).collect()
+        }
+        Table::Acl | Table::GroupAcl => [of_priority(priority::ACL)]
+            .into_iter()
+            .chain(ours())
+            .collect(),
+        Table::GatewayChassis => ours().into(),
     }
 }
 

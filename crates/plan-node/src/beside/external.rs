@@ -16,18 +16,16 @@ use std::net::IpAddr;
 use model::address::{Family, Prefix};
 use model::gateway::GatewayMode;
 use model::names::management_device;
+use model::nb::priority::{EXCEPTION, TO_HOST};
 use model::nb::{self, BESIDE, ByGateway, Owner, RowKey, Rows, Table, Value};
 use model::nft::{AddressSet, Ruleset};
 
-use super::{host, north};
+use super::steps::Step;
+use super::{Steps, host, north};
 use crate::nft::nft_family;
 use crate::north::rows_builder::{RowsBuilder, text, texts};
 use crate::snapshot::{NetworkView, Snapshot};
 
-/// `Logical_Router_Policy.priority` of the way to the host: below those of EgressIP and EgressService (95 to 103), which keep theirs.
-const TO_HOST: i64 = 90;
-/// That of its exceptions.
-const EXCEPTION: i64 = 91;
 /// Multicast (RFC 5771, RFC 4291 2.7) and IPv6 link-local addresses, which the host does not forward.
 const NOT_FORWARDED: [&str; 3] = ["224.0.0.0/4", "ff00::/8", "fe80::/10"];
 
@@ -55,10 +53,11 @@ impl External<'_> {
     }
 }
 
-/// The cluster's addresses: nodes, API servers, Services, OVN's own subnets, and the pods of all networks that are planned for, so that
-/// none of them comes in to another as if from outside. Pods of other networks bear a node's or a masquerade address.
+/// The cluster's addresses: nodes, API servers, Services, OVN's own subnets, and the pods of all networks that have begun on any node,
+/// so that none of them comes in to another as if from outside. Pods of other networks bear a node's or a masquerade address, and their
+/// subnets may be in use outside.
 #[must_use]
-pub fn internal(snapshot: &Snapshot) -> BTreeSet<Prefix> {
+pub fn internal(snapshot: &Snapshot, steps: &Steps) -> BTreeSet<Prefix> {
     let mut all: BTreeSet<Prefix> = NOT_FORWARDED.iter().flat_map(|text| text.parse()).collect();
     if let Some(node) = &snapshot.node {
         all.extend(node.always_translated().into_iter().map(Prefix::host));
@@ -68,7 +67,13 @@ pub fn internal(snapshot: &Snapshot) -> BTreeSet<Prefix> {
     let here = snapshot.here().map(|(_, view)| &view.share.network);
     let unknown = snapshot.unknown();
     for network in here.chain(unknown.filter_map(|(_, share)| share.network.as_ref())) {
-        all.extend(network.prefixes());
+        let name = &network.name;
+        if name.is_default()
+            || steps.get(name) != Some(&Step::Absent)
+            || snapshot.machine.reported.contains(name)
+        {
+            all.extend(network.prefixes());
+        }
         all.extend(&network.join_subnets);
     }
     all

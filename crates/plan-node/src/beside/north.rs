@@ -9,15 +9,10 @@ use std::collections::BTreeSet;
 
 use model::address::{Family, Prefix};
 use model::names::{NetworkName, NodeName};
-use model::nb::{self, BESIDE, Columns, Owner, RowKey, Rows, Table, Value};
+use model::nb::{self, BESIDE, Columns, Owner, RowKey, Rows, Table, Value, priority};
 
 use crate::north::rows_builder::{RowsBuilder, text, texts};
 use crate::snapshot::NetworkView;
-
-/// Priority of the ACLs: above those of NetworkPolicies and isolation (1000 to 1050), below what an administrator puts first.
-pub const ACL_PRIORITY: i64 = 1200;
-/// Priority of the policy: above those of egress (95 to 103), OVN-Kubernetes' own are 501 and 1002 to 1005, and 9001.
-pub const POLICY_PRIORITY: i64 = 1010;
 
 /// Name of the port group of a network's management port.
 #[must_use]
@@ -115,12 +110,12 @@ fn untracked(view: NetworkView<'_>, builder: &mut RowsBuilder) {
     let pods = between_nodes(view);
     for (direction, end) in [("to-lport", "outport"), ("from-lport", "inport")] {
         let matches = format!("{end} == \"{port}\" && ({pods})");
-        let id = nb::acl_id(direction, ACL_PRIORITY, &matches);
+        let id = nb::acl_id(direction, priority::ACL, &matches);
         builder.put(
             RowKey::child(Table::GroupAcl, name.as_str(), id),
             [
                 ("direction", text(direction)),
-                ("priority", Value::Number(ACL_PRIORITY)),
+                ("priority", Value::Number(priority::ACL)),
                 ("match", text(matches)),
                 ("action", text("allow-stateless")),
             ],
@@ -185,11 +180,11 @@ fn steering(view: NetworkView<'_>, builder: &mut RowsBuilder) {
             let matches = format!(
                 "inport == \"{port}\" && {ip}.src == {subnet} && {ip}.src != {management} && {ip}.dst == ${name}"
             );
-            let id = nb::policy_id(POLICY_PRIORITY, &matches);
+            let id = nb::policy_id(priority::PODS, &matches);
             builder.put(
                 RowKey::child(Table::Policy, view.cluster_router().as_str(), id),
                 [
-                    ("priority", Value::Number(POLICY_PRIORITY)),
+                    ("priority", Value::Number(priority::PODS)),
                     ("match", text(matches)),
                     ("action", text("reroute")),
                     ("nexthops", texts([management])),

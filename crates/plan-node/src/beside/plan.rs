@@ -77,7 +77,7 @@ pub fn plan(
         steps: steps.clone(),
     };
     let mut learned = learn::plan(snapshot);
-    let internal = external::internal(snapshot);
+    let internal = external::internal(snapshot, steps);
     for (view, step) in here {
         let external = external_at(view, step, routed, &internal);
         if step >= Step::Untracked {

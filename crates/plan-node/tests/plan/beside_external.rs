@@ -263,3 +263,19 @@ fn a_network_of_users_is_advertised_into_the_default_vrf_alone() {
         assert_eq!(found.keys().collect::<Vec<_>>(), wanted);
     }
 }
+
+#[test]
+fn subnets_of_a_network_that_has_begun_nowhere_are_the_outsides() {
+    let (default, red) = (mk_view(1), mk_red());
+    let name = red.share.network.name.clone();
+    let subnet = red.share.network.prefixes().next().unwrap();
+    let mut snapshot = mk_snapshot(&default.node, &[default.share.clone(), red.share]);
+    let is_internal = |snapshot: &_, step| {
+        let steps = [(name.clone(), step)].into();
+        beside::external::internal(snapshot, &steps).contains(&subnet)
+    };
+    assert!(!is_internal(&snapshot, Step::Absent));
+    assert!(is_internal(&snapshot, Step::Untracked));
+    snapshot.machine.reported.insert(name.clone());
+    assert!(is_internal(&snapshot, Step::Absent), "on another node");
+}

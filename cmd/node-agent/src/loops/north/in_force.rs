@@ -11,6 +11,21 @@ use plan_node::beside::steps::{Part, Step};
 use super::NorthReconciler;
 use crate::world::Planned;
 
+type RowDiff = Diff<nb::RowKey, Columns, ovsdb::Uuid>;
+
+fn tables(diff: &RowDiff) -> BTreeSet<Table> {
+    let created = diff.create.iter().map(|(key, _)| key);
+    let updated = diff.update.iter().map(|(_, key, _)| key);
+    let deleted = diff.delete.iter().map(|(_, key)| key);
+    let keys = created.chain(updated).chain(deleted);
+    keys.map(|key| key.table).collect()
+}
+
+/// Whether it touches what keeps the management port from tracking and translating packets between pods.
+pub(super) fn changes_lists(diff: &RowDiff) -> bool {
+    !tables(diff).is_disjoint(&[Table::PortGroup, Table::GroupAcl, Table::Nat].into())
+}
+
 impl NorthReconciler {
     /// Tells how much of a network's rows is in force. Rows that were there count as in force with what was written by then; the access
     /// lists of a network that another process brought further were in force, whatever others have written since.
@@ -23,7 +38,7 @@ impl NorthReconciler {
         };
         let configured = self.north.with_replica(ovn::in_force::configured);
         let configured = configured.and_then(Result::ok).flatten();
-        let Some(configured) = configured.filter(|_| stands) else {
+        let Some(configured) = configured.filter(|_| stands || self.lists_stand) else {
             sight.note_rows(name, *step, Part::Partial, Part::Partial);
             return;
         };
@@ -41,33 +56,25 @@ impl NorthReconciler {
         };
         let untracked = part(untracked, *step >= Step::Untracked);
         let steering = part(steering, *step >= Step::Steering);
+        // A set or a policy that cannot be written now takes nothing from what carries packets.
+        let steering = if stands { steering } else { Part::Partial };
         sight.note_rows(name, *step, untracked, steering);
     }
 
     /// Remembers from where on what was written is in force.
-    pub(super) fn note_target(
-        &mut self,
-        owner: &Owner,
-        diff: &Diff<nb::RowKey, Columns, ovsdb::Uuid>,
-    ) {
+    pub(super) fn note_target(&mut self, owner: &Owner, diff: &RowDiff) {
         let configured = self.north.with_replica(ovn::in_force::configured);
         let Some(Ok(Some(configured))) = configured else {
             // A write whose number is not known is in force with the next one.
             return;
         };
-        let created = diff.create.iter().map(|(key, _)| key);
-        let updated = diff.update.iter().map(|(_, key, _)| key);
-        let tables = created
-            .chain(updated)
-            .chain(diff.delete.iter().map(|(_, key)| key));
-        let tables: BTreeSet<Table> = tables.map(|key| key.table).collect();
+        let tables = tables(diff);
         let written = configured.written;
         let target = self
             .targets
             .entry(owner.clone())
             .or_insert((written, written));
-        let of_lists = [Table::PortGroup, Table::GroupAcl, Table::Nat];
-        if of_lists.iter().any(|table| tables.contains(table)) {
+        if changes_lists(diff) {
             target.0 = written;
         }
         if tables.contains(&Table::Policy) || tables.contains(&Table::AddressSet) {
