@@ -89,3 +89,10 @@ subjects:
 - kind: ServiceAccount
   name: cluster-manager
   namespace: noverlay-system
+# OVN-Kubernetes' own writes raw text for as long as its route advertisements are on, as before a migration.
+- kind: ServiceAccount
+  name: ovnkube-cluster-manager
+  namespace: ovn-kubernetes
+- kind: ServiceAccount
+  name: ovn-kubernetes-control-plane
+  namespace: openshift-ovn-kubernetes

@@ -6,6 +6,7 @@ labels:
 - pairs:
     app.kubernetes.io/part-of: noverlay
 resources:
+- discovery.yaml
 - podmonitors.yaml
 - rules.yaml
 configMapGenerator:

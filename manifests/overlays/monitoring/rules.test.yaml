@@ -156,7 +156,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: 'No cluster-manager leads'
-        description: 'No object is validated, no FRRConfiguration generated; what is generated stays. See both replicas'' logs and Lease noverlay-cluster-manager.'
+        description: 'No object is validated, no FRRConfiguration generated; what is generated stays. See both replicas'' logs and Lease noverlay-cluster-manager. It is also raised where Prometheus has no targets in noverlay-system.'
 - name: NoverlayConfigurationRefused
   interval: 30s
   input_series:
@@ -601,7 +601,7 @@ tests:
         severity: critical
       exp_annotations:
         summary: 'No cluster-manager leads'
-        description: 'No object is validated, no FRRConfiguration generated; what is generated stays. See both replicas'' logs and Lease noverlay-cluster-manager.'
+        description: 'No object is validated, no FRRConfiguration generated; what is generated stays. See both replicas'' logs and Lease noverlay-cluster-manager. It is also raised where Prometheus has no targets in noverlay-system.'
 - name: rules that record
   interval: 30s
   input_series:

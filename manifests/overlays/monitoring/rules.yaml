@@ -45,7 +45,7 @@ spec:
       labels: {severity: critical}
       annotations:
         summary: 'No cluster-manager leads'
-        description: 'No object is validated, no FRRConfiguration generated; what is generated stays. See both replicas'' logs and Lease noverlay-cluster-manager.'
+        description: 'No object is validated, no FRRConfiguration generated; what is generated stays. See both replicas'' logs and Lease noverlay-cluster-manager. It is also raised where Prometheus has no targets in noverlay-system.'
     - alert: NoverlayConfigurationRefused
       expr: 'noverlay_configuration_refused > 0'
       for: 5m

@@ -34,16 +34,21 @@ fn inventory(api: &ApiServer) -> BTreeSet<String> {
         .collect()
 }
 
-/// Starts a manager with the installed ConfigMap, which must raise no warning.
+/// Starts a manager where the page's images are installed.
 fn manager(api: &ApiServer) -> Manager {
-    let workloads = api.items("deployments,daemonsets");
-    for object in &workloads {
+    for object in &api.items("deployments,daemonsets") {
         let name = object["metadata"]["name"].as_str().unwrap();
         assert_eq!(
             container(object)["image"],
             format!("registry.example/noverlay/{name}:v1")
         );
     }
+    configured_manager(api)
+}
+
+/// Starts a manager with the installed ConfigMap, which must raise no warning.
+fn configured_manager(api: &ApiServer) -> Manager {
+    let workloads = api.items("deployments");
     let map = workloads[0]["spec"]["template"]["spec"]["volumes"][0]["configMap"]["name"]
         .as_str()
         .unwrap();
@@ -190,5 +195,53 @@ fn may_use(api: &ApiServer, account: &str, name: &str) -> bool {
 fn the_page_on_installation_does_what_it_says_of_an_own_ovn() {
     let Some(tools) = tools() else { return };
     let api = ApiServer::start_empty(tools);
-    follow(&api, "Your own OVN", &[Some(1)], || ());
+    let node = || api.items("nodes")[0]["metadata"]["annotations"].clone();
+    follow(&api, "Your own OVN", &[None, Some(1)], || {
+        until("the node has a subnet", 20, || {
+            let has = node()["k8s.ovn.org/node-subnets"].is_string();
+            has.then_some(()).ok_or(node().to_string())
+        });
+    });
+    assert_eq!(node(), Value::Null);
+}
+
+#[test]
+fn the_pages_patch_names_the_api_server_to_all_daemons() {
+    let Some(tools) = tools() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    symlink(top().join("manifests"), folder.path().join("manifests")).unwrap();
+    let patch = &blocks("install.md", "Your own OVN", "yaml")[0];
+    let text = format!("resources: [manifests/overlays/standalone]\n{patch}\n");
+    let cluster = folder.path().join("cluster");
+    std::fs::create_dir(&cluster).unwrap();
+    std::fs::write(
+        cluster.join("kustomization.yaml"),
+        text.replace("[m", "[../m"),
+    )
+    .unwrap();
+    let mut kustomize = std::process::Command::new(tools.join("kubectl"));
+    let said = kustomize.arg("kustomize").arg(cluster).output().unwrap();
+    let text = String::from_utf8_lossy(&said.stdout);
+    assert_eq!(
+        text.matches("KUBERNETES_SERVICE_HOST").count(),
+        3,
+        "{said:?}"
+    );
+}
+
+#[test]
+fn a_manager_runs_with_the_overlay_for_kind() {
+    let Some(tools) = tools() else { return };
+    let api = ApiServer::start_empty(tools);
+    foreign(&api);
+    run(
+        &api,
+        &top(),
+        "kubectl apply --server-side -k manifests/overlays/kind",
+    )
+    .unwrap();
+    let _running = configured_manager(&api);
+    until("it leads", 30, || {
+        api.try_kubectl(&["get", "lease", "noverlay-cluster-manager", "-n", SYSTEM])
+    });
 }

@@ -99,6 +99,18 @@ fn every_overlay_is_taken_as_it_stands() {
         // A kind that has just been defined takes a moment to be served.
         until("it is taken", 10, || api.try_kubectl(&apply));
     }
+    for (account, asked) in [
+        ("monitoring:prometheus-k8s", "list pods -n noverlay-system"),
+        (
+            "ovn-kubernetes:ovnkube-cluster-manager",
+            "raw frrconfigurations.frrk8s.metallb.io -n frr-k8s-system",
+        ),
+    ] {
+        let words = format!("auth can-i {asked} --as=system:serviceaccount:{account}");
+        until(&words, 10, || {
+            api.try_kubectl(&words.split(' ').collect::<Vec<_>>())
+        });
+    }
     let budget = api.output(&[
         "get",
         "poddisruptionbudgets",

@@ -205,7 +205,8 @@ fn the_install_page_gives_a_working_cluster_with_an_own_ovn() {
     }
     let lab = Standing::up(&[]);
     let reader = Reader::of(&lab, "Your own OVN");
-    reader.install("mkdir");
+    reader.succeeds(&reader.block("mkdir"));
+    reader.install("kubectl apply");
     reader.pods_talk_without_tunnels();
     reader.succeeds("kubectl noverlay status");
 }
