@@ -81,6 +81,15 @@ pub(crate) fn make(top: &Path, programs: &Path, to: &Path, commit: &str) -> Resu
     sums(to, &made)
 }
 
+/// Makes the images' root file systems alone, in `to/root`: what a lab needs of them.
+///
+/// # Errors
+/// As of [`make`].
+pub(crate) fn roots(programs: &Path, to: &Path) -> Result<()> {
+    let each = |image| root_of(image, programs, &to.join("root")).map(drop);
+    IMAGES.iter().try_for_each(each)
+}
+
 /// The root file system of one image, in a folder of its name.
 ///
 /// # Errors

@@ -29,9 +29,10 @@ fn main() -> anyhow::Result<()> {
         ["images", programs, to, commit] => {
             image::make(&top(), Path::new(programs), Path::new(to), commit)
         }
+        ["roots", programs, to] => image::roots(Path::new(programs), Path::new(to)),
         other => bail!(
             "unknown task {other:?}; allowed: crds (writes manifests/crds from the Rust types), images PROGRAMS FOLDER COMMIT (makes images of \
-             built programs in a folder)"
+             built programs in a folder), roots PROGRAMS FOLDER (their root file systems alone)"
         ),
     }
 }

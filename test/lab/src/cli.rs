@@ -382,7 +382,7 @@ fn places() -> Result<Places> {
         Some(folder) => PathBuf::from(folder),
         None => own_folder()?,
     };
-    let images = std::env::var_os("NOVERLAY_IMAGES");
+    let images = std::env::var_os("NOVERLAY_IMAGES").filter(|folder| !folder.is_empty());
     Ok(Places {
         daemons,
         images: images.map(|folder| PathBuf::from(folder).join("root")),

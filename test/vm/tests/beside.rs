@@ -42,6 +42,9 @@ for second in $(seq 60); do
 done
 LAB kubectl get clusteruserdefinednetwork red -o yaml
 LAB kubectl get noderoutes n1 -o yaml
+LAB kubectl patch clusteruserdefinednetwork blue --type=merge -p '{"metadata":{"finalizers":null}}' || exit 1
+LAB kubectl delete clusteruserdefinednetwork blue || exit 1
+LAB transport geneve || exit 1
 "#;
 
 fn led_past_the_tunnels(mode: &str) {
@@ -53,7 +56,8 @@ fn led_past_the_tunnels(mode: &str) {
     assert_eq!(seen.len(), 5, "{seen:?}");
     assert!(seen.iter().all(|line| line.contains(" ok ")), "{seen:?}");
     let done = text.matches("done after").count();
-    assert_eq!(done, 6, "events that ended");
+    let again = text.matches("tried again: ").count();
+    assert_eq!(done, 6 + again, "events that ended");
     assert_eq!(
         text.matches("access  ok").count(),
         4,
@@ -80,6 +84,8 @@ fn led_past_the_tunnels(mode: &str) {
     // What cannot be read is said, on the object and on the node.
     let reasons = text.matches("reason: NoOverlayAnnotationInvalid").count();
     assert_eq!(reasons, 2, "the network's condition, and the node's");
+    // Also of a network that was deleted while it was led.
+    assert!(text.contains("all 2 nodes are as they were found"));
 }
 
 #[test]

@@ -8,6 +8,8 @@ mod features;
 mod paths;
 mod router;
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -17,14 +19,19 @@ use serde_json::json;
 use self::features::Feature;
 use self::paths::{End, Path};
 use super::{follow, patience, steered, users, wait};
-use crate::apiserver::{get, kubectl};
+use crate::apiserver::{get, kubectl, set_objects};
 use crate::daemons::{self, MANAGERS};
 use crate::look::rows;
 use crate::networks::{self, Members};
+use crate::node::link::BRIDGE;
 use crate::node::ovs::{appctl, nbctl};
 use crate::process;
+use crate::proof::Capture;
 use crate::run::{each, now, tell, until};
 use crate::state::Lab;
+
+/// Name of that database's server among the daemons.
+const NORTHBOUND: &str = "ovsdb-ovnnb";
 
 /// How a network is run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -150,30 +157,24 @@ fn of_default(lab: &Lab, network: &Members, form: Form) -> Result<()> {
     }
     let ends = End::all(lab, network)?;
     let plain = paths::plain(lab, &ends, form, true)?;
-    hold(lab, &form.shown(), &plain, patience())?;
+    let pods = (&paths::pods(&ends)[..], form);
+    hold(lab, &form.shown(), &plain, pods)?;
     for feature in Feature::ALL {
         feature.set(lab, &ends, true)?;
         let paths = feature.paths(lab, &ends, form)?;
-        hold(
-            lab,
-            &format!("{}, {feature}", form.shown()),
-            &paths,
-            patience(),
-        )?;
+        hold(lab, &format!("{}, {feature}", form.shown()), &paths, pods)?;
         if feature == Feature::Services
             && form
                 == (Form::Advertised {
                     outbound_snat: false,
                 })
         {
-            restart(lab)?;
-            hold(
-                lab,
-                "the same after a restart of the daemons",
-                &[plain.clone(), paths].concat(),
-                // Less than an agent waits that begins anew with pods' own addresses.
-                Duration::from_secs(6),
-            )?;
+            let all = [plain.clone(), paths].concat();
+            throughout("the same while the daemons restart", &all, || restart(lab))?;
+            if lab.ovn_kubernetes.is_none() {
+                let name = "the same while a write is due and OVN_Northbound is away";
+                throughout(name, &all, || without_database(lab))?;
+            }
         }
         if feature == Feature::EgressIp && !configured.is_steered() {
             router::has(lab, &[features::egress_ip(lab).to_string()], true)?;
@@ -199,11 +200,12 @@ fn of_users(lab: &Lab, all: &[Members], form: Form) -> Result<()> {
     if form == Form::Tunnels {
         users::lead(lab, false)?;
     }
-    let mut paths = Vec::new();
+    let (mut paths, mut pods) = (Vec::new(), Vec::new());
     for network in all.iter().skip(1) {
         router::has_pods(lab, network, form != Form::Tunnels)?;
         let ends = End::all(lab, network)?;
         paths.extend(paths::plain(lab, &ends, form, false)?);
+        pods.extend(paths::pods(&ends));
         for other in all.iter().filter(|other| other.name != network.name) {
             paths.extend(paths::isolated(other, &ends));
         }
@@ -212,7 +214,7 @@ fn of_users(lab: &Lab, all: &[Members], form: Form) -> Result<()> {
         lab,
         &format!("networks of users, {}", form.shown()),
         &paths,
-        patience(),
+        (&pods, form),
     )
 }
 
@@ -262,12 +264,82 @@ fn restart(lab: &Lab) -> Result<()> {
     crate::failover::again(lab, "node-agent", Signal::SIGKILL)
 }
 
-/// Waits, for so long at most, until all paths are as they must be at once.
-fn hold(lab: &Lab, name: &str, paths: &[Path], limit: Duration) -> Result<()> {
+/// A Node comes, whose address belongs into a set, while the first node's database is away for longer than an agent waits for a repair.
+fn without_database(lab: &Lab) -> Result<()> {
+    let node = &lab.nodes.first().context("no node")?.name;
+    let address = json!({"type": "InternalIP", "address": "198.18.0.9"});
+    let passing = [
+        json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "passing"}, "status": {"addresses": [address]}}),
+    ];
+    let record = process::record(lab, node, NORTHBOUND)?;
+    process::stop(lab, node, NORTHBOUND, Signal::SIGTERM)?;
+    let came = set_objects(lab, &passing, true);
+    std::thread::sleep(Duration::from_secs(12));
+    process::start(lab, record.start, record.restarts)?;
+    came?;
+    let is_in_a_set = |is: bool| {
+        wait("the sets have not followed", || {
+            let sets = nbctl(lab, node).words("list address_set").run()?;
+            Ok(sets.contains("198.18.0.9") == is)
+        })
+    };
+    is_in_a_set(true)?;
+    set_objects(lab, &passing, false)?;
+    is_in_a_set(false)
+}
+
+/// Tries all paths again and again while something happens: none may be wrong twice in a row.
+fn throughout(name: &str, paths: &[Path], job: impl FnOnce() -> Result<()> + Send) -> Result<()> {
+    let (mut before, mut rounds, mut wrong) = (Vec::new(), 0, BTreeSet::new());
+    std::thread::scope(|scope| {
+        let job = scope.spawn(job);
+        while !job.is_finished() {
+            let round = each(paths, Path::complaint);
+            let twice = round.iter().zip(&before);
+            wrong.extend(
+                twice.filter_map(|(now, before)| Option::and(Option::clone(before), now.clone())),
+            );
+            (before, rounds) = (round, rounds + 1);
+            std::thread::sleep(Duration::from_millis(500));
+        }
+        job.join().ok().context("it has panicked")?
+    })?;
+    let wrong: Vec<String> = wrong.into_iter().collect();
+    ensure!(wrong.is_empty(), "{name}:\n    {}", wrong.join("\n    "));
+    tell(&format!(
+        "access  ok  {rounds:5} x  {name} ({} paths)",
+        paths.len()
+    ));
+    Ok(())
+}
+
+/// What is wrong with the paths now, and with the way that packets between these pods take.
+fn round(lab: &Lab, paths: &[Path], (pods, form): (&[IpAddr], Form)) -> Result<Vec<String>> {
+    let capture = Capture::start(&lab.namespace("underlay"), BRIDGE, &[], "udp port 6081")?;
+    let mut wrong: Vec<String> = each(paths, Path::complaint).into_iter().flatten().collect();
+    let said = capture.stop()?;
+    // Behind the tunnel's own ends, tcpdump shows those of the connection as `ADDRESS.PORT > ADDRESS.PORT:`.
+    let is_pod = |word: &&str| {
+        let address = word.rsplit_once('.').and_then(|(ip, _)| ip.parse().ok());
+        address.is_some_and(|address| pods.contains(&address))
+    };
+    let mut lines = said.lines();
+    let tunneled = lines.find(|line| line.split(' ').filter(is_pod).count() == 2);
+    match (tunneled, matches!(form, Form::NoOverlay { .. })) {
+        (Some(line), true) => wrong.push(format!("between pods in a tunnel: {line}")),
+        (None, false) => wrong.push("nothing between pods was in a tunnel".to_owned()),
+        (Some(_), false) | (None, true) => {}
+    }
+    Ok(wrong)
+}
+
+/// Waits until all paths are as they must be at once.
+fn hold(lab: &Lab, name: &str, paths: &[Path], pods: (&[IpAddr], Form)) -> Result<()> {
     let start = now();
-    let mut wrong = Vec::new();
-    let held = until(limit, Duration::from_millis(500), || {
-        wrong = each(paths, Path::complaint).into_iter().flatten().collect();
+    let (mut wrong, mut rounds) = (Vec::new(), 0);
+    let held = until(patience(), Duration::from_millis(500), || {
+        wrong = round(lab, paths, pods).unwrap_or_else(|error| vec![format!("{error:#}")]);
+        rounds += 1;
         if !wrong.is_empty() && !lab.outward.by_kernel() && lab.ovn_kubernetes.is_none() {
             // Open vSwitch 3.1's userspace datapath may keep a cached flow with the actions of OpenFlow rules that were replaced, for as
             // long as packets meet it. One that does not answer shows in the paths.
@@ -281,7 +353,7 @@ fn hold(lab: &Lab, name: &str, paths: &[Path], limit: Duration) -> Result<()> {
     let refused = paths.iter().filter(|path| path.is_refused()).count();
     let (seconds, count) = (start.elapsed().as_secs_f64(), paths.len());
     tell(&format!(
-        "access  ok  {seconds:5.1} s  {name} ({count} paths, {refused} of them refused)"
+        "access  ok  {seconds:5.1} s  {name} ({count} paths, {refused} of them refused; try {rounds})"
     ));
     Ok(())
 }

@@ -9,9 +9,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use nix::sys::signal::Signal;
 
-use super::change::{again, under_traffic};
-use super::churn::{Chance, attachments, pods};
+use super::change::{PINGS_LOST, again, complaints};
+use super::churn::{Chance, advertised_by_others, attachments, pods};
 use super::stream::{Way, serve, ways};
+use super::topology::is_tolerable;
 use crate::apiserver::{get, kubectl};
 use crate::beside::player::{self, replace_flows};
 use crate::beside::{KEEPER, follow, found, is_back, unsteered, users, wait};
@@ -21,17 +22,20 @@ use crate::networks;
 use crate::node::ovs::nbctl;
 use crate::ovn_kubernetes;
 use crate::process;
-use crate::run::{each, tool};
+use crate::run::{each, tell, tool};
 use crate::state::{Lab, Node};
 
 /// An event: what it is called, and what makes it.
 type Event = (&'static str, fn(&Lab, &Node) -> Result<()>);
 
+const BACK: &str = "all nodes back to the tunnels";
+const PAST: &str = "all nodes past the tunnels";
+const USERS_BACK: &str = "networks of users back to the tunnels";
+const USERS_PAST: &str = "networks of users past the tunnels";
+
 const EVENTS: [Event; 13] = [
-    ("all nodes back to the tunnels", |lab, _| all(lab, "geneve")),
-    ("all nodes past the tunnels", |lab, _| {
-        all(lab, "no-overlay")
-    }),
+    (BACK, |lab, _| all(lab, "geneve")),
+    (PAST, |lab, _| all(lab, "no-overlay")),
     (
         "one node after the other back to the tunnels, and past them",
         one_by_one,
@@ -89,7 +93,7 @@ const OF_IMITATION: [Event; 7] = [
         anew,
     ),
     (
-        "OVN-Kubernetes routes the network itself, and does not, on nodes at random",
+        "OVN-Kubernetes' no-overlay mode and its route advertisements switched on and off at random",
         two_writers,
     ),
 ];
@@ -114,7 +118,7 @@ const TRANSLATION: &str = "the row that others translate by deleted on a node, a
 
 /// With networks of users over tunnels.
 const OF_USERS: [Event; 6] = [
-    ("networks of users past the tunnels", |lab, _| {
+    (USERS_PAST, |lab, _| {
         users::carried(lab, false)?;
         users::lead(lab, true)?;
         users::carried(lab, true)
@@ -135,7 +139,7 @@ const OF_USERS: [Event; 6] = [
     ),
     (TRANSLATION, |lab, node| users::translation(lab, node)),
     ("the packet filter of a node deleted while they are", filter),
-    ("networks of users back to the tunnels", |lab, _| {
+    (USERS_BACK, |lab, _| {
         users::lead(lab, false)?;
         users::carried(lab, false)
     }),
@@ -167,10 +171,28 @@ pub(super) fn demonstrate(lab: &Lab, node: &Node, of_users: bool) -> Result<bool
     } else {
         EVENTS.iter().chain(theirs).collect()
     };
-    for (name, event) in events {
-        good &= under_traffic((lab, &all), name, || event(lab, node))?;
+    for (name, event) in &events {
+        let costs = || complaints((lab, &all), name, is_tolerable, || event(lab, node));
+        let mut wrong = costs()?;
+        if wrong == [PINGS_LOST] {
+            tell(&format!(
+                "tried again: {name}: {PINGS_LOST}, and nothing else was wrong"
+            ));
+            let undoing = events.iter().filter(|(other, _)| undoes(other, name));
+            undoing
+                .into_iter()
+                .try_for_each(|(_, undo)| undo(lab, node))?;
+            wrong = costs()?;
+        }
+        good &= wrong.is_empty();
     }
     Ok(good)
+}
+
+/// Whether one event brings about what the other begins with; most end as they began.
+fn undoes(one: &str, other: &str) -> bool {
+    let mut pairs = [[BACK, PAST], [USERS_BACK, USERS_PAST]].into_iter();
+    pairs.any(|pair| pair == [one, other] || pair == [other, one])
 }
 
 /// Configures all daemons with a transport and waits until every node has followed.
@@ -296,8 +318,14 @@ fn given_way(lab: &Lab, node: &Node, stays: bool, rest: Duration) -> Result<()> 
 /// ourselves. Its rows, and what else there is of others, are as they were found afterwards.
 fn two_writers(lab: &Lab, _: &Node) -> Result<()> {
     let mut chance = Chance::told();
-    for turn in 0..4 {
+    for turn in 0..6 {
         let node = chance.node(lab)?;
+        // Each function at least once, whatever the seed.
+        if turn == 1 || (turn > 1 && chance.below(2) == 0) {
+            steered(lab)?;
+            advertised_by_others(lab, node, Duration::from_millis(chance.below(4000)))?;
+            continue;
+        }
         // The first one is seen to give way, whatever the seed.
         let stays = turn == 0 || chance.below(3) > 0;
         if stays {

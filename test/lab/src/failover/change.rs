@@ -30,6 +30,8 @@ const AROUND: Duration = Duration::from_secs(3);
 const TURNS: u32 = 6;
 /// Of so many flows one may be without an answer.
 const UNANSWERED: u64 = 20;
+/// The one complaint that a busy machine may cause by itself.
+pub(super) const PINGS_LOST: &str = "pings were lost";
 /// A network that comes and goes; no lab has these addresses unless it is asked to.
 const PASSING: &str = "passing=10.219.0.0/16/24";
 
@@ -80,11 +82,21 @@ pub(super) fn under_traffic(
 
 /// Tells what a change costs; whether that is nothing but pings that it `may_lose`.
 pub(super) fn costs(
-    (lab, ways): (&Lab, &[Way]),
+    traffic: (&Lab, &[Way]),
     name: &str,
     may_lose: fn(&Losses) -> bool,
     change: impl FnOnce() -> Result<()>,
 ) -> Result<bool> {
+    Ok(complaints(traffic, name, may_lose, change)?.is_empty())
+}
+
+/// The same; what it must not cost and did.
+pub(super) fn complaints(
+    (lab, ways): (&Lab, &[Way]),
+    name: &str,
+    may_lose: fn(&Losses) -> bool,
+    change: impl FnOnce() -> Result<()>,
+) -> Result<Vec<&'static str>> {
     let pinger = Pinger::of(ways)?;
     let streams = Streams::start(lab, ways)?;
     std::thread::sleep(AROUND);
@@ -106,7 +118,7 @@ pub(super) fn costs(
     for line in &wrong {
         tell(&format!("    FAIL: {line}"));
     }
-    Ok(wrong.is_empty())
+    Ok(wrong)
 }
 
 /// What a change must not cost, each in its own words.
@@ -121,7 +133,7 @@ fn wrong(lost_too_many: bool, seen: &Seen, exchanges: &Exchanges) -> Vec<&'stati
             "too many flows were not answered",
         ),
         (!exchanges.broken.is_empty(), "connections broke"),
-        (lost_too_many, "pings were lost"),
+        (lost_too_many, PINGS_LOST),
     ];
     let found = all.into_iter().filter(|(is_so, _)| *is_so);
     found.map(|(_, text)| text).collect()

@@ -5,9 +5,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::apiserver::{get, kubectl, set_objects};
+use crate::beside::wait;
 use crate::netns;
 use crate::node::link::delete_port;
 use crate::node::ovs::{nbctl, vsctl};
@@ -81,14 +82,67 @@ pub(super) fn pods(lab: &Lab, _: &Node) -> Result<()> {
     Ok(())
 }
 
-/// The default network's object comes, all objects are written anew, and it goes again.
-pub(super) fn attachments(lab: &Lab, _: &Node) -> Result<()> {
+/// The default network's NetworkAttachmentDefinition, behind its namespace.
+fn default_attachment(annotations: &Value) -> [Value; 2] {
     let namespace =
         json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "ovn-kubernetes"}});
     let config =
         json!({"cniVersion": "0.4.0", "name": "ovn-kubernetes", "type": "ovn-k8s-cni-overlay"});
     let default = json!({"apiVersion": "k8s.cni.cncf.io/v1", "kind": "NetworkAttachmentDefinition",
-        "metadata": {"name": "default", "namespace": "ovn-kubernetes"}, "spec": {"config": config.to_string()}});
+        "metadata": {"name": "default", "namespace": "ovn-kubernetes", "annotations": annotations}, "spec": {"config": config.to_string()}});
+    [namespace, default]
+}
+
+/// For a while OVN-Kubernetes serves RouteAdvertisements itself: its annotation, and on a node its Address_Set and a route that it imports.
+/// The cluster-manager must leave a RouteAdvertisements that comes meanwhile to it, and answer that afterwards.
+pub(super) fn advertised_by_others(lab: &Lab, node: &Node, rest: Duration) -> Result<()> {
+    let name = |words: &str| kubectl(lab).words(words).run();
+    let served = name("get routeadvertisements -o jsonpath={.items[0].metadata.name}")?;
+    let annotation =
+        json!({"k8s.ovn.org/route-advertisements": json!([served.trim()]).to_string()});
+    let [namespace, default] = default_attachment(&annotation);
+    set_objects(lab, &[namespace, default.clone()], true)?;
+    let network = lab.values.default_network()?;
+    let pods = network.ranges.first().context("no cluster subnet")?.subnet;
+    let others = attached(lab).into_iter().filter(|(other, _)| other != node);
+    let (peer, pod) = others.into_iter().next().context("no other node")?;
+    let subnet = pod.addresses.first().context("a pod without an address")?;
+    let hop = lab.values.address_of(peer.index, subnet.family())?;
+    let (router, subnet) = (format!("GR_{}", node.name), subnet.subnet);
+    let rows = format!(
+        "create address_set name=theirs addresses=\"{pods}\" external_ids:k8s.ovn.org/owner-type=AdvertisedNetwork \
+         -- --id=@row create logical_router_static_route ip_prefix=\"{subnet}\" nexthop=\"{hop}\" output_port=rtoe-{router} \
+         external_ids:k8s.ovn.org/owner-controller=RouteImport -- add logical_router {router} static_routes @row"
+    );
+    nbctl(lab, &node.name).words(&rows).run()?;
+    wait("the cluster-manager has not stepped back", || {
+        Ok(name("get events -A -o json")?.contains("AdvertisedByOvnKubernetes"))
+    })?;
+    std::thread::sleep(Duration::from_secs(2));
+    let nothing = json!({"matchLabels": {"nothing": "has-this"}});
+    let asked = [
+        json!({"apiVersion": "k8s.ovn.org/v1", "kind": "RouteAdvertisements", "metadata": {"name": "meanwhile"},
+        "spec": {"advertisements": ["PodNetwork"], "nodeSelector": {}, "frrConfigurationSelector": nothing, "networkSelectors": [
+            {"networkSelectionType": "ClusterUserDefinedNetworks", "clusterUserDefinedNetworkSelector": {"networkSelector": nothing}}]}}),
+    ];
+    set_objects(lab, &asked, true)?;
+    let is_answered = || {
+        let object = get(lab, "/apis/k8s.ovn.org/v1/routeadvertisements/meanwhile")?;
+        Ok(object.pointer("/status/conditions/0").is_some())
+    };
+    std::thread::sleep(Duration::from_secs(2) + rest);
+    ensure!(!is_answered()?, "two answer a RouteAdvertisements");
+    let gone =
+        format!("destroy address_set theirs -- --if-exists lr-route-del {router} {subnet} {hop}");
+    nbctl(lab, &node.name).words(&gone).run()?;
+    set_objects(lab, &[default], false)?;
+    wait("nobody answers a RouteAdvertisements", is_answered)?;
+    set_objects(lab, &asked, false)
+}
+
+/// The default network's object comes, all objects are written anew, and it goes again.
+pub(super) fn attachments(lab: &Lab, _: &Node) -> Result<()> {
+    let [namespace, default] = default_attachment(&json!({}));
     set_objects(lab, &[namespace, default.clone()], true)?;
     let mut chance = Chance::told();
     for _ in 0..6 {

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Map, Value, json};
 
 use super::capture::{Capture, GENEVE, is_geneve};
-use super::withdraw::{LIMIT, while_withdrawn};
+use super::withdraw::while_withdrawn;
 use super::{Failure, Layer, Verdict};
 use crate::apiserver::{get, kubectl};
 use crate::beside::{steered, unsteered, wait};
@@ -23,6 +23,9 @@ use crate::{membership, objects, unmanaged};
 
 /// Echo requests that each pod sends.
 const COUNT: usize = 3;
+
+/// How long a withdrawn subnet may stay in a set, on a busy machine too; the line tells how long it did.
+const LIMIT: Duration = Duration::from_secs(10);
 
 /// Line 6. The imitation builds no node: there the last one's Node object goes, and comes again.
 pub(super) fn join_and_leave(lab: &mut Lab) -> Result<Verdict> {

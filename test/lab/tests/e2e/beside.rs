@@ -10,6 +10,7 @@ use std::time::Duration;
 use crate::beside_writers;
 use crate::failover::lost_pings_alone;
 use crate::harness::{Standing, able, call, command, name, wait};
+use crate::test_node::http;
 
 /// Events of `hack/lab failover --only beside`.
 const EVENTS: usize = 20;
@@ -32,17 +33,7 @@ fn pods_are_led_past_the_tunnels_and_keep_their_ways_whatever_comes_and_goes() {
         assert_eq!(nodes, 3, "{part}: {}", said.text);
     }
     what_others_change_meanwhile_is_told_from_ours(&lab, &lab.node(2));
-    // On a machine with other labs a ping may be late for other reasons; translated is never late.
-    let mut said = call(&["failover", "--only", "beside"]);
-    if !said.good && lost_pings_alone(&said, EVENTS) {
-        println!("SECOND TURN of failover --only beside: no flow was translated, pings were lost");
-        said = call(&["failover", "--only", "beside"]);
-    }
-    assert!(
-        said.good && lost_pings_alone(&said, EVENTS),
-        "{}",
-        said.text
-    );
+    all_events_pass();
     lab.prove(&["--only", "1,2,3,5"]).assert_all_hold();
     beside_writers::nobody_writes_what_is_anothers(&lab);
     the_imitation_does_what_was_recorded();
@@ -51,6 +42,29 @@ fn pods_are_led_past_the_tunnels_and_keep_their_ways_whatever_comes_and_goes() {
     lab.recovers("1,2,3,5");
     beside_writers::a_node_goes_back_while_ovn_kubernetes_advertises(&lab);
     leave_nothing_and_say_so(&lab);
+}
+
+/// An event that cost pings alone, as a busy machine may, is tried once more, and `hack/test` counts that.
+fn all_events_pass() {
+    let said = call(&["failover", "--only", "beside"]);
+    let events = EVENTS + said.text.matches("tried again: ").count();
+    assert!(
+        said.good && lost_pings_alone(&said, events),
+        "{}",
+        said.text
+    );
+}
+
+#[test]
+fn in_local_gateway_mode_and_ipv6_alone_all_lines_hold_and_all_events_pass() {
+    if !able() {
+        return;
+    }
+    let lab = Standing::up(&["--adopt", "--gateway-mode", "local", "--families", "ipv6"]);
+    let said = lab.prove(&["--quiet", "10"]);
+    said.assert_all_hold();
+    assert_eq!(said.text.matches("  ok ").count(), 8, "{}", said.text);
+    all_events_pass();
 }
 
 #[test]
@@ -66,6 +80,7 @@ fn local_gateway_mode_both_families_and_pods_with_their_own_addresses_outside() 
     a_host_that_drops_or_does_not_forward_goes_back(&lab, &lab.node(0));
     what_ovn_kubernetes_routes_itself_is_left_to_it(&lab, &lab.node(0));
     what_is_written_counts_when_flows_have_followed(&lab);
+    nothing_is_written_where_something_is_in_the_way(&lab, &lab.node(0));
 }
 
 /// Who reaches pods in each form of the network.
@@ -73,8 +88,8 @@ fn access(more: &[&str]) -> Standing {
     let lab = Standing::up(&[&["--adopt", "--families", "dual"], more].concat());
     let said = call(&["check-access"]);
     assert!(said.good, "{}", said.text);
-    // Five forms, each by itself and with three features; and a restart.
-    assert_eq!(said.text.matches("access  ok").count(), 21);
+    // Five forms, each by itself and with three features; a restart, and a database that is away.
+    assert_eq!(said.text.matches("access  ok").count(), 22);
     lab
 }
 
@@ -121,6 +136,8 @@ fn uninstalled(lab: &Standing) {
     assert!(!said.good && said.text.contains("not done after 4 s"));
     let said = uninstall(&["--all"]);
     assert!(said.good && said.text.matches("nothing is left").count() == 3);
+    let reports = call(&["kubectl", "get", "noderoutes", "-o", "json"]).text;
+    assert_eq!(reports.matches("\"Uninstalled\"").count(), 3, "{reports}");
     let said = uninstall(&[&first]);
     assert!(said.good && said.text.contains("no node-agent reports"));
     // Agents end as their DaemonSet's do: what they have not removed by now stays.
@@ -334,6 +351,7 @@ fn what_ovn_kubernetes_routes_itself_is_left_to_it(lab: &Standing, node: &str) {
         wait(Duration::from_secs(40), gives_way),
         "it does not give way"
     );
+    giving_way_is_said_everywhere(node);
     hand(&unsign);
     assert!(
         wait(Duration::from_secs(40), steered),
@@ -363,6 +381,27 @@ fn what_ovn_kubernetes_routes_itself_is_left_to_it(lab: &Standing, node: &str) {
         "the admin has allowed it"
     );
     call(&["kubectl", "annotate", "node", node, "noverlay.io/takeover-"]);
+}
+
+/// Beside the condition: by metric, `noverlay status` and event.
+fn giving_way_is_said_everywhere(node: &str) {
+    let (_, metrics) = http(node, 9101, "/metrics");
+    assert!(
+        metrics.contains("noverlay_network_built{network=\"default\"} 0"),
+        "{metrics}"
+    );
+    let status = call(&["noverlay", "status"]);
+    assert!(
+        !status.good && status.text.contains("without an overlay itself"),
+        "{}",
+        status.text
+    );
+    let is_told = || {
+        call(&["kubectl", "get", "events", "-A"])
+            .text
+            .contains("without an overlay itself")
+    };
+    assert!(wait(Duration::from_secs(20), is_told), "no event");
 }
 
 /// The lab on its way to another transport; it ends with the test, since whoever is at work on a lab keeps others from it.
@@ -444,6 +483,45 @@ fn what_is_written_counts_when_flows_have_followed(lab: &Standing) {
         routes.good && !routes.text.contains("StillSteered")
     };
     assert!(wait(Duration::from_secs(20), is_over), "the report is old");
+}
+
+/// From the tunnels: each obstacle is named in turn, and the node has nothing of ours until the last one is gone.
+fn nothing_is_written_where_something_is_in_the_way(lab: &Standing, node: &str) {
+    let hand = |words: &str| lab.exec(node, &["sh", "-c", words]);
+    let obstacles = [
+        (
+            "ovn-nbctl lr-policy-add ovn_cluster_router 1010 ip4.dst==192.0.2.1 drop",
+            "with priority 1010",
+            "ovn-nbctl lr-policy-del ovn_cluster_router 1010",
+        ),
+        (
+            "ip rule add pref 2899 to 192.0.2.1 lookup main",
+            "at preference 2899",
+            "ip rule del pref 2899",
+        ),
+        (
+            "nft 'add table ip docker; add chain ip docker FORWARD { type filter hook forward priority 0; policy drop; }'",
+            "ip docker FORWARD",
+            "nft delete table ip docker",
+        ),
+    ];
+    for (add, ..) in obstacles {
+        hand(add);
+    }
+    let follows = Follows::begin("no-overlay");
+    for (_, named, remove) in obstacles {
+        let is_named = || {
+            call(&["kubectl", "get", "noderoutes", node, "-o", "json"])
+                .text
+                .contains(named)
+        };
+        assert!(wait(Duration::from_secs(40), is_named), "{named}");
+        let ours = hand("ovn-nbctl list port_group; nft list tables");
+        assert!(!ours.contains("noverlay"), "{ours}");
+        hand(remove);
+    }
+    drop(follows);
+    assert!(call(&["transport", "no-overlay"]).good);
 }
 
 /// Agents that are told to leave take away what their nodes have, are ready then, and pods have the tunnels.

@@ -61,6 +61,8 @@ pub(crate) fn command(words: &[&str]) -> Command {
     command
         .args(["--name", name()])
         .args(words)
+        // Tests replace programs of the machine and look into containers; `images` has the lab without them.
+        .env("NOVERLAY_IMAGES", "")
         .stdin(Stdio::null());
     if BUILT.get().is_some() {
         command.env("NOVERLAY_SKIP_BUILD", "1");

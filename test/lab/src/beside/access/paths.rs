@@ -64,6 +64,11 @@ impl End {
     }
 }
 
+/// Addresses of all their pods.
+pub(super) fn pods(ends: &Ends) -> Vec<IpAddr> {
+    ends.iter().flatten().map(|end| end.own.address).collect()
+}
+
 /// One connection.
 #[derive(Clone)]
 pub(super) struct Path {

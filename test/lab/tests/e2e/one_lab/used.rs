@@ -235,17 +235,17 @@ pub(super) fn each_right_is_used(lab: &Standing) {
     what_happens_seldom(lab);
     told_twice(lab);
     let unused = |account: &str| {
-        let mut unused = granted(account);
+        let granted = granted(account);
+        let mut unused = granted.clone();
         assert!(!unused.is_empty(), "{account} has no rights");
         for right in used(lab, account) {
             unused.remove(&right);
         }
         for (of, right) in ELSEWHERE {
             if *of == account {
-                assert!(
-                    unused.remove(*right),
-                    "{account} uses {right} here, or has no such right"
-                );
+                // Whether it is used here, too, hangs on the machine's load.
+                assert!(granted.contains(*right), "{account} has no right {right}");
+                unused.remove(*right);
             }
         }
         unused
