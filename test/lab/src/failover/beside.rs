@@ -17,6 +17,7 @@ use crate::apiserver::{get, kubectl};
 use crate::beside::player::{self, replace_flows};
 use crate::beside::{KEEPER, follow, found, is_back, unsteered, users, wait};
 use crate::daemons::configure_node_agent;
+use crate::family::Family;
 use crate::look::{rows, word};
 use crate::networks;
 use crate::node::ovs::nbctl;
@@ -424,9 +425,11 @@ fn inside(lab: &Lab, node: &Node, words: &str) -> Result<String> {
 }
 
 fn rule(lab: &Lab, node: &Node) -> Result<()> {
-    inside(lab, node, "ip rule del preference 2898")?;
+    let has_ipv4 = lab.values.families().contains(&Family::V4);
+    let ip = if has_ipv4 { "ip -4" } else { "ip -6" };
+    inside(lab, node, &format!("{ip} rule del preference 2898"))?;
     wait("it has not come back", || {
-        Ok(inside(lab, node, "ip rule show")?.contains("2898:"))
+        Ok(inside(lab, node, &format!("{ip} rule show"))?.contains("2898:"))
     })
 }
 
