@@ -83,6 +83,10 @@ enum Wish {
     Kept(Unbuilt),
 }
 
+fn is_drained(own: Option<&NodeEntry>) -> bool {
+    own.is_some_and(|own| own.node.drain && own.node.cordoned)
+}
+
 /// How far each network is.
 pub(crate) struct Beside {
     sight: Sight,
@@ -192,8 +196,10 @@ impl Beside {
         let mut nothing_left = true;
         let left_behind = self.left_behind(snapshot).await;
         self.withdrawal.begin(ASKED);
-        let waiting = self.waiting(snapshot, overlays);
-        self.preflight.look(&waiting).await;
+        if !is_drained(own) {
+            let waiting = self.waiting(snapshot, overlays);
+            self.preflight.look(&waiting).await;
+        }
         for (name, view) in snapshot.here() {
             let announced = own.map(|own| own.node.underlay_ready.contains_key(name));
             if let Err(message) = self.begin(view, announced, left_behind.as_ref()) {
@@ -444,8 +450,7 @@ impl Beside {
                 message: problem.message,
             });
         }
-        let drained = own.is_some_and(|own| own.node.drain && own.node.cordoned);
-        if drained {
+        if is_drained(own) {
             return Wish::Kept(Unbuilt {
                 reason: "Drained",
                 message: format!(

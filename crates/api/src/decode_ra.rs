@@ -106,6 +106,7 @@ pub fn read_pod_advertisement(object: &impl Serialize) -> m::PodAdvertisement {
 
 /// A RouteAdvertisements with annotation `noverlay.io/outbound-snat`; `None` without it, and where the object is not of this kind's form.
 /// One with a wrong selector is not accepted, and selects all that it may have selected before: a mistake ends no advertisement.
+/// Where that may be other networks than were meant it counts as `enabled`, which needs no route from anybody.
 #[must_use]
 pub fn read_overlay_advertisement(object: &impl Serialize) -> Option<m::OverlayAdvertisement> {
     let typed: RouteAdvertisements = serde_json::to_value(object)
@@ -115,11 +116,13 @@ pub fn read_overlay_advertisement(object: &impl Serialize) -> Option<m::OverlayA
     let strict = m::RouteAdvertisements::try_from(&typed);
     let accepted = strict.is_ok() && read_pod_advertisement(object).accepted == Some(true);
     let decoded = strict.or_else(|_| without_mistakes(&typed)).ok()?;
+    let mut selectors = typed.spec.network_selectors.iter();
+    let is_widened = selectors.any(|item| network(item).is_err());
     Some(m::OverlayAdvertisement {
         accepted,
         outbound_snat: match value.to_ascii_lowercase().as_str() {
             "enabled" => Ok(true),
-            "disabled" => Ok(false),
+            "disabled" => Ok(is_widened),
             _ => Err(format!(
                 "RouteAdvertisements {}: annotation {} = \"{value:.40}\"; allowed: enabled, disabled",
                 decoded.name,
@@ -130,17 +133,23 @@ pub fn read_overlay_advertisement(object: &impl Serialize) -> Option<m::OverlayA
     })
 }
 
-/// The object with empty selectors in place of those that cannot be read, and without kinds of networks that are not supported.
+/// The object without its selectors of nodes and sources, without expressions that cannot be read, and without kinds of networks that are not supported.
 fn without_mistakes(object: &RouteAdvertisements) -> Result<m::RouteAdvertisements, String> {
     let mut object = object.clone();
     let spec = &mut object.spec;
     spec.node_selector = LabelSelector::default();
     spec.frr_configuration_selector = LabelSelector::default();
     spec.network_selectors.retain_mut(|item| {
-        if network(item).is_err()
-            && let Some(inner) = &mut item.cluster_user_defined_network_selector
-        {
-            inner.network_selector = LabelSelector::default();
+        let inner = item.cluster_user_defined_network_selector.as_mut();
+        let expressions = inner.and_then(|inner| inner.network_selector.match_expressions.as_mut());
+        if let Some(expressions) = expressions {
+            expressions.retain(|expression| {
+                let alone = LabelSelector {
+                    match_expressions: Some(vec![expression.clone()]),
+                    match_labels: None,
+                };
+                selector::decode(&alone).is_ok()
+            });
         }
         network(item).is_ok()
     });
@@ -157,8 +166,7 @@ mod tests {
     #[test]
     fn an_annotated_object_with_a_wrong_selector_is_not_accepted_and_goes_on_selecting() {
         let read = |operator: &str| {
-            let selector =
-                json!({"matchExpressions": [{"key": "a", "operator": operator, "values": ["b"]}]});
+            let selector = json!({"matchLabels": {"a": "b"}, "matchExpressions": [{"key": "a", "operator": operator, "values": ["b"]}]});
             let object = json!({
                 "metadata": {"name": "pods", "annotations": {"noverlay.io/outbound-snat": "disabled"}},
                 "spec": {"advertisements": ["PodNetwork"], "nodeSelector": {}, "frrConfigurationSelector": selector,
@@ -171,7 +179,14 @@ mod tests {
         let labels = [("a".to_owned(), "b".to_owned())].into();
         for (operator, accepted) in [("In", true), ("in", false)] {
             let read = read(operator);
-            assert_eq!((read.accepted, read.outbound_snat), (accepted, Ok(false)));
+            assert_eq!(
+                (read.accepted, read.outbound_snat),
+                (accepted, Ok(!accepted))
+            );
+            assert!(
+                !read.object.selects(Some(&[].into())),
+                "the rest of the selector holds"
+            );
             assert!(read.object.selects(None) && read.object.selects(Some(&labels)));
         }
     }

@@ -102,7 +102,14 @@ async fn of_the_host(
     let subnets = |view: &NetworkView<'_>| host::between(&host::ruleset(*view, &[]));
     let all: Vec<Prefix> = waiting.iter().flat_map(subnets).collect();
     let dropping = nft::dropping_forwarded(&all).await;
-    for (chain, lacking) in dropping.map_err(|error| unusable(&error))? {
+    let dropping = dropping.map_err(|error| Unbuilt {
+        message: format!(
+            "chains of others that drop what is forwarded cannot be read: {}",
+            Chain(&error)
+        ),
+        ..unusable(&error)
+    });
+    for (chain, lacking) in dropping? {
         for view in waiting {
             if let Some(message) = drops_forwarded(&chain, &lacking, &subnets(view)) {
                 let reason = "HostDoesNotForward";
