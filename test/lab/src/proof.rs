@@ -166,7 +166,7 @@ const LINES: [Line; 9] = [
     ),
     (
         8,
-        "a withdrawn subnet is unreachable within 2 s (beside OVN-Kubernetes: reached by the tunnels), and back as it was",
+        "a withdrawn subnet is unreachable within 2 s (beside OVN-Kubernetes: reached by the tunnels within 10 s), and back as it was",
         withdraw::and_restore,
     ),
     (

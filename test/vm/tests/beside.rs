@@ -7,8 +7,8 @@
 
 use vm_tests::{in_lab, tables};
 
-/// Seconds.
-const LIMIT: u32 = 2400;
+/// Seconds. Emulated, each change of what FRR announces takes it two to five minutes, and there are nine.
+const LIMIT: u32 = 7200;
 
 /// Both networks are led past the tunnels by hand once more, so that line 9 is looked at meanwhile. Without BFD: the pauses of an emulated
 /// machine are longer than what it takes for a lost peer, and all routes go for seconds.

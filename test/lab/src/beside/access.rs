@@ -288,12 +288,15 @@ fn without_database(lab: &Lab) -> Result<()> {
     is_in_a_set(false)
 }
 
-/// Tries all paths again and again while something happens: none may be wrong twice in a row.
+/// Tries all paths again and again while something happens, and right after: none may be wrong twice in a row.
 fn throughout(name: &str, paths: &[Path], job: impl FnOnce() -> Result<()> + Send) -> Result<()> {
     let (mut before, mut rounds, mut wrong) = (Vec::new(), 0, BTreeSet::new());
     std::thread::scope(|scope| {
         let job = scope.spawn(job);
-        while !job.is_finished() {
+        // Two rounds more, for what begins at its end.
+        let mut left = 2;
+        while left > 0 {
+            left -= u8::from(job.is_finished());
             let round = each(paths, Path::complaint);
             let twice = round.iter().zip(&before);
             wrong.extend(

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::apiserver::{get, kubectl, set_objects};
 use crate::beside::wait;
+use crate::daemons::answers;
 use crate::netns;
 use crate::node::link::delete_port;
 use crate::node::ovs::{nbctl, vsctl};
@@ -116,9 +117,11 @@ pub(super) fn advertised_by_others(lab: &Lab, node: &Node, rest: Duration) -> Re
     );
     nbctl(lab, &node.name).words(&rows).run()?;
     wait("the cluster-manager has not stepped back", || {
-        Ok(name("get events -A -o json")?.contains("AdvertisedByOvnKubernetes"))
+        let metrics = answers(lab, "underlay", "/metrics").into_iter();
+        let metrics: String = metrics.filter_map(|(_, text)| text).collect();
+        let mut lines = metrics.lines();
+        Ok(lines.any(|line| line.contains("AdvertisedByOvnKubernetes") && line.ends_with(" 1")))
     })?;
-    std::thread::sleep(Duration::from_secs(2));
     let nothing = json!({"matchLabels": {"nothing": "has-this"}});
     let asked = [
         json!({"apiVersion": "k8s.ovn.org/v1", "kind": "RouteAdvertisements", "metadata": {"name": "meanwhile"},

@@ -12,6 +12,7 @@ use serde_json::json;
 use journal::writers::{Marks, Writers};
 
 use crate::harness::{Standing, call, wait};
+use crate::test_node::http;
 
 const MARKS: Marks<'static> = Marks {
     comment: "noverlay ",
@@ -208,7 +209,13 @@ pub(crate) fn a_node_goes_back_while_ovn_kubernetes_advertises(lab: &Standing) {
     advertises(lab, true);
     let is_told = || {
         let events = call(&["kubectl", "get", "events", "-A", "-o", "json"]);
-        events.text.contains("AdvertisedByOvnKubernetes")
+        // Events of earlier times stay; the metric is of now.
+        let metrics = [9103, 9104]
+            .map(|port| http("underlay", port, "/metrics").1)
+            .concat();
+        let is_now =
+            |line: &str| line.contains("AdvertisedByOvnKubernetes") && line.ends_with(" 1");
+        events.text.contains("AdvertisedByOvnKubernetes") && metrics.lines().any(is_now)
     };
     assert!(wait(Duration::from_secs(30), is_told), "nobody is told");
     back.drain(true);

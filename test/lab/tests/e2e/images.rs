@@ -222,3 +222,23 @@ fn the_daemons_run_in_their_images_which_are_made_the_same_twice() {
     // nft, vtysh and FRR's reload tool are used on the way.
     lab.prove(&["--only", "1,2,3,4,5"]).assert_all_hold();
 }
+
+#[test]
+fn a_lab_runs_in_images_unless_it_is_told_otherwise_and_is_kept_by_a_second_up() {
+    if !able() {
+        return;
+    }
+    let lab = Standing;
+    let up = || {
+        command(&["up", "--no-prove"])
+            .env_remove("NOVERLAY_IMAGES")
+            .output()
+            .unwrap()
+    };
+    println!("{:?}", up());
+    assert!(wait(Duration::from_secs(40), || call(&["status"]).good));
+    let said = String::from_utf8_lossy(&up().stdout).into_owned();
+    assert!(said.contains("is kept"), "{said}");
+    let root = root_of(&lab, &lab.node(0), "node-agent");
+    assert!(root.join("usr/sbin/nft").exists() && !root.join("bin/sh").exists());
+}
