@@ -171,7 +171,8 @@ fn of_default(lab: &Lab, network: &Members, form: Form) -> Result<()> {
         {
             let all = [plain.clone(), paths].concat();
             throughout("the same while the daemons restart", &all, || restart(lab))?;
-            if lab.ovn_kubernetes.is_none() {
+            // In local gateway mode no row has the nodes' addresses.
+            if lab.ovn_kubernetes.is_none() && !lab.outward.is_local() {
                 let name = "the same while a write is due and OVN_Northbound is away";
                 throughout(name, &all, || without_database(lab))?;
             }

@@ -88,8 +88,9 @@ fn access(more: &[&str]) -> Standing {
     let lab = Standing::up(&[&["--adopt", "--families", "dual"], more].concat());
     let said = call(&["check-access"]);
     assert!(said.good, "{}", said.text);
-    // Five forms, each by itself and with three features; a restart, and a database that is away.
-    assert_eq!(said.text.matches("access  ok").count(), 22);
+    // Five forms, each by itself and with three features; a restart; with shared gateways a database that is away.
+    let lines = 21 + usize::from(!more.contains(&"local"));
+    assert_eq!(said.text.matches("access  ok").count(), lines);
     lab
 }
 
