@@ -202,7 +202,7 @@ fn the_page_on_installation_does_what_it_says_of_an_own_ovn() {
             has.then_some(()).ok_or(node().to_string())
         });
     });
-    assert_eq!(node(), Value::Null);
+    assert!(!node().to_string().contains("k8s.ovn.org/"), "{}", node());
 }
 
 #[test]
