@@ -1,4 +1,4 @@
-//! Whether OVN_Northbound has room for a network's rows beside OVN-Kubernetes'.
+//! Whether anything in OVN_Northbound conflicts with a network's rows beside OVN-Kubernetes'.
 //! In: what stands where they are to go. Out: why nothing is begun, if anything.
 //! Invariant: it is asked before the first row is written; a network that has begun does not go back for it.
 //! Not here: what also ends what was begun (`signs`), the host.
