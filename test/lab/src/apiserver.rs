@@ -4,19 +4,28 @@
 //! over TLS with role based access control and an audit log, and kubeconfig files.
 //! There is no controller-manager: what would need one is not here.
 
-use std::net::SocketAddr;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
+use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
+use crate::netns;
 use crate::process::{self, Start, tail};
-use crate::run::{tool, until};
+use crate::run::{slower, tool, until};
 use crate::services;
 use crate::state::{Lab, text};
 
 /// Some seconds; in an emulated machine a minute.
 const PATIENCE: Duration = Duration::from_secs(300);
+/// How long the server may be silent when it is asked.
+const SILENCE: Duration = Duration::from_secs(30);
 
 /// The namespace of the daemons' service accounts.
 pub(crate) const ACCOUNTS: &str = "noverlay-system";
@@ -55,11 +64,7 @@ pub(crate) fn up(lab: &Lab) -> Result<()> {
     process::start(lab, server(lab)?, 0)?;
     kubeconfig(lab, "admin", &Login::Certificate)?;
     let ready = until(PATIENCE, Duration::from_millis(100), || {
-        kubectl(lab)
-            .args(["get", "--raw", "/readyz"])
-            .run()
-            .ok()
-            .filter(|s| s == "ok")
+        read(lab, "/readyz").ok().filter(|s| s == "ok")
     });
     if ready.is_none() {
         bail!(
@@ -204,9 +209,41 @@ pub(crate) fn kubectl(lab: &Lab) -> crate::run::Tool {
         .inside(&lab.namespace("underlay"))
 }
 
-/// Reads objects by their API path, without kubectl's discovery.
+/// What the server answers the admin at a path; another status than 200 is an error with the answer in it. Not by kubectl: waits ask
+/// again and again, and on an emulated machine each start of it takes two seconds of the processor from what is waited for.
+fn read(lab: &Lab, path: &str) -> Result<String> {
+    let dir = lab.node_dir("underlay");
+    let mut roots = RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_file(dir.join("ca.crt"))?)?;
+    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots)
+        .with_client_auth_cert(
+            vec![CertificateDer::from_pem_file(dir.join("admin.crt"))?],
+            PrivateKeyDer::from_pem_file(dir.join("admin.key"))?,
+        )?;
+    let server = SocketAddr::new(lab.values.api_address(), PORT);
+    let silence = SILENCE * slower();
+    let socket = netns::inside(&lab.namespace("underlay"), || {
+        Ok(TcpStream::connect_timeout(&server, silence)?)
+    })?;
+    socket.set_read_timeout(Some(silence))?;
+    socket.set_nodelay(true)?;
+    let connection = ClientConnection::new(Arc::new(config), server.ip().into())?;
+    let mut stream = StreamOwned::new(connection, socket);
+    // In this version an answer is not chunked, and ends with the connection.
+    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer)?;
+    let (head, body) = answer.split_once("\r\n\r\n").context("no answer")?;
+    let status = head.lines().next().unwrap_or_default();
+    ensure!(status.starts_with("HTTP/1.0 200 "), "{status}: {body}");
+    Ok(body.to_owned())
+}
+
+/// Reads objects by their API path.
 pub(crate) fn get(lab: &Lab, path: &str) -> Result<serde_json::Value> {
-    let answer = kubectl(lab).args(["get", "--raw", path]).run()?;
+    let answer = read(lab, path).with_context(|| format!("GET {path}"))?;
     serde_json::from_str(&answer).with_context(|| format!("answer to {path}"))
 }
 
