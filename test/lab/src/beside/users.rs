@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use super::{OWNER, wait};
+use super::{OWNER, player, wait};
 use crate::apiserver::{get, kubectl};
 use crate::look::{Row, entry, members, router_rows, rows, word};
 use crate::networks::{self, UserNetwork, Way};
@@ -86,6 +86,7 @@ pub(crate) fn lead(lab: &Lab, past: bool) -> Result<()> {
 
 /// Deletes the row by which a network is translated on its way to the host, and makes it anew: ours are made of it, and stay meanwhile.
 pub(crate) fn translation(lab: &Lab, node: &Node) -> Result<()> {
+    let mut made = Vec::new();
     for network in over_tunnels(lab) {
         let router = cluster_router(network);
         let of_router = || router_rows(lab, &node.name, &router, "nat", "nat");
@@ -105,14 +106,24 @@ pub(crate) fn translation(lab: &Lab, node: &Node) -> Result<()> {
             .run()?;
         std::thread::sleep(std::time::Duration::from_secs(3));
         ensure!(ours()? == before, "{router}: ours have gone with theirs");
-        nbctl(lab, &node.name)
+        let row = nbctl(lab, &node.name)
             .args(["--id=@row", "create", "nat"])
             .args(columns)
             .args(["options:stateless=false", "external_port_range=32768-60999"])
             .args(["--", "add", "logical_router", &router, "nat", "@row"])
             .run()?;
+        made.push((router, row));
     }
-    wait("networks are not led", || Ok(unled(lab)?.is_empty()))
+    let led = || wait("networks are not led", || Ok(unled(lab)?.is_empty()));
+    led()?;
+    // The imitation knows its rows by their UUIDs, and would put them back beside these; so does the comparison with what was found.
+    for (router, row) in made {
+        nbctl(lab, &node.name)
+            .args(["remove", "logical_router", &router, "nat", row.trim()])
+            .run()?;
+    }
+    player::sync(lab, &node.name)?;
+    led()
 }
 
 /// What nodes lack of leading them past the tunnels to all others.

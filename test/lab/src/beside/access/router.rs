@@ -18,6 +18,12 @@ use crate::state::{Lab, Node};
 /// Name of the host, of both objects, and what selects the one by the other.
 const NAME: &str = "outside";
 
+/// Networks of users are led with unmanaged routing here: nodes learn each other's subnets from this router alone, and without them pods
+/// stay in the tunnels.
+fn reflects(lab: &Lab) -> bool {
+    !lab.networks.is_empty()
+}
+
 pub(super) fn start(lab: &Lab, all: &[Members]) -> Result<()> {
     if process::record(lab, NAME, "bgpd").is_err() {
         let name = NAME.to_owned();
@@ -30,8 +36,12 @@ pub(super) fn start(lab: &Lab, all: &[Members]) -> Result<()> {
         let afi = family.afi();
         config.push_str(&format!(
             " neighbor of-{afi} peer-group\n neighbor of-{afi} remote-as {asn}\n bgp listen range {underlay} peer-group of-{afi}\n \
-             address-family {afi} unicast\n  neighbor of-{afi} activate\n exit-address-family\n"
+             address-family {afi} unicast\n  neighbor of-{afi} activate\n"
         ));
+        if reflects(lab) {
+            config.push_str(&format!("  neighbor of-{afi} route-reflector-client\n"));
+        }
+        config.push_str(" exit-address-family\n");
     }
     let file = lab.frr_dir(NAME).join("router.conf");
     std::fs::write(&file, config)?;
@@ -72,8 +82,8 @@ fn static_routes(lab: &Lab, all: &[Members], verb: &str) -> Result<()> {
 
 fn sessions(lab: &Lab) -> Value {
     let asn = lab.values.as_number;
-    let neighbor =
-        |address| json!({"address": address, "asn": asn, "disableMP": true, "connectTime": "2s"});
+    let mode = if reflects(lab) { "all" } else { "filtered" };
+    let neighbor = |address| json!({"address": address, "asn": asn, "disableMP": true, "connectTime": "2s", "toReceive": {"allowed": {"mode": mode}}});
     let neighbors: Vec<Value> = lab
         .values
         .outside_addresses()
