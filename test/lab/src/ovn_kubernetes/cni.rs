@@ -38,7 +38,8 @@ pub(crate) fn attach(
     let path = format!("/api/v1/namespaces/{namespace}/pods/{name}");
     let object = until(PATIENCE, Duration::from_millis(100), || {
         let object = get(lab, &path).ok()?;
-        object.pointer(ADDRESSES).is_some().then_some(object)
+        // Each of its networks is written by itself, and the primary one may be the second.
+        addresses(&object).is_ok().then_some(object)
     });
     let object = object.with_context(|| format!("{path}: OVN-Kubernetes gave it no address"))?;
     netns::add(inner, lab.values.has(Family::V6))?;
