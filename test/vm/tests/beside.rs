@@ -7,7 +7,7 @@
 
 use vm_tests::{in_lab, tables};
 
-/// Seconds. Emulated, each change of what FRR announces takes it two to five minutes, and there are nine.
+/// Seconds. Emulated, FRR takes up to two minutes for each change of what it announces: 23 minutes in all with optimized daemons.
 const LIMIT: u32 = 7200;
 
 /// Both networks are led past the tunnels by hand once more, so that line 9 is looked at meanwhile. Without BFD: the pauses of an emulated
