@@ -1,4 +1,4 @@
-//! Open vSwitch and OVN of one node, with the userspace datapath.
+//! Open vSwitch and OVN of one node, with the userspace datapath or the kernel's.
 //!
 //! In: a namespace with its uplink. Out: three databases, ovs-vswitchd, both bridges
 //! (no flows: `fail_mode=secure`), ovn-northd, ovn-controller. The node is one OVN zone.
@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Result;
+use nix::time::{ClockId, clock_gettime};
 
 use super::link::UPLINK;
 use super::pki;
@@ -22,6 +23,10 @@ const OVS_SCHEMA: &str = "openvswitch/vswitch.ovsschema";
 const NB_SCHEMA: &str = "ovn/ovn-nb.ovsschema";
 const SB_SCHEMA: &str = "ovn/ovn-sb.ovsschema";
 
+/// In a machine's first ten seconds ovs-vswitchd 3.1.0 counts no processor and starts no handler of upcalls: the kernel's datapath then
+/// loses every packet, for good (mended in 3.2). A virtual machine gets here that early.
+const AFTER_BOOT: Duration = Duration::from_secs(10);
+
 /// Starts the configuration database and ovs-vswitchd and makes both bridges.
 pub(super) fn up_switch(lab: &Lab, node: &Node) -> Result<()> {
     database(
@@ -35,6 +40,10 @@ pub(super) fn up_switch(lab: &Lab, node: &Node) -> Result<()> {
     )?;
     vsctl(lab, &node.name).words("--no-wait init").run()?;
     let socket = format!("unix:{}", text(&lab.ovs_dir(&node.name).join("db.sock")));
+    if lab.outward.by_kernel() {
+        let up = Duration::from(clock_gettime(ClockId::CLOCK_MONOTONIC)?);
+        std::thread::sleep(AFTER_BOOT.saturating_sub(up));
+    }
     process::start(lab, daemon(lab, node, "ovs-vswitchd", vec![socket]), 0)?;
     let (address, dir) = (lab.address(node), lab.ovs_dir(&node.name));
     let (kind, mtu) = (lab.outward.datapath_type(), lab.outward.underlay_mtu);
