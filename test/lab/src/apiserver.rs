@@ -212,6 +212,27 @@ pub(crate) fn kubectl(lab: &Lab) -> crate::run::Tool {
 /// What the server answers the admin at a path; another status than 200 is an error with the answer in it. Not by kubectl: waits ask
 /// again and again, and on an emulated machine each start of it takes two seconds of the processor from what is waited for.
 fn read(lab: &Lab, path: &str) -> Result<String> {
+    let answer = patiently(|| ask(lab, path), Duration::from_secs(slower().into()))?;
+    let (head, body) = answer.split_once("\r\n\r\n").context("no answer")?;
+    let status = head.lines().next().unwrap_or_default();
+    ensure!(status.starts_with("HTTP/1.0 200 "), "{status}: {body}");
+    Ok(body.to_owned())
+}
+
+/// Asks up to ten times more while the server says "too many requests", as it does until it has filled its cache of a kind.
+fn patiently(mut ask: impl FnMut() -> Result<String>, pause: Duration) -> Result<String> {
+    for _ in 0..10 {
+        let answer = ask()?;
+        if !answer.starts_with("HTTP/1.0 429 ") {
+            return Ok(answer);
+        }
+        std::thread::sleep(pause);
+    }
+    ask()
+}
+
+/// One GET; the answer with its head.
+fn ask(lab: &Lab, path: &str) -> Result<String> {
     let dir = lab.node_dir("underlay");
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(dir.join("ca.crt"))?)?;
@@ -235,10 +256,7 @@ fn read(lab: &Lab, path: &str) -> Result<String> {
     stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
     let mut answer = String::new();
     stream.read_to_string(&mut answer)?;
-    let (head, body) = answer.split_once("\r\n\r\n").context("no answer")?;
-    let status = head.lines().next().unwrap_or_default();
-    ensure!(status.starts_with("HTTP/1.0 200 "), "{status}: {body}");
-    Ok(body.to_owned())
+    Ok(answer)
 }
 
 /// Reads objects by their API path.
@@ -257,4 +275,19 @@ pub(crate) fn set_objects(lab: &Lab, objects: &[serde_json::Value], exist: bool)
     let list = serde_json::json!({"apiVersion": "v1", "kind": "List", "items": objects});
     let command = kubectl(lab).words(verb).words("-f -");
     command.input(list.to_string()).run().map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_that_is_not_ready_for_a_kind_is_asked_again_but_not_for_ever() {
+        let (busy, missing) = ("HTTP/1.0 429 Too Many Requests", "HTTP/1.0 404 Not Found");
+        for (times, last) in [(0, missing), (10, missing), (11, busy)] {
+            let mut answers = std::iter::repeat_n(busy, times).chain([missing]);
+            let ask = || Ok(answers.next().unwrap().to_owned());
+            assert_eq!(patiently(ask, Duration::ZERO).unwrap(), last);
+        }
+    }
 }

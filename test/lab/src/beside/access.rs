@@ -5,6 +5,7 @@
 //! server that must not. Not here: what a change costs (`failover`).
 
 mod features;
+mod of_users;
 mod paths;
 mod router;
 
@@ -216,7 +217,10 @@ fn of_users(lab: &Lab, all: &[Members], form: Form) -> Result<()> {
         &format!("networks of users, {}", form.shown()),
         &paths,
         (&pods, form),
-    )
+    )?;
+    // The imitation makes no rows of objects.
+    let mut networks = all.iter().skip(1).filter(|_| lab.ovn_kubernetes.is_some());
+    networks.try_for_each(|network| of_users::check(lab, network, form))
 }
 
 /// For as long as a node has the Address_Set by which OVN-Kubernetes advertises the network itself, nothing of ours leads there.

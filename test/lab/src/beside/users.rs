@@ -87,10 +87,10 @@ pub(crate) fn lead(lab: &Lab, past: bool) -> Result<()> {
 /// Deletes the row by which a network is translated on its way to the host, and makes it anew: ours are made of it, and stay meanwhile.
 pub(crate) fn translation(lab: &Lab, node: &Node) -> Result<()> {
     let mut made = Vec::new();
+    let is_ours = |row: &Row| entry(row, "external_ids", OWNER).is_some();
     for network in over_tunnels(lab) {
         let router = cluster_router(network);
         let of_router = || router_rows(lab, &node.name, &router, "nat", "nat");
-        let is_ours = |row: &Row| entry(row, "external_ids", OWNER).is_some();
         let ours =
             || -> Result<usize> { Ok(of_router()?.iter().filter(|row| is_ours(row)).count()) };
         let all = of_router()?;
@@ -112,18 +112,60 @@ pub(crate) fn translation(lab: &Lab, node: &Node) -> Result<()> {
             .args(["options:stateless=false", "external_port_range=32768-60999"])
             .args(["--", "add", "logical_router", &router, "nat", "@row"])
             .run()?;
-        made.push((router, row));
+        made.push((router, row, before));
     }
-    let led = || wait("networks are not led", || Ok(unled(lab)?.is_empty()));
+    let led = || {
+        // An agent that minds the new row has the time to show it.
+        std::thread::sleep(std::time::Duration::from_secs(3));
+        for (router, _, before) in &made {
+            let all = router_rows(lab, &node.name, router, "nat", "nat")?;
+            let ours = all.iter().filter(|row| is_ours(row)).count();
+            ensure!(
+                ours == *before && all.len() > ours,
+                "{router}: {ours} of {} rows of NAT are ours, {before} were",
+                all.len()
+            );
+        }
+        wait("networks are not led", || Ok(unled(lab)?.is_empty()))
+    };
     led()?;
     // The imitation knows its rows by their UUIDs, and would put them back beside these; so does the comparison with what was found.
-    for (router, row) in made {
+    for (router, row, _) in &made {
         nbctl(lab, &node.name)
-            .args(["remove", "logical_router", &router, "nat", row.trim()])
+            .args(["remove", "logical_router", router, "nat", row.trim()])
             .run()?;
     }
     player::sync(lab, &node.name)?;
     led()
+}
+
+/// Real OVN-Kubernetes makes another network, which is annotated before it stands, and deletes it while it is led: then nodes and
+/// FRRConfigurations have nothing more of ours than before.
+pub(crate) fn passing(lab: &Lab) -> Result<()> {
+    let ours = || -> Result<Vec<Vec<String>>> {
+        each(&lab.nodes, |node| left(lab, node))
+            .into_iter()
+            .collect()
+    };
+    let is_announced = || -> Result<bool> {
+        let all = get(lab, "/apis/frrk8s.metallb.io/v1beta1/frrconfigurations")?;
+        Ok(all.to_string().contains("10.219."))
+    };
+    let before = ours()?;
+    let more = Lab {
+        networks: vec!["passing=geneve:10.219.0.0/16/24".parse()?],
+        ..lab.clone()
+    };
+    networks::create(&more)?;
+    lead(&more, true)?;
+    ensure!(is_announced()? && ours()? != before, "nothing was added");
+    kubectl(lab)
+        .words("delete clusteruserdefinednetwork passing")
+        .run()?;
+    let gone = wait("something of it is left", || {
+        Ok(ours()? == before && !is_announced()?)
+    });
+    gone.with_context(|| format!("before: {before:?}; now: {:?}", ours()))
 }
 
 /// What nodes lack of leading them past the tunnels to all others.
@@ -132,6 +174,9 @@ fn unled(lab: &Lab) -> Result<Vec<String>> {
     for network in over_tunnels(lab) {
         let subnets = networks::subnets(lab, network)?;
         for node in &lab.nodes {
+            if !subnets.contains_key(&node.name) {
+                missing.push(format!("{}: no subnet of {}", node.name, network.name));
+            }
             let led = steered(lab, node, network)?;
             let others = subnets.iter().filter(|(name, _)| **name != node.name);
             for subnet in others.flat_map(|(_, subnets)| subnets) {

@@ -32,6 +32,7 @@ type Event = (&'static str, fn(&Lab, &Node) -> Result<()>);
 const BACK: &str = "all nodes back to the tunnels";
 const PAST: &str = "all nodes past the tunnels";
 const USERS_BACK: &str = "networks of users back to the tunnels";
+const PASSING: &str = "another network created, led, and deleted while it is";
 const USERS_PAST: &str = "networks of users past the tunnels";
 
 const EVENTS: [Event; 13] = [
@@ -118,7 +119,7 @@ const STARTED: Duration = Duration::from_secs(20);
 const TRANSLATION: &str = "the row that others translate by deleted on a node, and made again";
 
 /// With networks of users over tunnels.
-const OF_USERS: [Event; 6] = [
+const OF_USERS: [Event; 7] = [
     (USERS_PAST, |lab, _| {
         users::carried(lab, false)?;
         users::lead(lab, true)?;
@@ -138,8 +139,21 @@ const OF_USERS: [Event; 6] = [
             users::carried(lab, true)
         },
     ),
-    (TRANSLATION, |lab, node| users::translation(lab, node)),
-    ("the packet filter of a node deleted while they are", filter),
+    (TRANSLATION, |lab, node| {
+        users::translation(lab, node)?;
+        users::carried(lab, true)
+    }),
+    (PASSING, |lab, _| {
+        users::passing(lab)?;
+        users::carried(lab, true)
+    }),
+    (
+        "the packet filter of a node deleted while they are",
+        |lab, node| {
+            filter(lab, node)?;
+            users::carried(lab, true)
+        },
+    ),
     (USERS_BACK, |lab, _| {
         users::lead(lab, false)?;
         users::carried(lab, false)
@@ -165,8 +179,13 @@ pub(super) fn demonstrate(lab: &Lab, node: &Node, of_users: bool) -> Result<bool
         Some(_) => &OF_OVN_KUBERNETES[..],
         None => &OF_IMITATION,
     };
-    // The row of OVN-Kubernetes' own comes back when it starts, not before.
-    let is_possible = |(name, _): &&Event| lab.ovn_kubernetes.is_none() || *name != TRANSLATION;
+    let impossible = match lab.ovn_kubernetes {
+        // Its own row comes back when it starts, not before.
+        Some(_) => TRANSLATION,
+        // The imitation makes no networks.
+        None => PASSING,
+    };
+    let is_possible = |(name, _): &&Event| *name != impossible;
     let events: Vec<&Event> = if of_users {
         OF_USERS.iter().filter(is_possible).collect()
     } else {

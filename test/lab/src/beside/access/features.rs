@@ -26,8 +26,8 @@ const SERVICES: [(&str, u32, u16, u16); 2] = [
     ("Cluster", 100, CLUSTER_NODE_PORT, echo::PORT),
     ("Local", 101, LOCAL_NODE_PORT, LOCAL_PORT),
 ];
-const CLUSTER_NODE_PORT: u16 = 30_100;
-const LOCAL_NODE_PORT: u16 = 30_101;
+pub(super) const CLUSTER_NODE_PORT: u16 = 30_100;
+pub(super) const LOCAL_NODE_PORT: u16 = 30_101;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Feature {
@@ -77,7 +77,9 @@ impl Feature {
             }
         }
         match self {
-            Self::Services if is_real => set_objects(lab, &service_objects(lab, ends)?, exists),
+            Self::Services if is_real => {
+                set_objects(lab, &service_objects(lab, ends, "default")?, exists)
+            }
             Self::Services => ends
                 .iter()
                 .try_for_each(|ends| service_rows(lab, ends, exists)),
@@ -148,8 +150,8 @@ impl Feature {
     }
 }
 
-/// The Services with their EndpointSlices.
-fn service_objects(lab: &Lab, ends: &Ends) -> Result<Vec<Value>> {
+/// The Services with their EndpointSlices, which OVN-Kubernetes copies for a network of users; `namespace` is the pod's.
+pub(super) fn service_objects(lab: &Lab, ends: &Ends, namespace: &str) -> Result<Vec<Value>> {
     let mut objects = Vec::new();
     for (policy, number, node_port, port) in SERVICES {
         let name = policy.to_lowercase();
@@ -159,8 +161,10 @@ fn service_objects(lab: &Lab, ends: &Ends) -> Result<Vec<Value>> {
             let kind = afi.replace("ip", "IP");
             objects.push(json!({
                 "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": kind,
-                "metadata": {"name": format!("{name}-{afi}"), "labels": {"kubernetes.io/service-name": name}},
-                "endpoints": [{"addresses": [near.own.address], "nodeName": near.node, "conditions": {"ready": true}}],
+                "metadata": {"name": format!("{name}-{afi}"), "labels": {"kubernetes.io/service-name": name,
+                    "endpointslice.kubernetes.io/managed-by": "endpointslice-controller.k8s.io"}},
+                "endpoints": [{"addresses": [near.own.address], "nodeName": near.node, "conditions": {"ready": true},
+                    "targetRef": {"kind": "Pod", "namespace": namespace, "name": format!("pod-{}", near.node)}}],
                 "ports": [{"name": "tcp", "port": port}],
             }));
             addresses.push(services::address(lab, number, near.own.family())?);
