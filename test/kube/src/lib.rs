@@ -10,6 +10,8 @@
     reason = "a fixture of tests: it stops at the first surprise and says why"
 )]
 
+mod crds;
+
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};

@@ -38,7 +38,7 @@ async fn a_kind_and_a_field_that_are_not_installed_are_missing() {
         api.kubectl(&["apply", "--server-side", "-k", folder.to_str().unwrap()]);
     }
     lacks(&api, [0; 3]).await;
-    api.kubectl(&["delete", "crd", "noderoutes.noverlay.io"]);
+    api.delete_crd("noderoutes.noverlay.io");
     lacks(&api, [1, 1, 0]).await;
     let field = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/bgp/properties/bfdProfiles";
     let patch = format!(r#"[{{"op": "remove", "path": "{field}"}}]"#);

@@ -201,7 +201,8 @@ fn a_kind_that_is_not_installed_declares_nothing_and_is_found_when_it_comes() {
             .unwrap()
             .remove(field);
     }
-    api.kubectl(&["delete", CRD]);
+    api.kubectl(&["delete", CRD, "--wait=false"]);
+    api.await_deleted_crds();
     let mut agent = Agent::start(&api);
     agent.sees("there are none", "listed=true default=false/false");
     api.apply(&definition.to_string());

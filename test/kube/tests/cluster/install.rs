@@ -110,6 +110,7 @@ fn follow(api: &ApiServer, section: &str, advertisements: &[Option<usize>], then
     drop(running);
     let removal = removal.replace("kubectl delete", "kubectl delete --wait=false");
     assert_eq!(run(api, folder.path(), &removal), Ok(()));
+    api.await_deleted_crds();
     until("the cluster is as it was", 20, || {
         let now = inventory(api);
         let other: Vec<&String> = now.symmetric_difference(&before).collect();
@@ -141,12 +142,11 @@ fn the_page_on_installation_does_what_it_says_of_ovn_kubernetes() {
     let Some(tools) = tools() else { return };
     let api = ApiServer::start_empty(tools);
     foreign(&api);
-    run(
-        &api,
-        &top(),
-        &blocks("install.md", "Admission", "sh").concat(),
-    )
-    .unwrap();
+    // The section's first commands bring the kind where it is missing.
+    api.delete_crd("routeadvertisements.k8s.ovn.org");
+    for section in ["Beside OVN-Kubernetes", "Admission"] {
+        run(&api, &top(), &blocks("install.md", section, "sh")[0]).unwrap();
+    }
     follow(
         &api,
         "Beside OVN-Kubernetes",

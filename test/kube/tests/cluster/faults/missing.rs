@@ -30,7 +30,7 @@ fn without_the_kind_egressip_all_else_is_served_and_it_is_named() {
     let name = "egressips.k8s.ovn.org";
     let crd = api.path("egressips.yaml");
     std::fs::write(&crd, api.output(&["get", "crd", name, "-o", "json"])).unwrap();
-    api.kubectl(&["delete", "crd", name]);
+    api.delete_crd(name);
     for n in 1..=2 {
         api.node(&format!("n{n}"), &format!("172.30.0.{n}"));
     }
@@ -107,7 +107,7 @@ fn networks_say_that_their_objects_have_no_kind_and_can_be_deleted_without_it() 
     let crd = "network-attachment-definitions.k8s.cni.cncf.io";
     api.kubectl(&["delete", "crd", crd, "--wait=false"]);
     api.kubectl(&["delete", kind, "amber", "--timeout=60s"]);
-    api.kubectl(&["wait", "--for=delete", "crd", crd, "--timeout=60s"]);
+    api.await_deleted_crds();
     api.apply(&namespace("cobalt"));
     says(
         "cobalt",
@@ -180,7 +180,7 @@ fn reports_of_kinds_that_are_not_installed_are_not_looked_for_again_and_again() 
     let Some(tools) = tools() else { return };
     let api = ApiServer::start(tools);
     for kind in ["frrnodestates", "bgpsessionstates"] {
-        api.kubectl(&["delete", "crd", &format!("{kind}.frrk8s.metallb.io")]);
+        api.delete_crd(&format!("{kind}.frrk8s.metallb.io"));
     }
     for n in 1..=2 {
         api.node(&format!("n{n}"), &format!("172.30.0.{n}"));
@@ -417,7 +417,7 @@ fn what_the_operator_object_said_is_waited_for_where_it_may_not_be_read() {
     let (before, kept) = (versions(&api), api.output(&map));
     drop(daemon);
     // The object and its kind go, and so does the right to read what was made of it.
-    api.kubectl(&["delete", "crd", "networks.operator.openshift.io"]);
+    api.delete_crd("networks.operator.openshift.io");
     let role = [
         "patch",
         "role",

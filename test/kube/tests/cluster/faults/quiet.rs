@@ -70,7 +70,7 @@ fn take_away(api: &ApiServer, names: &[&str]) -> Vec<std::path::PathBuf> {
         let file = api.path(&format!("{name}.yaml"));
         let text = api.output(&["get", "crd", name, "-o", "json"]);
         std::fs::write(&file, text).unwrap();
-        api.kubectl(&["delete", "crd", name]);
+        api.delete_crd(name);
         file
     };
     names.iter().map(one).collect()
