@@ -35,6 +35,27 @@ jobs:
           "$HOME/.cargo/bin/rustup" toolchain install
       - run: hack/bench import --quick
       - run: hack/bench manager --quick
+  # With the tests that are too long for each change.
+  all:
+    runs-on: ubuntu-24.04
+    container:
+      image: debian:12
+      options: --privileged
+    timeout-minutes: 360
+    steps:
+      - name: git, curl and certificates for the steps below
+        run: apt-get update && apt-get install -y --no-install-recommends git curl ca-certificates gcc g++ libc6-dev
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
+        with: {go-version-file: hack/tools.d/etcd/go.mod, cache: false}
+      - name: Rust, as rust-toolchain.toml says
+        run: |
+          curl --proto =https --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal --default-toolchain none
+          echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
+          "$HOME/.cargo/bin/rustup" toolchain install
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: hack/test --all
   # Each component killed, or standing still.
   failures:
     runs-on: ubuntu-24.04
