@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use daemon::crds::{Need, needs, probe};
-use kube_tests::{ApiServer, tools, top};
+use kube_tests::{ApiServer, tools, top, until};
 
 /// The account, and what its daemon needs.
 const DAEMONS: [(&str, &[Need]); 3] = [
@@ -45,4 +45,26 @@ async fn a_kind_and_a_field_that_are_not_installed_are_missing() {
     let crd = "frrconfigurations.frrk8s.metallb.io";
     api.kubectl(&["patch", "crd", crd, "--type=json", "-p", &patch]);
     lacks(&api, [2, 1, 1]).await;
+}
+
+#[test]
+fn a_definition_that_lingers_in_deletion_is_changed_so_that_the_api_server_looks_at_it_again() {
+    let Some(tools) = tools() else { return };
+    let api = ApiServer::start_empty(tools);
+    let name = "network-attachment-definitions.k8s.cni.cncf.io";
+    api.install("k8s.cni.cncf.io_network-attachment-definitions.yaml");
+    let held = "apiVersion: k8s.cni.cncf.io/v1\nkind: NetworkAttachmentDefinition\nmetadata: {name: held, finalizers: [example.org/held]}\nspec: {config: '{}'}";
+    until("the kind is served", 20, || {
+        api.try_kubectl_with(&["apply", "-f", "-"], held)
+    });
+    std::thread::scope(|scope| {
+        scope.spawn(|| api.delete_crd(name));
+        until("it is annotated", 20, || {
+            let said = api.try_kubectl(&["get", "crd", name, "-o", "yaml"])?;
+            said.contains("test/round").then_some(()).ok_or(said)
+        });
+        let free = r#"--patch={"metadata": {"finalizers": null}}"#;
+        api.kubectl(&["patch", name, "held", "--type=merge", free]);
+    });
+    assert!(api.items("crds").is_empty());
 }
