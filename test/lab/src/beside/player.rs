@@ -109,6 +109,7 @@ pub(super) fn keep_flows(lab: &Lab, node: &str, flows: &str, are_kept: bool) -> 
 
 /// Changes rows of its own and writes them again as at a sync of the gateway.
 pub(crate) fn sync(lab: &Lab, node: &str) -> Result<()> {
+    let _alone = lock(lab, node)?;
     spoil(lab, node)?;
     let changes = found(lab, node)?.north.write(lab, node, Moment::Sync)?;
     ensure!(changes > 0, "{node}: a sync of the gateway writes nothing");
@@ -144,6 +145,7 @@ pub(crate) fn spoil(lab: &Lab, node: &str) -> Result<()> {
 
 /// Deletes its rows of address translation and inserts them anew in the next transaction.
 pub(crate) fn make_translations_anew(lab: &Lab, node: &str) -> Result<()> {
+    let _alone = lock(lab, node)?;
     let found = found(lab, node)?;
     found.north.delete_translations(lab, node)?;
     let changes = found.north.write(lab, node, Moment::Sync)?;
@@ -157,6 +159,7 @@ pub(crate) fn make_translations_anew(lab: &Lab, node: &str) -> Result<()> {
 /// As where OVN-Kubernetes is told to route the default network without an overlay, or no more: its gateway router leads to the node's
 /// subnets alone, or to the whole network.
 pub(crate) fn route_itself(lab: &Lab, node: &str, itself: bool) -> Result<()> {
+    let _alone = lock(lab, node)?;
     let mut found = found(lab, node)?;
     let subnets = objects::subnets(lab)?;
     let own = subnets.get(node).context("a node without subnets")?;
@@ -180,6 +183,13 @@ pub(crate) fn route_itself(lab: &Lab, node: &str, itself: bool) -> Result<()> {
         "{node}: {changes} rows written"
     );
     Ok(())
+}
+
+/// Its process and the lab's commands both write its rows, one at a time: else one writes what the other has just meant to, or undoes it.
+fn lock(lab: &Lab, node: &str) -> Result<std::fs::File> {
+    let file = std::fs::File::create(lab.node_dir(node).join("imitation.lock"))?;
+    file.lock()?;
+    Ok(file)
 }
 
 fn found(lab: &Lab, node: &str) -> Result<Found> {
@@ -231,7 +241,7 @@ impl<'a> Player<'a> {
             round: now(),
         };
         player.seen = player.look()?;
-        player.found.north.write(lab, node, Moment::Start)?;
+        player.write(Moment::Start)?;
         player.host(true)?;
         player.done.starts += 1;
         player.tell_done()?;
@@ -290,6 +300,7 @@ impl<'a> Player<'a> {
     }
 
     fn write(&mut self, moment: Moment) -> Result<()> {
+        let _alone = lock(self.lab, self.node)?;
         // It may have been told to route itself.
         self.found = found(self.lab, self.node)?;
         let changes = self.found.north.write(self.lab, self.node, moment)?;
