@@ -1,6 +1,6 @@
 """The last part of hack/install: a real Prometheus, set up as docs/monitoring.md says for a cluster without its operator.
 
-In: a folder to write to, the number of pods, and on standard input the page's scrape_configs; the current folder is the release's.
+In: a folder to write to, the number of pods, the situation, and on standard input the page's scrape_configs; the current folder is the release's.
 """
 import json
 import os
@@ -12,7 +12,11 @@ import time
 import urllib.parse
 import urllib.request
 
-work, pods = sys.argv[1], int(sys.argv[2])
+work, pods, situation = sys.argv[1], int(sys.argv[2]), sys.argv[3]
+# Panels without data: no route is refused, and beside OVN-Kubernetes no frr-agent is scraped.
+expected = ["Not imported, by reason"]
+if situation == "beside":
+    expected += ["Sessions", "Prefixes", "Behind the objects", "Reloads", "Time of a reload", "Conflicts"]
 overlay = "manifests/overlays/monitoring"
 
 
@@ -63,4 +67,5 @@ with open(f"{overlay}/dashboard.json") as file:
     panels = [panel for panel in json.load(file)["panels"] if panel.get("targets")]
 empty = [panel["title"] for panel in panels if not any(query(target["expr"]) for target in panel["targets"])]
 print(f"{len(panels) - len(empty)} of {len(panels)} panels have data; none: {empty}")
-sys.exit(len(empty) == len(panels))
+if empty != expected:
+    sys.exit(f"expected without data: {expected}")
