@@ -56,10 +56,11 @@ with open(f"{work}/prometheus.log", "w") as log:
     subprocess.Popen(["prometheus", "--config.file=prometheus.yaml", "--storage.tsdb.path=series"], cwd=work, stdout=log, stderr=log)
 # Rates need some samples.
 time.sleep(30)
-for _ in range(60):
+for _ in range(24):
     if not (wrong := complaint()):
         break
-    time.sleep(2)
+    print(f"waiting: {wrong}", flush=True)
+    time.sleep(5)
 else:
     sys.exit(wrong)
 
