@@ -83,7 +83,7 @@ impl Feature {
             Self::Services => ends
                 .iter()
                 .try_for_each(|ends| service_rows(lab, ends, exists)),
-            Self::NetworkPolicy if is_real => set_objects(lab, &[policy_object(lab)], exists),
+            Self::NetworkPolicy if is_real => set_objects(lab, &[policy_object(lab, &[])], exists),
             Self::NetworkPolicy => ends
                 .iter()
                 .try_for_each(|ends| policy_rows(lab, ends, exists)),
@@ -232,7 +232,9 @@ fn by_gateway_router(
     player::keep_flows(lab, node, &flows, exist)
 }
 
-fn policy_object(lab: &Lab) -> Value {
+/// It lets in the client's pod at these ports (none: at every port), and the outside host at `LOCAL_PORT`.
+pub(super) fn policy_object(lab: &Lab, ports: &[u16]) -> Value {
+    let ports: Vec<Value> = ports.iter().map(|port| json!({"port": port})).collect();
     let outside = lab.values.outside_addresses().into_iter();
     let blocks: Vec<Value> = outside
         .map(|ip| json!({"ipBlock": {"cidr": IpNet::from(ip)}}))
@@ -240,7 +242,7 @@ fn policy_object(lab: &Lab) -> Value {
     json!({
         "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "clients"},
         "spec": {"podSelector": {"matchLabels": {"role": "server"}},
-            "ingress": [{"from": [{"podSelector": {"matchLabels": {"role": "client"}}}]},
+            "ingress": [{"from": [{"podSelector": {"matchLabels": {"role": "client"}}}], "ports": ports},
                 {"from": blocks, "ports": [{"port": LOCAL_PORT}]}]},
     })
 }

@@ -6,9 +6,11 @@ use std::net::SocketAddr;
 
 use anyhow::{Context, Result, bail};
 use ipnet::IpNet;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::features::{CLUSTER_NODE_PORT, Feature, LOCAL_NODE_PORT, service_objects};
+use super::features::{
+    CLUSTER_NODE_PORT, Feature, LOCAL_NODE_PORT, policy_object, service_objects,
+};
 use super::paths::{self, End, Ends, LOCAL_PORT, Path};
 use super::{Form, hold};
 use crate::apiserver::{kubectl, set_objects};
@@ -33,7 +35,7 @@ pub(super) fn check(lab: &Lab, network: &Members, form: Form) -> Result<()> {
         ),
         (
             Feature::NetworkPolicy,
-            vec![policy(lab)],
+            vec![policy_object(lab, &[echo::PORT])],
             of_policy(lab, &ends, form)?,
         ),
     ] {
@@ -82,20 +84,6 @@ fn of_services(lab: &Lab, ends: &Ends) -> Result<Vec<Path>> {
         ]);
     }
     Ok(paths)
-}
-
-/// It lets in the other pod at one port, and the outside host at the other.
-fn policy(lab: &Lab) -> Value {
-    let outside = lab.values.outside_addresses().into_iter();
-    let blocks: Vec<Value> = outside
-        .map(|ip| json!({"ipBlock": {"cidr": IpNet::from(ip)}}))
-        .collect();
-    json!({
-        "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "clients"},
-        "spec": {"podSelector": {"matchLabels": {"role": "server"}}, "ingress": [
-            {"from": [{"podSelector": {"matchLabels": {"role": "client"}}}], "ports": [{"port": echo::PORT}]},
-            {"from": blocks, "ports": [{"port": LOCAL_PORT}]}]},
-    })
 }
 
 fn of_policy(lab: &Lab, ends: &Ends, form: Form) -> Result<Vec<Path>> {
