@@ -32,6 +32,7 @@ pub fn empty_world(settings: &Settings) -> World {
                 }),
             },
             resilient: managed.profile == Profile::Resilient,
+            bfd_interval: managed.bfd_interval,
             password_secret: managed.password_secret.clone(),
         }),
         beside: settings.ovn.topology == OvnTopology::Adopt,

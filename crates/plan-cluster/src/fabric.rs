@@ -361,10 +361,11 @@ fn bfd_profiles(settings: &FabricSettings) -> Vec<BfdProfile> {
     if !settings.resilient {
         return Vec::new();
     }
+    let interval = settings.bfd_interval.unwrap_or(BFD_INTERVAL);
     vec![BfdProfile {
         name: BFD_PROFILE.to_owned(),
-        receive_interval: Some(BFD_INTERVAL),
-        transmit_interval: Some(BFD_INTERVAL),
+        receive_interval: Some(interval),
+        transmit_interval: Some(interval),
         // FRR's own default, three, is left out: FRR does not show it, so each reload would set it again.
         detect_multiplier: None,
         ..BfdProfile::default()

@@ -57,6 +57,7 @@ pub(crate) fn mk_world() -> World {
             namespace: "frr-k8s-system".to_owned(),
             topology: FabricTopology::FullMesh,
             resilient: true,
+            bfd_interval: None,
             password_secret: None,
         }),
         frr_namespace: "frr-k8s-system".to_owned(),

@@ -49,6 +49,8 @@ pub struct FabricSettings {
     pub topology: FabricTopology,
     /// `profile = resilient`: timers of 9, 3 and 2 seconds, BFD and graceful restart; otherwise bare sessions.
     pub resilient: bool,
+    /// `bfd-interval` in milliseconds; `None` keeps the default.
+    pub bfd_interval: Option<u32>,
     /// `password-secret`, in the same namespace.
     pub password_secret: Option<String>,
 }

@@ -228,6 +228,9 @@ fn fabric(managed: &Managed, text: &mut String) {
         managed.frr_namespace,
         secret.unwrap_or_default()
     );
+    if let Some(interval) = managed.bfd_interval {
+        let _ = writeln!(text, "bfd-interval = {interval}");
+    }
 }
 
 #[cfg(test)]

@@ -147,6 +147,8 @@ pub struct Managed {
     pub frr_namespace: String,
     /// `profile`.
     pub profile: Profile,
+    /// `bfd-interval` in milliseconds; `None` keeps the fabric's default.
+    pub bfd_interval: Option<u32>,
     /// `password-secret`: name of a Secret (type `kubernetes.io/basic-auth`) in `frr-namespace`; the sessions' password.
     pub password_secret: Option<String>,
 }

@@ -265,6 +265,7 @@ fn cluster_of(
                 namespace: "frr-k8s-system".to_owned(),
                 topology,
                 resilient: true,
+                bfd_interval: None,
                 password_secret: None,
             }),
             frr_namespace: "frr-k8s-system".to_owned(),

@@ -82,6 +82,15 @@ fn resilient_sessions_have_bfd_and_graceful_restart_and_every_object_defines_the
 }
 
 #[test]
+fn the_bfd_profile_uses_the_configured_interval() {
+    let mut world = mk_world();
+    world.fabric.as_mut().unwrap().bfd_interval = Some(2000);
+    let profile = &plan(&world).base.unwrap().bfd_profiles[0];
+    let intervals = (profile.receive_interval, profile.transmit_interval);
+    assert_eq!(intervals, (Some(2000), Some(2000)));
+}
+
+#[test]
 fn a_node_without_address_or_with_anothers_is_left_out_by_name() {
     let mut world = mk_world();
     let mut none = mk_node("n4", "172.30.0.4", Some(9), None);

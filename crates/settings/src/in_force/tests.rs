@@ -270,6 +270,7 @@ fn what_is_in_force_is_read_as_it_was_written() {
             "{}profile = \"compat\"\npassword-secret = \"bgp\"\nfrr-namespace = \"x\"\n",
             RUNNING.replace("full-mesh", "route-reflector")
         ),
+        format!("{RUNNING}bfd-interval = 2000\n"),
         RUNNING.replace("full-mesh", "auto"),
         format!(
             "{}auto-reflectors-above = 5\nauto-full-mesh-below = 4\n",
@@ -293,4 +294,17 @@ fn what_is_in_force_is_read_as_it_was_written() {
             .to_string()
             .contains("NAD.toml: [default] transport")
     );
+}
+
+#[test]
+fn bfd_interval_is_checked_and_stored_only_if_set() {
+    assert!(!read(RUNNING).network_in_force().contains("bfd-interval"));
+    let file = |value: &str| format!("{RUNNING}bfd-interval = {value}\n");
+    assert_eq!(read(&file("2000")).managed.bfd_interval, Some(2000));
+    for value in ["9", "60001", "-1", "250ms"] {
+        let error = Settings::of_network_in_force("file", &file(value)).unwrap_err();
+        for part in ["bfd-interval", value, "10 to 60000"] {
+            assert!(error.to_string().contains(part), "{error}");
+        }
+    }
 }

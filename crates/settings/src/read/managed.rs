@@ -56,6 +56,7 @@ impl Keys<'_> {
                 ],
             )?
             .unwrap_or(Profile::Resilient);
+        let bfd_interval = bfd_interval(&mut self.0)?;
         let password_secret = self.0.text(SECTION, "password-secret")?;
         if let Some(name) = password_secret.as_deref().filter(|n| !is_dns_subdomain(n)) {
             let why = "invalid password-secret: allowed is the name of a Secret (lower-case letters, digits, dashes, dots; at most 253)";
@@ -72,8 +73,23 @@ impl Keys<'_> {
             asn,
             frr_namespace,
             profile,
+            bfd_interval,
             password_secret,
         })
+    }
+}
+
+/// The range is the one that FRR and the FRRConfiguration schema accept.
+fn bfd_interval(r: &mut Reader<'_>) -> Result<Option<u32>, SettingsError> {
+    const SECTION: &str = "bgp-managed";
+    const KEY: &str = "bfd-interval";
+    const ALLOWED: &str = "milliseconds from 10 to 60000";
+    match r.value::<u32>(SECTION, KEY, ALLOWED)? {
+        Some(interval) if !(10..=60_000).contains(&interval) => {
+            let why = format!("out of range; allowed: {ALLOWED}");
+            Err(r.wrong(SECTION, KEY, &interval.to_string(), &why))
+        }
+        interval => Ok(interval),
     }
 }
 
