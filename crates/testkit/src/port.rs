@@ -3,6 +3,8 @@
 //! Not here: servers in the test's own process, which bind port 0.
 
 use std::net::TcpListener;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixListener};
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// Below `net.ipv4.ip_local_port_range` as Linux sets it: from that range the kernel takes the port of each connection,
@@ -25,16 +27,28 @@ pub fn free() -> u16 {
         let given = GIVEN.fetch_add(1, Ordering::Relaxed);
         let offset = begin.wrapping_add(given) % u32::from(COUNT);
         let port = FIRST + u16::try_from(offset).unwrap();
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
+        if TcpListener::bind(("127.0.0.1", port)).is_ok() && reserve(port) {
             return port;
         }
     }
     panic!("each port of {FIRST} to {} is taken", FIRST + COUNT - 1);
 }
 
+/// Reserves a port until this process exits, so that another test process does not take it before the server listens,
+/// or while the server is stopped. Returns false if it is already reserved.
+fn reserve(port: u16) -> bool {
+    let name = SocketAddr::from_abstract_name(format!("noverlay-test-port-{port}")).unwrap();
+    UnixListener::bind_addr(&name).map(std::mem::forget).is_ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_port_stays_reserved_although_no_server_listens() {
+        assert!(!reserve(free()));
+    }
 
     #[test]
     fn a_port_is_given_once_below_those_of_clients_and_not_where_somebody_listens() {

@@ -19,7 +19,6 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use nix::sched::{CloneFlags, setns};
@@ -53,8 +52,6 @@ pub fn absent(tools: &[&str]) -> bool {
 }
 
 static NEXT: AtomicU32 = AtomicU32::new(0);
-/// `ip netns add` makes its folder a shared mount when it is the first; two of them at once disturb each other.
-static ADDING: Mutex<()> = Mutex::new(());
 
 struct Namespace {
     name: String,
@@ -64,7 +61,10 @@ impl Namespace {
     fn add() -> Self {
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let name = format!("nvl-ns-{}-{number}", std::process::id());
-        let adding = ADDING.lock().unwrap_or_else(PoisonError::into_inner);
+        // The first `ip netns add` makes /run/netns a shared mount, and two that do so at once disturb each other.
+        // Each test is a process, so the lock is on a directory.
+        let adding = File::open("/run").expect("/run can be opened");
+        adding.lock().expect("/run can be locked");
         run(Command::new("ip").args(["netns", "add", &name]));
         drop(adding);
         Self { name }

@@ -185,9 +185,15 @@ fn in_vm(test: &str, options: &[&str]) {
         .output()
         .unwrap();
     // Marked, so that nobody counts its result beside ours.
-    for line in String::from_utf8_lossy(&done.stdout).lines() {
+    let output = String::from_utf8_lossy(&done.stdout);
+    for line in output.lines() {
         println!("vm: {line}");
     }
     let status = done.status;
     assert!(status.success(), "{test} in the virtual machine: {status}");
+    // A name that matches no test also exits with status 0.
+    assert!(
+        output.contains("test result: ok. 1 passed;"),
+        "the virtual machine did not run exactly one test named {test}"
+    );
 }

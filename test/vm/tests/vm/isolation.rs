@@ -175,7 +175,7 @@ fn originates(frr: &Frr) {
 #[test]
 fn a_vrf_takes_over_its_own_networks_pod_subnets_and_in_loose_mode_no_others() {
     vm_tests::with_vrf(
-        "a_vrf_takes_over_its_own_networks_pod_subnets_and_in_loose_mode_no_others",
+        "isolation::a_vrf_takes_over_its_own_networks_pod_subnets_and_in_loose_mode_no_others",
         || {
             let missing = frr_tests::missing();
             if !missing.is_empty() {

@@ -210,7 +210,7 @@ async fn events_and_routes(a: &Frr, b: &Frr) {
 #[test]
 fn routes_that_bgp_learns_in_a_vrf_are_those_of_its_network_alone() {
     vm_tests::with_vrf(
-        "routes_that_bgp_learns_in_a_vrf_are_those_of_its_network_alone",
+        "vrf::routes_that_bgp_learns_in_a_vrf_are_those_of_its_network_alone",
         || {
             let missing = frr_tests::missing();
             if !missing.is_empty() {

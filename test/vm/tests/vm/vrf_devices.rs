@@ -214,7 +214,7 @@ async fn an_administrators_vrf(is_up: bool) {
 #[test]
 fn a_vrf_is_made_kept_and_removed_and_what_is_others_stays() {
     with_vrf(
-        "a_vrf_is_made_kept_and_removed_and_what_is_others_stays",
+        "vrf_devices::a_vrf_is_made_kept_and_removed_and_what_is_others_stays",
         || {
             in_namespace(one_life);
             in_namespace(|| an_administrators_vrf(true));

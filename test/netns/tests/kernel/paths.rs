@@ -401,7 +401,7 @@ fn where_no_echo_request_may_be_sent_the_reason_is_told_and_nothing_else() {
             .arg(own)
             .args([
                 "--exact",
-                "where_no_echo_request_may_be_sent_the_reason_is_told_and_nothing_else",
+                "paths::where_no_echo_request_may_be_sent_the_reason_is_told_and_nothing_else",
                 "--nocapture",
             ])
             .env(WITHOUT_RIGHT, "1"));

@@ -94,7 +94,7 @@ async fn written_once_and_read_once() {
 #[test]
 fn a_host_without_ipv6_has_its_management_port_and_each_route_once() {
     vm_tests::without_ipv6(
-        "a_host_without_ipv6_has_its_management_port_and_each_route_once",
+        "ipv6_off::a_host_without_ipv6_has_its_management_port_and_each_route_once",
         || in_namespace(written_once_and_read_once),
     );
 }

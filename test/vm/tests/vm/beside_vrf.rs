@@ -184,7 +184,7 @@ fn without(ruleset: &Ruleset, words: &str) -> Ruleset {
 #[test]
 fn pods_of_a_vrf_see_each_others_addresses_and_outsiders_reach_none() {
     with_vrf(
-        "pods_of_a_vrf_see_each_others_addresses_and_outsiders_reach_none",
+        "beside_vrf::pods_of_a_vrf_see_each_others_addresses_and_outsiders_reach_none",
         || {
             in_namespace(packets);
         },

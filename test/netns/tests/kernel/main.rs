@@ -1,0 +1,12 @@
+//! Tests against the kernel and Open vSwitch, in network namespaces, linked as one program.
+
+mod beside;
+mod dump;
+mod events;
+mod filter;
+mod flows;
+mod paths;
+mod routes;
+mod steering;
+mod watch;
+mod write;

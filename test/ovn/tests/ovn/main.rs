@@ -1,0 +1,16 @@
+//! Tests against real OVN databases and ovn-northd, linked as one program.
+
+mod beside;
+mod beside_users;
+mod cuts;
+mod egress;
+mod following;
+mod global;
+mod imports;
+mod layer2;
+mod northd;
+mod repair;
+mod services;
+mod south;
+mod switch;
+mod topology;
