@@ -34,9 +34,26 @@ fn a_thousand_neighbors_and_a_hundred_changes_a_second_disturb_no_session() {
     fixture.peer_with("", "");
     let since = fixture.both_up();
     fixture.state_says("lastReloadResult", "success", LIMIT);
-    a_hundred_changes_a_second_for_a_minute_are_a_few_reloads(&fixture);
+    let (taken, reloads) = changes_are_batched_into_reloads(&fixture, 6000);
+    // A busy machine takes fewer: ten a second are many times what is reloaded.
+    assert!(taken > 600, "{taken}: this was no load");
+    assert!(reloads >= 3.0, "{reloads} reloads in a minute of changes");
     fixture.far_is_undisturbed(since);
     a_thousand_neighbors_are_loaded_and_reported(&fixture);
+    fixture.far_is_undisturbed(since);
+}
+
+#[test]
+fn a_burst_of_changes_ends_in_the_last_state_and_disturbs_no_session() {
+    if lacks_tools() {
+        return;
+    }
+    let mut fixture = Fixture::start("");
+    fixture.start_agent();
+    fixture.peer_with("", "");
+    let since = fixture.both_up();
+    fixture.state_says("lastReloadResult", "success", LIMIT);
+    changes_are_batched_into_reloads(&fixture, 500);
     fixture.far_is_undisturbed(since);
 }
 
@@ -89,26 +106,24 @@ async fn churn(kubeconfig: &Path, count: u32) -> u32 {
     taken
 }
 
-fn a_hundred_changes_a_second_for_a_minute_are_a_few_reloads(fixture: &Fixture) {
-    const CHANGES: u32 = 6000;
+/// Returns how many changes the API server accepted, and the reloads during that time.
+fn changes_are_batched_into_reloads(fixture: &Fixture, changes: u32) -> (u32, f64) {
     let before = fixture.metric("noverlay_frr_reloads_total", "");
     let begun = Instant::now();
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let taken = runtime.block_on(churn(&fixture.api.kubeconfig("admin"), CHANGES));
+    let taken = runtime.block_on(churn(&fixture.api.kubeconfig("admin"), changes));
     let seconds = begun.elapsed().as_secs_f64();
     let reloads = fixture.metric("noverlay_frr_reloads_total", "") - before;
     println!(
-        "{taken} of {CHANGES} changes taken by the API server, {:.0} a second, {reloads} reloads",
+        "{taken} of {changes} changes taken by the API server, {:.0} a second, {reloads} reloads",
         f64::from(taken) / seconds
     );
-    // A busy machine takes fewer: ten a second are many times what is reloaded.
-    assert!(taken * 10 > CHANGES, "{taken}: this was no load");
     // One each 3 s and its own time, never one for each change.
     assert!(
-        reloads >= 3.0 && reloads <= seconds / 3.0 + 2.0,
+        reloads <= seconds / 3.0 + 2.0,
         "{reloads} reloads in {seconds} s"
     );
-    let wanted: Vec<String> = (CHANGES - 50..CHANGES)
+    let wanted: Vec<String> = (changes - 50..changes)
         .map(|number| format!("network 10.90.{}.0/24", number % 250))
         .collect();
     until(
@@ -151,6 +166,7 @@ fn a_hundred_changes_a_second_for_a_minute_are_a_few_reloads(fixture: &Fixture) 
             Err(left.to_string())
         }
     });
+    (taken, reloads)
 }
 
 fn a_thousand_neighbors_are_loaded_and_reported(fixture: &Fixture) {

@@ -368,6 +368,38 @@ async fn after_random_changes_and_faults_the_objects_are_those_of_a_fresh_manage
     a_fresh_one_writes_nothing(&api).await;
 }
 
+/// The short form of the test above: a fixed number of changes around each kind of fault.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn objects_converge_after_a_short_run_of_changes_and_faults() {
+    let Some(tools) = tools() else { return };
+    let mut rng = Rng::of_this_run();
+    let mut api = ApiServer::start(tools);
+    for n in 0..4 {
+        api.apply(&format!(
+            "apiVersion: v1\nkind: Namespace\nmetadata: {{name: space{n}}}\n"
+        ));
+    }
+    let mut managers = [Daemon::managed(&api, "a"), Daemon::managed(&api, "b")];
+    for kind in 0..FAULTS {
+        let client = kube_edge::connect(Some(&api.kubeconfig("admin")))
+            .await
+            .unwrap();
+        for _ in 0..40 {
+            change(&client, &mut rng).await;
+        }
+        fault((kind, false), (&mut api, &mut managers), &mut rng).await;
+    }
+    until("the planners have nothing left to write", 120, || {
+        let planned = planned_writes(&api);
+        planned.is_empty().then_some(()).ok_or(planned.join("\n"))
+    });
+    assert!(
+        GRANTED.load(Ordering::Relaxed) > 40,
+        "few changes were accepted"
+    );
+    assert!(!written(&api).is_empty(), "the managers wrote nothing");
+}
+
 async fn a_fresh_one_writes_nothing(api: &ApiServer) {
     let before = written(api);
     let fresh = Daemon::start(api, "fresh", &api.kubeconfig("cluster-manager"), MANAGED);
