@@ -322,8 +322,10 @@ fn spawn(namespace: &str, dir: &Path) -> io::Result<Child> {
 /// Each daemon is started again when it ends, as watchfrr does, unless it is held.
 fn script(dir: &Path) -> String {
     let dir = dir.display();
+    // Since FRR 9, mgmtd configures zebra. It has no options for its sockets and state, so each FRR gets private directories.
+    let has_mgmtd = Path::new(LIB).join("mgmtd").exists();
     let daemon = |name: &str| {
-        let more = if name == "bfdd" {
+        let more = if name == "bfdd" && !has_mgmtd {
             format!(" --bfdctl {dir}/bfdd.sock")
         } else {
             String::new()
@@ -333,8 +335,19 @@ fn script(dir: &Path) -> String {
         )
     };
     let [zebra, bgpd, bfdd] = DAEMONS.map(daemon);
+    let mgmtd = if has_mgmtd {
+        format!(
+            "for state in /run/frr /var/lib/frr; do mount --mkdir -t tmpfs frr $state && chown frr:frr $state || exit; done\n\
+             {}\nwhile ! test -S {dir}/mgmtd.vty; do sleep 0.05; done\n",
+            daemon("mgmtd")
+        )
+    } else {
+        String::new()
+    };
     // Without zebra's socket the others would wait seconds before they try again.
-    format!("{zebra}\nwhile ! test -S {dir}/zserv.api; do sleep 0.05; done\n{bgpd}\n{bfdd}\nwait\n")
+    format!(
+        "{mgmtd}{zebra}\nwhile ! test -S {dir}/zserv.api; do sleep 0.05; done\n{bgpd}\n{bfdd}\nwait\n"
+    )
 }
 
 fn delete_namespace(namespace: &str) {

@@ -20,6 +20,7 @@ pub(crate) fn up(lab: &Lab, node: &Node) -> Result<()> {
     link::up(lab, node).with_context(|| format!("namespace and link of {}", node.name))?;
     ovs::up_switch(lab, node).with_context(|| format!("Open vSwitch of {}", node.name))?;
     link::address(lab, node).with_context(|| format!("address of {}", node.name))?;
+    link::no_internal_port_offload(lab, &node.name)?;
     frr::up(lab, node).with_context(|| format!("FRR of {}", node.name))?;
     ovs::up_ovn(lab, node).with_context(|| format!("OVN of {}", node.name))
 }

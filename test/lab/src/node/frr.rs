@@ -19,6 +19,15 @@ pub(crate) const RELOAD_TOOL: &str = "/usr/lib/frr/frr-reload.py";
 /// The daemons of a node.
 pub(crate) const DAEMONS: [&str; 4] = ["zebra", "bgpd", "bfdd", "staticd"];
 
+/// Since FRR 9, mgmtd configures zebra and staticd.
+fn has_mgmtd() -> bool {
+    Path::new(PROGRAMS).join("mgmtd").exists()
+}
+
+/// Binds the directories `run` and `lib` in `$0` over those that FRR's daemons share, and runs the other arguments.
+/// mgmtd has no options for its sockets and state. `ip netns exec` provides the mount namespace.
+const PRIVATE_STATE: &str = r#"mkdir -p /run/frr && mount --bind "$0/run" /run/frr && mount --bind "$0/lib" /var/lib/frr && exec "$@""#;
+
 /// Starts the four daemons and waits for their sockets.
 pub(crate) fn up(lab: &Lab, node: &Node) -> Result<()> {
     let dir = lab.frr_dir(&node.name);
@@ -29,6 +38,13 @@ pub(crate) fn up(lab: &Lab, node: &Node) -> Result<()> {
     let group = Group::from_name("frr")?.context("no group frr")?;
     chown(&dir, Some(user.uid), Some(group.gid))?;
     chown(&dir.join("vtysh.conf"), Some(user.uid), Some(group.gid))?;
+    if has_mgmtd() {
+        for state in [dir.join("run"), dir.join("lib")] {
+            std::fs::create_dir_all(&state)?;
+            chown(&state, Some(user.uid), Some(group.gid))?;
+        }
+        process::start(lab, daemon(lab, node, "mgmtd"), 0)?;
+    }
     process::start(lab, daemon(lab, node, "zebra"), 0)?;
     let rest = ["bgpd", "bfdd", "staticd"];
     for started in each(&rest, |name| {
@@ -50,14 +66,21 @@ fn daemon(lab: &Lab, node: &Node, name: &str) -> Start {
     let file = |name: String| text(&dir.join(name));
     let pidfile = dir.join(format!("{name}.pid"));
     let log = dir.join(format!("{name}.log"));
-    let mut argv = vec![format!("{PROGRAMS}/{name}")];
+    let mut argv = Vec::new();
+    if has_mgmtd() {
+        argv.extend(["sh", "-c", PRIVATE_STATE, &text(&dir)].map(str::to_owned));
+    }
+    argv.push(format!("{PROGRAMS}/{name}"));
     argv.extend(["-d", "-u", "frr", "-g", "frr", "-P", "0"].map(str::to_owned));
     argv.extend(["--vty_socket".to_owned(), text(&dir)]);
     argv.extend(["-i".to_owned(), text(&pidfile)]);
     argv.extend(["-z".to_owned(), file("zserv.api".to_owned())]);
     argv.extend(["--log".to_owned(), format!("file:{}", text(&log))]);
     match name {
-        "bfdd" => argv.extend(["--bfdctl".to_owned(), file("bfdd.sock".to_owned())]),
+        // FRR 10.2 removed this option; before that, the private /run/frr holds the socket.
+        "bfdd" if !has_mgmtd() => {
+            argv.extend(["--bfdctl".to_owned(), file("bfdd.sock".to_owned())])
+        }
         "bgpd" => argv.extend(["-p".to_owned(), "179".to_owned()]),
         _ => {}
     }

@@ -227,6 +227,25 @@ pub(crate) fn no_offload(namespace: &str, device: &str) -> Result<()> {
         .map(drop)
 }
 
+/// Turns off checksum offload on the internal ports of a node's userspace datapath. Open vSwitch 3.5 leaves it on, and
+/// then the host's TCP and UDP packets leave with unfinished checksums.
+pub(crate) fn no_internal_port_offload(lab: &Lab, node: &str) -> Result<()> {
+    let namespace = lab.namespace(node);
+    let taps = tool("ip")
+        .args(["-n", &namespace])
+        .words("-brief link show type tun")
+        .run()?;
+    taps.lines()
+        .filter_map(|line| line.split_whitespace().next())
+        .try_for_each(|tap| {
+            tool("ethtool")
+                .args(["-K", tap, "tx", "off"])
+                .inside(&namespace)
+                .run()
+                .map(drop)
+        })
+}
+
 /// Several `ip` commands in one namespace, the first that fails ends it.
 pub(crate) fn batch(namespace: &str, lines: &str) -> Result<()> {
     let lines: Vec<&str> = lines.lines().map(str::trim).collect();
