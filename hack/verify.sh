@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # The gate of every commit: format, lints, documentation. hack/test calls it; generated files, arrows between packages
 # and the like are tests of package xtask.
-# Usage: hack/verify.sh [--alone] [--deny]
+# Usage: hack/verify.sh [--alone] [--deny] [--no-doc]
+#   --no-doc  skips rustdoc
 #   --alone  also checks each package by itself: what it uses is in its own manifest
 #   --deny   also checks licences, sources, doubled packages and known vulnerabilities of dependencies; needs
 #            cargo-deny (`hack/tools --for-tests` installs it); without --deny this is done where cargo-deny is found
@@ -9,12 +10,13 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-${NOVERLAY_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/noverlay}/target}"
 step() { printf '==> verify: %s\n' "$*"; }
-alone='' deny=''
+alone='' deny='' doc=1
 for option in "$@"; do
   case $option in
   --alone) alone=1 ;;
   --deny) deny=1 ;;
-  *) echo "hack/verify.sh: unknown option $option; allowed: --alone --deny" >&2; exit 2 ;;
+  --no-doc) doc='' ;;
+  *) echo "hack/verify.sh: unknown option $option; allowed: --alone --deny --no-doc" >&2; exit 2 ;;
   esac
 done
 
@@ -25,8 +27,10 @@ step "format"
 cargo fmt --all --check
 step "lints (clippy, warnings are errors)"
 CLIPPY_CONF_DIR="$PWD/hack" cargo clippy --quiet --locked --workspace --all-targets --features "$features" -- -D warnings
-step "documentation (warnings are errors)"
-RUSTDOCFLAGS="-D warnings" cargo doc --quiet --locked --workspace --features "$features" --no-deps --document-private-items
+if [ -n "$doc" ]; then
+  step "documentation (warnings are errors)"
+  RUSTDOCFLAGS="-D warnings" cargo doc --quiet --locked --workspace --features "$features" --no-deps --document-private-items
+fi
 if [ -n "$alone" ]; then
   step "each package by itself"
   for manifest in crates/*/Cargo.toml cmd/*/Cargo.toml; do

@@ -1,0 +1,59 @@
+"""Questions to Git about the checkout."""
+
+import subprocess
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from . import ledger
+from .ledger import Entry, History
+from .tiers import UsageError
+
+
+def git(checkout: Path, *arguments: str) -> str | None:
+    """Git's output, or None if it fails."""
+    command = ["git", "-c", f"safe.directory={checkout}", "-C", str(checkout), *arguments]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    return done.stdout if done.returncode == 0 else None
+
+
+def _paths(checkout: Path, *arguments: str) -> list[str]:
+    output = git(checkout, *arguments)
+    if output is None:
+        raise UsageError(f"git {' '.join(arguments)} failed in {checkout}; run this in a Git clone")
+    return [path for path in output.split("\0") if path]
+
+
+def files(checkout: Path) -> list[str]:
+    """Tracked files, and untracked ones that are not ignored."""
+    paths = _paths(checkout, "ls-files", "-z", "--cached", "--others", "--exclude-standard")
+    return [path for path in paths if (checkout / path).is_file()]
+
+
+def changed_since(checkout: Path, commit: str) -> list[str]:
+    """Paths that differ from a commit, committed or not, apart from the ledger."""
+    paths = _paths(checkout, "diff", "-z", "--name-only", "--no-renames", commit, "--")
+    paths += _paths(checkout, "ls-files", "-z", "--others", "--exclude-standard")
+    return [path for path in paths if path != ledger.FILE]
+
+
+def clean_commit(checkout: Path) -> str | None:
+    """The commit that the checkout is identical to, if there is one."""
+    head = git(checkout, "rev-parse", "--short=10", "HEAD")
+    return head.strip() if head and not changed_since(checkout, "HEAD") else None
+
+
+def histories(
+    checkout: Path, shards: Sequence[str], entries: Mapping[str, Entry]
+) -> dict[str, History]:
+    """A shard without a usable record is compared with the newest record of any shard."""
+    ages = {}
+    for commit in {entry.commit for entry in entries.values()}:
+        if count := git(checkout, "rev-list", "--count", f"{commit}..HEAD", "--"):
+            ages[commit] = int(count)
+    newest = min(ages, key=ages.__getitem__, default="HEAD")
+    result = {}
+    for shard in shards:
+        commit = entries[shard].commit if shard in entries else ""
+        base = commit if commit in ages else newest
+        result[shard] = History(ages.get(commit), changed_since(checkout, base))
+    return result

@@ -1,0 +1,101 @@
+"""Reads hack/tiers.toml and decides which tier each test belongs to. No I/O."""
+
+import tomllib
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
+from typing import Any, NamedTuple
+
+
+class UsageError(Exception):
+    """A mistake in the arguments or in a file of the test runner."""
+
+
+class Test(NamedTuple):
+    """A test as cargo-nextest names it."""
+
+    binary: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.binary} {self.name}"
+
+    def matches(self, patterns: Iterable[str]) -> bool:
+        return any(fnmatchcase(str(self), pattern) for pattern in patterns)
+
+
+@dataclass(frozen=True)
+class Group:
+    """A stage of the gate, or a shard. The keys are documented in hack/tiers.toml."""
+
+    name: str
+    about: str
+    tests: Sequence[str] = ()
+    repeats: Sequence[str] = ()
+    commands: Sequence[str] = ()
+    prepare: Sequence[str] = ()
+    wrapper: str = ""
+    slots: int = 1
+    paths: Sequence[str] = ()
+    known: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Tiers:
+    """The first stage of the gate is all that --quick runs."""
+
+    gate: Sequence[Group]
+    shards: Sequence[Group]
+
+    def shard(self, name: str) -> Group:
+        for shard in self.shards:
+            if shard.name == name:
+                return shard
+        allowed = ", ".join(shard.name for shard in self.shards)
+        raise UsageError(f"unknown shard {name!r}; allowed: {allowed}")
+
+
+def parse(text: str) -> Tiers:
+    def groups(tables: Mapping[str, Any]) -> list[Group]:
+        return [Group(name=name, **keys) for name, keys in tables.items()]
+
+    try:
+        data = tomllib.loads(text)
+        return Tiers(groups(data["gate"]), groups(data["shard"]))
+    except (tomllib.TOMLDecodeError, KeyError, TypeError) as error:
+        raise UsageError(f"hack/tiers.toml: {error}") from error
+
+
+def assign(tiers: Tiers, tests: Sequence[Test]) -> tuple[dict[str, list[Test]], list[str]]:
+    """Returns the tests of each group, and the problems: tests without a tier, unused patterns.
+
+    A test belongs to the first shard that matches it, or else to the first stage of the gate.
+    """
+    groups = [*tiers.shards, *tiers.gate]
+    members: dict[str, list[Test]] = {group.name: [] for group in groups}
+    problems = []
+    for test in tests:
+        owner = next((group for group in groups if test.matches(group.tests)), None)
+        if owner is None:
+            problems.append(f"test '{test}' belongs to no tier; add it to hack/tiers.toml")
+        else:
+            members[owner.name].append(test)
+    for group in groups:
+        own = members[group.name]
+        own += [test for test in tests if test.matches(group.repeats) and test not in own]
+        for pattern in [*group.tests, *group.repeats, *group.known]:
+            if not any(test.matches([pattern]) for test in own):
+                problems.append(f"hack/tiers.toml: {group.name}: '{pattern}' selects no test")
+    return members, problems
+
+
+def filterset(chosen: Sequence[Test], tests: Sequence[Test]) -> str:
+    """The cargo-nextest expression that selects exactly the chosen ones among all tests."""
+    terms = []
+    for binary in sorted({test.binary for test in chosen}):
+        names = [test.name for test in chosen if test.binary == binary]
+        term = f"binary_id(={binary})"
+        if len(names) < sum(test.binary == binary for test in tests):
+            term += " & (" + " | ".join(f"test(={name})" for name in names) + ")"
+        terms.append(f"({term})")
+    return " | ".join(terms)
