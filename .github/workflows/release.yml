@@ -5,7 +5,12 @@ on:
 permissions:
   contents: read
 jobs:
+  gate:
+    uses: ./.github/workflows/ci.yml
+  shards:
+    uses: ./.github/workflows/shards.yml
   build:
+    needs: [gate, shards]
     runs-on: ubuntu-24.04
     # The images have Debian 12's packages in them.
     container:

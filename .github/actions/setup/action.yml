@@ -1,0 +1,34 @@
+name: setup
+description: Installs Go and Rust in a Debian 12 container and restores the tools and the build cache.
+runs:
+  using: composite
+  steps:
+    # hack/tools builds kube-apiserver and kubectl with Go if the cache does not have them.
+    - uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
+      with: {go-version-file: hack/tools.d/etcd/go.mod, cache: false}
+    - name: Install the Rust version of rust-toolchain.toml
+      shell: bash
+      run: |
+        curl --proto =https --tlsv1.2 -sSf https://sh.rustup.rs | sh -s -- -y --profile minimal --default-toolchain none
+        echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
+        "$HOME/.cargo/bin/rustup" toolchain install
+        git config --global --add safe.directory "$GITHUB_WORKSPACE"
+        # Incremental state would triple the size of the cache.
+        echo CARGO_INCREMENTAL=0 >> "$GITHUB_ENV"
+    - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+      with:
+        path: ~/.cache/noverlay/tools
+        key: noverlay-tools-${{ hashFiles('hack/tools', 'hack/tools.d/**') }}
+    # No restore-keys: a new lock file starts an empty cache, so it cannot grow without limit.
+    - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+      if: inputs.build-cache == 'true'
+      with:
+        path: |
+          ~/.cargo/registry
+          ~/.cache/noverlay/target/test/source
+          ~/.cache/noverlay/target/test/target/debug
+        key: noverlay-build-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml') }}
+inputs:
+  build-cache:
+    description: Whether to restore and save what hack/test builds.
+    default: 'true'

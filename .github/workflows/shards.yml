@@ -1,0 +1,38 @@
+# The long tier: one job for each shard of hack/tiers.toml. The nightly and release workflows call it.
+name: shards
+on:
+  workflow_call:
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  list:
+    runs-on: ubuntu-24.04
+    outputs:
+      shards: ${{ steps.list.outputs.shards }}
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with: {persist-credentials: false}
+      - id: list
+        run: |
+          shards=$(hack/test --list --json)
+          echo "shards=$shards" >> "$GITHUB_OUTPUT"
+  shard:
+    needs: list
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: ${{ fromJSON(needs.list.outputs.shards) }}
+    runs-on: ubuntu-24.04
+    container:
+      image: debian:12
+      options: --privileged --init
+    timeout-minutes: 90
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends git curl ca-certificates gcc g++ libc6-dev zstd
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with: {persist-credentials: false}
+      - uses: ./.github/actions/setup
+      - run: hack/test --long "$SHARD"
+        env:
+          SHARD: ${{ matrix.shard }}
