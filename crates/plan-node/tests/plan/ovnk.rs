@@ -1,5 +1,5 @@
 //! Plans beside real nodes of OVN-Kubernetes, for the same networks, Nodes and Services: what differs on purpose is listed, and argued.
-//! In: `tests/ovnk/<case>.rows`, what a node was given and what it then held; `tests/ovnk/differences.txt`; decision 0012.
+//! In: `tests/ovnk/<case>.rows`, what a node was given and what it then held; `tests/ovnk/differences.txt`; `docs/compatibility.md`.
 //! Out: a failed test that names each difference that is not listed, and each line of the list that is not true.
 //! Invariant: what is expected comes from the data files alone. Not here: how a plan is said in their notation (`ovnk::atoms`).
 //!
@@ -138,9 +138,9 @@ fn plans_hold_what_nodes_of_ovn_kubernetes_hold_but_for_what_is_listed() {
 #[test]
 fn each_reason_is_a_phrase_of_the_decision() {
     let listed = listed();
-    let decision = std::fs::read_to_string("../../docs/decisions/0012-networks-on-a-node.md");
+    let decision = std::fs::read_to_string("../../docs/compatibility.md");
     let absent = listed.reasons_that_are_not_in(&decision.unwrap());
-    assert!(absent.is_empty(), "not in 0012: {absent:#?}");
+    assert!(absent.is_empty(), "not in compatibility.md: {absent:#?}");
 }
 
 /// The comparison fails where it should.
