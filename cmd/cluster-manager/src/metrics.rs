@@ -1,5 +1,5 @@
 //! The cluster-manager's own metrics.
-//! In: what the reconciles did. Out: Prometheus series, documented in docs/operations.md.
+//! In: what the reconciles did. Out: Prometheus series, documented in docs/reference/metrics.md.
 //! Invariant: label values are from closed sets, but for names of RouteAdvertisements and ClusterUserDefinedNetworks, whose
 //! series go with them.
 //! Not here: process metrics (the registry's own).

@@ -1,5 +1,5 @@
 //! The frr-agent's own metrics.
-//! In: reloads, sessions, how far FRR is behind. Out: Prometheus series, documented in docs/operations.md.
+//! In: reloads, sessions, how far FRR is behind. Out: Prometheus series, documented in docs/reference/metrics.md.
 //! Invariant: states are FRR's own words; a session that is gone takes its series along.
 //! Not here: FRR's own counters.
 

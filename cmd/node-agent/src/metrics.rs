@@ -1,5 +1,5 @@
 //! The node-agent's own metrics.
-//! In: what the passes did. Out: Prometheus series, documented in docs/operations.md.
+//! In: what the passes did. Out: Prometheus series, documented in docs/reference/metrics.md.
 //! Invariant: label values are from closed sets, or names of objects that are there. Not here: process metrics (the registry's own).
 
 mod paths;

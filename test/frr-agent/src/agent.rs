@@ -83,7 +83,7 @@ impl Agent {
             self.get("/metrics", Duration::from_secs(5))
         });
         // One that is not there yet counts as zero, one that is never there must not.
-        let documented = include_str!("../../../docs/operations.md");
+        let documented = include_str!("../../../docs/reference/metrics.md");
         assert!(
             documented.contains(&format!("| `{name}` |")),
             "there is no metric {name}"

@@ -1,4 +1,4 @@
-//! What a scrape shows, and that docs/operations.md has a line for it.
+//! What a scrape shows, and that docs/reference/metrics.md has a line for it.
 
 use super::*;
 use prometheus::TextEncoder;
@@ -108,7 +108,7 @@ fn the_document_has_a_line_for_each_metric_and_no_other_of_this_daemon() {
     let names = families.iter().map(|family| family.name().to_owned());
     let ours: BTreeSet<String> = names.filter(|n| n.starts_with("noverlay_")).collect();
     assert_eq!(ours.len(), 11);
-    let document = include_str!("../../../../docs/operations.md");
+    let document = include_str!("../../../../docs/reference/metrics.md");
     let rows = document
         .lines()
         .filter_map(|line| line.strip_prefix("| `")?.split('`').next());

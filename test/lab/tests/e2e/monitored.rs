@@ -1,5 +1,5 @@
 //! A real Prometheus over a lab, with the shipped rules: a fault raises its alerts and no others, and they end with it.
-//! In: `manifests/overlays/monitoring`, docs/operations.md. Out: alerts, metrics and panels that are not as these say.
+//! In: `manifests/overlays/monitoring`, docs/reference/metrics.md. Out: alerts, metrics and panels that are not as these say.
 //! Invariant: only a state that lasts is judged, as `for` has it in the rules: a late scrape or a restart decides nothing.
 //! Not here: the durations of `for` (rules.test.yaml).
 #![expect(

@@ -1,4 +1,4 @@
-//! What a scrape shows of ways, and that docs/operations.md has a line for it.
+//! What a scrape shows of ways, and that docs/reference/metrics.md has a line for it.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -70,7 +70,7 @@ fn each_has_a_line_in_the_document() {
     metrics.count(Reply::Failed);
     metrics.peers.with_label_values(&["wide"]).set(1);
     metrics.bytes.with_label_values(&["n2", "ipv4"]).set(1500);
-    let document = include_str!("../../../../../docs/operations.md");
+    let document = include_str!("../../../../../docs/reference/metrics.md");
     let families = registry.gather();
     assert_eq!(families.len(), 3);
     for family in families {

@@ -1,4 +1,4 @@
-//! What the daemons really serve, against the table of docs/operations.md and the dashboard's queries.
+//! What the daemons really serve, against the table of docs/reference/metrics.md and the dashboard's queries.
 //! In: scrapes and Prometheus' answers; many series exist only under a fault. Out: a failure where name, type, unit or labels
 //! differ or a query is invalid, and what has had no sample yet. Not here: values.
 
@@ -60,7 +60,7 @@ impl Unseen {
                 assert_eq!(
                     documented.get(name),
                     Some(&served),
-                    "{name} in docs/operations.md"
+                    "{name} in docs/reference/metrics.md"
                 );
                 self.metrics.remove(name);
             }
@@ -77,7 +77,7 @@ fn labels(sample: &str) -> BTreeSet<&str> {
 
 /// Type and labels of each documented metric.
 fn documented() -> BTreeMap<&'static str, (&'static str, BTreeSet<&'static str>)> {
-    let page = include_str!("../../../../../docs/operations.md");
+    let page = include_str!("../../../../../docs/reference/metrics.md");
     let rows = page.lines().filter(|line| line.starts_with("| `noverlay_"));
     rows.map(|row| {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
