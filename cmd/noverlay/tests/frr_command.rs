@@ -138,7 +138,7 @@ fn a_diff_tells_by_meaning_what_the_objects_would_change() {
     assert!(ran.err.contains("cannot read /nonexistent/x"));
 }
 
-/// A command of docs/frr.md, run where the documentation says.
+/// A command of docs/reference/frr.md, run where the documentation says.
 fn documented(line: &str) -> Ran {
     let words: Vec<String> = line
         .strip_prefix("$ noverlay frr ")
@@ -154,7 +154,7 @@ fn documented(line: &str) -> Ran {
 
 #[test]
 fn what_the_documentation_shows_is_what_the_command_prints() {
-    let page = include_str!("../../../docs/frr.md");
+    let page = include_str!("../../../docs/reference/frr.md");
     let mut shown = 0;
     for block in page.split("```\n$ noverlay frr ").skip(1) {
         let block = format!("$ noverlay frr {}", block.split("\n```").next().unwrap());
@@ -168,5 +168,5 @@ fn what_the_documentation_shows_is_what_the_command_prints() {
         }
         shown += 1;
     }
-    assert_eq!(shown, 4, "examples in docs/frr.md");
+    assert_eq!(shown, 4, "examples in docs/reference/frr.md");
 }
