@@ -1,4 +1,4 @@
-//! The flags in docs/operations.md are what the built programs print; `UPDATE_GOLDEN=1` writes them again.
+//! The flags in docs/reference/cli.md are what the built programs print; `UPDATE_GOLDEN=1` writes them again.
 //! In: `-h` of each program and subcommand. Out: a failure where the page differs. Not here: a lab.
 
 use std::process::Command;
@@ -31,7 +31,7 @@ fn the_documented_flags_are_those_of_the_programs() {
     }
     let programs = ["cluster-manager", "node-agent", "frr-agent", "noverlay"];
     let printed = programs.map(|program| help(program, &[])).concat();
-    let file = "../../docs/operations.md";
+    let file = "../../docs/reference/cli.md";
     let page = std::fs::read_to_string(file).unwrap();
     let (_, section) = page.split_once("\n## Flags\n").unwrap();
     let (_, block) = section.split_once("```text\n").unwrap();
