@@ -1,4 +1,4 @@
-//! What administrators see has its place in docs/: reasons of conditions, events and problems, keys of the configuration, annotations and labels.
+//! What administrators see has its place in docs/reference/: reasons of conditions, events and problems, keys of the configuration, annotations and labels.
 //! In: our sources, as text, and the pages. Out: nothing, or what is in one of both alone. Of reasons those of several words, of keys of one
 //! word only whether what is documented exists.
 //! Not here: metrics and flags (compared with the programs in test/lab), ports (test/kube).
@@ -99,8 +99,17 @@ fn is_kebab(word: &str) -> bool {
     parts().count() > 1 && parts().all(whole)
 }
 
+/// A page of docs/reference.
 fn page(name: &str) -> String {
-    std::fs::read_to_string(top().join("docs").join(name)).unwrap()
+    std::fs::read_to_string(top().join("docs/reference").join(name)).unwrap()
+}
+
+/// The text of every page of docs/reference.
+fn all_pages() -> String {
+    let entries = std::fs::read_dir(top().join("docs/reference")).unwrap();
+    entries
+        .map(|entry| std::fs::read_to_string(entry.unwrap().path()).unwrap())
+        .collect()
 }
 
 /// What stands between backticks, and each word of it.
@@ -121,7 +130,7 @@ fn code(page: &str) -> BTreeSet<String> {
 #[test]
 fn reasons_are_documented_and_what_is_documented_exists() {
     let said = literals(&["crates", "cmd"]);
-    let documented = code(&(page("operations.md") + &page("frr.md")));
+    let documented = code(&(page("status.md") + &page("frr.md")));
     let is_type = |word: &str| word.ends_with("List") || word.ends_with("Status");
     let missing: Vec<&String> = (said.iter())
         .filter(|word| is_camel(word) && !is_type(word) && !documented.contains(*word))
@@ -129,26 +138,24 @@ fn reasons_are_documented_and_what_is_documented_exists() {
         .collect();
     assert!(
         missing.is_empty(),
-        "neither in docs/operations.md nor in docs/frr.md: {missing:?}"
+        "neither in docs/reference/status.md nor in docs/reference/frr.md: {missing:?}"
     );
-    let gone: Vec<&String> = (documented.iter())
+    let mentioned = code(&all_pages());
+    let gone: Vec<&String> = (mentioned.iter())
         .filter(|word| is_camel(word) && !OTHERS.contains(&word.as_str()) && !said.contains(*word))
         .collect();
     assert!(
         gone.is_empty(),
-        "in docs/operations.md or docs/frr.md, and nowhere in the sources: {gone:?}"
+        "in docs/reference, and nowhere in the sources: {gone:?}"
     );
 }
 
-/// Keys of the table of the configuration: its second column.
+/// The configuration keys: the first column of each section's table.
 fn keys() -> BTreeSet<String> {
-    let page = page("operations.md");
-    let (_, table) = page.split_once("| Section | Key |").unwrap();
-    let (table, _) = table.split_once("\n\n").unwrap();
-    let columns = table
-        .lines()
-        .skip(2)
-        .map(|line| line.split('|').nth(2).unwrap());
+    let page = page("configuration.md");
+    let tables = page.split("\n| Key |").skip(1);
+    let rows = tables.flat_map(|table| table.lines().skip(2).take_while(|line| !line.is_empty()));
+    let columns = rows.map(|line| line.split('|').nth(1).unwrap());
     columns
         .flat_map(|column| column.split('`').skip(1).step_by(2))
         .map(str::to_owned)
@@ -157,18 +164,22 @@ fn keys() -> BTreeSet<String> {
 
 #[test]
 fn keys_of_the_configuration_are_documented_and_what_is_documented_exists() {
-    let (said, documented) = (literals(&["crates/settings"]), code(&page("operations.md")));
+    let said = literals(&["crates/settings"]);
+    let documented = code(&page("configuration.md"));
     let missing: Vec<&String> = said
         .iter()
         .filter(|word| is_kebab(word) && !documented.contains(*word))
         .collect();
-    assert!(missing.is_empty(), "not in docs/operations.md: {missing:?}");
+    assert!(
+        missing.is_empty(),
+        "not in docs/reference/configuration.md: {missing:?}"
+    );
     let keys = keys();
     assert!(keys.len() > 50, "{keys:?}");
     let gone: Vec<&String> = keys.difference(&said).collect();
     assert!(
         gone.is_empty(),
-        "in docs/operations.md, and nowhere in the settings: {gone:?}"
+        "in docs/reference/configuration.md, and nowhere in the settings: {gone:?}"
     );
 }
 
@@ -201,7 +212,7 @@ fn annotations_and_labels_are_documented_and_what_is_documented_exists() {
                 && !NO_METADATA.contains(&word.as_str())
         })
     };
-    let page = page("operations.md");
+    let page = page("status.md");
     let mut sections = page.split("\n## ");
     let section = sections.find(|text| text.starts_with("Annotations and labels"));
     let (said, documented) = (literals(&["crates", "cmd"]), code(section.unwrap()));
@@ -212,7 +223,7 @@ fn annotations_and_labels_are_documented_and_what_is_documented_exists() {
         .collect();
     assert!(
         alone.is_empty(),
-        "only in the sources or only in docs/operations.md: {alone:?}"
+        "only in the sources or only in docs/reference/status.md: {alone:?}"
     );
 }
 
