@@ -144,13 +144,12 @@ fn the_page_on_installation_does_what_it_says_of_ovn_kubernetes() {
     foreign(&api);
     // The section's first commands bring the kind where it is missing.
     api.delete_crd("routeadvertisements.k8s.ovn.org");
-    for section in ["Beside OVN-Kubernetes", "Admission"] {
-        run(&api, &top(), &blocks("install.md", section, "sh")[0]).unwrap();
-    }
+    let section = "Install with OVN-Kubernetes";
+    run(&api, &top(), &blocks("install.md", section, "sh")[0]).unwrap();
     follow(
         &api,
-        "Beside OVN-Kubernetes",
-        &[None, Some(0), Some(1), Some(0)],
+        section,
+        &[None, None, Some(0), Some(1), Some(0)],
         || (),
     );
 }
@@ -166,7 +165,7 @@ fn the_page_on_installation_does_what_it_says_of_openshift() {
     until("the kind is served", 20, || {
         api.try_kubectl_with(&["apply", "-f", "-"], operator)
     });
-    follow(&api, "OpenShift", &[Some(1), Some(1)], || {
+    follow(&api, "Install on OpenShift", &[Some(1), Some(1)], || {
         assert!(may_use(&api, "node-agent", "privileged"));
         assert!(may_use(&api, "cluster-manager", "hostnetwork-v2"));
         assert!(!may_use(&api, "cluster-manager", "privileged"));
@@ -196,12 +195,17 @@ fn the_page_on_installation_does_what_it_says_of_an_own_ovn() {
     let Some(tools) = tools() else { return };
     let api = ApiServer::start_empty(tools);
     let node = || api.items("nodes")[0]["metadata"]["annotations"].clone();
-    follow(&api, "Your own OVN", &[None, Some(1)], || {
-        until("the node has a subnet", 20, || {
-            let has = node()["k8s.ovn.org/node-subnets"].is_string();
-            has.then_some(()).ok_or(node().to_string())
-        });
-    });
+    follow(
+        &api,
+        "Install without OVN-Kubernetes",
+        &[None, Some(1)],
+        || {
+            until("the node has a subnet", 20, || {
+                let has = node()["k8s.ovn.org/node-subnets"].is_string();
+                has.then_some(()).ok_or(node().to_string())
+            });
+        },
+    );
     assert!(!node().to_string().contains("k8s.ovn.org/"), "{}", node());
 }
 
@@ -210,7 +214,7 @@ fn the_pages_patch_names_the_api_server_to_all_daemons() {
     let Some(tools) = tools() else { return };
     let folder = tempfile::tempdir().unwrap();
     symlink(top().join("manifests"), folder.path().join("manifests")).unwrap();
-    let patch = &blocks("install.md", "Your own OVN", "yaml")[0];
+    let patch = &blocks("install.md", "Install without OVN-Kubernetes", "yaml")[0];
     let text = format!("resources: [manifests/overlays/standalone]\n{patch}\n");
     let cluster = folder.path().join("cluster");
     std::fs::create_dir(&cluster).unwrap();

@@ -204,7 +204,7 @@ fn the_install_page_gives_a_working_cluster_with_an_own_ovn() {
         return;
     }
     let lab = Standing::up(&[]);
-    let reader = Reader::of(&lab, "Your own OVN");
+    let reader = Reader::of(&lab, "Install without OVN-Kubernetes");
     reader.succeeds(&reader.block("mkdir"));
     reader.install("kubectl apply");
     reader.pods_talk_without_tunnels();
@@ -217,9 +217,10 @@ fn the_install_page_leads_an_adopted_network_past_the_tunnels() {
         return;
     }
     let lab = Standing::up(&["--adopt"]);
-    let reader = Reader::of(&lab, "Beside OVN-Kubernetes");
+    let reader = Reader::of(&lab, "Install with OVN-Kubernetes");
     reader.succeeds(&reader.block("get crd"));
-    reader.install("mkdir");
+    reader.succeeds(&reader.block("mkdir"));
+    reader.install("kubectl apply");
     reader.pods_talk_in_tunnels();
     reader.install("as-number");
     reader.pods_talk_without_tunnels();
