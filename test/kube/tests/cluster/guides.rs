@@ -23,24 +23,17 @@ const WAIT: &str = r#"kubectl() {
 }
 "#;
 
-/// The guide's configuration with what it leaves to the reader; without one it is the first guide's.
-fn configuration(api: &ApiServer, section: &str) -> String {
-    let of = |section: &str| blocks("guides.md", section, "toml").concat();
-    let mut text = match of(section) {
-        text if text.is_empty() => of("A fabric that the cluster makes"),
-        text => text,
-    };
-    if !text.contains("[ovn]") {
-        text.push_str("\n[ovn]\ntopology = \"build\"");
-    }
-    let subnets = "[default]\ncluster-subnets = \"10.128.0.0/16/24\"\n";
-    assert!(text.contains("[default]\n"), "{text}");
-    let text = text.replace("[default]\n", subnets);
-    let kubeconfig = api.kubeconfig("cluster-manager");
-    format!(
-        "{text}\n[metrics]\nbind-address = \"127.0.0.1:0\"\n[kubernetes]\nkubeconfig = \"{}\"\n",
-        kubeconfig.display()
-    )
+const ADOPT: &str = "topology = adopt";
+const BUILD: &str = "topology = build";
+
+/// The guide's configuration as printed. It must select a mode.
+fn configuration(section: &str) -> String {
+    let text = blocks("guides.md", section, "ini").concat();
+    assert!(
+        text.contains(ADOPT) || text.contains(BUILD),
+        "{section} selects no mode"
+    );
+    text
 }
 
 /// Two nodes; beside OVN-Kubernetes with what it says of them, and a network that it has made.
@@ -55,13 +48,17 @@ fn cluster(api: &ApiServer, is_beside: bool) {
     }
 }
 
-fn follow(section: &str, then: impl FnOnce(&ApiServer)) {
+fn follow(section: &str, configuration: &str, then: impl FnOnce(&ApiServer)) {
     let Some(tools) = tools() else { return };
     let api = ApiServer::start(tools);
-    let configuration = configuration(&api, section);
-    cluster(&api, configuration.contains("\"adopt\""));
-    let file = api.path("guide.toml");
-    std::fs::write(&file, &configuration).unwrap();
+    cluster(&api, configuration.contains(ADOPT));
+    // The manager runs outside a pod, so it needs a free port and a kubeconfig.
+    let text = format!(
+        "{configuration}\n[metrics]\nbind-address = 127.0.0.1:0\n[kubernetes]\nkubeconfig = {}\n",
+        api.kubeconfig("cluster-manager").display()
+    );
+    let file = api.path("noverlay.conf");
+    std::fs::write(&file, text).unwrap();
     let manager = Manager::follow("a", &file);
     let script = blocks("guides.md", section, "sh").join("\n");
     println!("{section}: {} lines", script.lines().count());
@@ -72,21 +69,27 @@ fn follow(section: &str, then: impl FnOnce(&ApiServer)) {
     manager.stop();
 }
 
-/// Guides that [`follow`] runs.
+const FABRIC: &str = "Use the managed fabric";
+const EGRESS_IPS: &str = "Advertise EgressIPs";
+const SWITCH_NETWORK: &str = "Switch a user-defined network to no-overlay";
+const CREATE_NETWORK: &str = "Create a no-overlay user-defined network";
+
+/// Guides for both modes. They print the configuration for adopt mode.
 const DEFAULT: [&str; 4] = [
-    "A fabric that the cluster makes",
-    "Your own routers",
-    "Pods that stay in the tunnels, reached from outside",
-    "EgressIPs",
+    FABRIC,
+    "Peer with your own routers",
+    "Advertise an overlay network",
+    EGRESS_IPS,
 ];
+/// Guides for one mode.
 const USERS: [&str; 3] = [
-    "A network of users",
-    "A network of users beside OVN-Kubernetes",
-    "A VRF of its own",
+    CREATE_NETWORK,
+    SWITCH_NETWORK,
+    "Isolate a network with VRF-Lite",
 ];
-const RIGHTS: [&str; 2] = ["Who may do what", "Back"];
+const RIGHTS: &str = "Delegate permissions";
 /// Run by a test of its own.
-const OPERATOR: &str = "A cluster that is installed with its pods' own addresses";
+const OPERATOR: &str = "Disable outbound SNAT";
 
 /// The prefixes that FRRConfigurations announce.
 fn announced(api: &ApiServer) -> BTreeSet<String> {
@@ -115,31 +118,59 @@ fn announces(api: &ApiServer, wanted: &[&str]) {
     });
 }
 
-const PODS: [&str; 2] = ["10.128.0.0/24", "10.128.1.0/24"];
+/// Checks the result of a guide in [`DEFAULT`]. `pods` checks that the pod subnets are advertised.
+fn check_default_guide(api: &ApiServer, guide: &str, pods: fn(&ApiServer)) {
+    if guide == EGRESS_IPS {
+        assert_eq!(announced(api), BTreeSet::new(), "no pods are announced");
+        api.apply(
+            "{apiVersion: k8s.ovn.org/v1, kind: EgressIP, metadata: {name: out}, spec: {egressIPs: [172.30.0.200], namespaceSelector: {}}, \
+             status: {items: [{node: n1, egressIP: 172.30.0.200}]}}",
+        );
+        announces(api, &["172.30.0.200/32"]);
+        return;
+    }
+    pods(api);
+    if guide == FABRIC {
+        // Two for each node, and the template.
+        until("there are five FRRConfigurations", 20, || {
+            match api.items("frrconfigurations").len() {
+                5 => Ok(()),
+                other => Err(other.to_string()),
+            }
+        });
+    }
+}
+
+/// In adopt mode, a node's subnet is advertised once its node-agent reports that it is ready.
+fn ready_nodes_are_advertised(api: &ApiServer) {
+    for n in 1..=2 {
+        let ready = format!(
+            r#"noverlay.io/underlay-ready={{"boot":"b","networks":{{"default":["10.128.{n}.0/24"]}}}}"#
+        );
+        api.kubectl(&["annotate", "node", &format!("n{n}"), &ready]);
+    }
+    announces(api, &["10.128.1.0/24", "10.128.2.0/24"]);
+}
+
+fn allocated_subnets_are_advertised(api: &ApiServer) {
+    announces(api, &["10.128.0.0/24", "10.128.1.0/24"]);
+}
 
 #[test]
 fn guides_to_the_default_network_do_what_they_say() {
     for guide in DEFAULT {
-        follow(guide, |api| match guide {
-            "EgressIPs" => {
-                assert_eq!(announced(api), BTreeSet::new(), "no pods are announced");
-                api.apply(
-                    "{apiVersion: k8s.ovn.org/v1, kind: EgressIP, metadata: {name: out}, spec: {egressIPs: [172.30.0.200], namespaceSelector: {}}, \
-                     status: {items: [{node: n1, egressIP: 172.30.0.200}]}}",
-                );
-                announces(api, &["172.30.0.200/32"]);
-            }
-            "A fabric that the cluster makes" => {
-                announces(api, &PODS);
-                // Two for each node, and the template.
-                until("there are five FRRConfigurations", 20, || {
-                    match api.items("frrconfigurations").len() {
-                        5 => Ok(()),
-                        other => Err(other.to_string()),
-                    }
-                });
-            }
-            _ => announces(api, &PODS),
+        follow(guide, &configuration(guide), |api| {
+            check_default_guide(api, guide, ready_nodes_are_advertised);
+        });
+    }
+}
+
+/// The page asks readers in build mode to keep their `[ovn] topology`.
+#[test]
+fn default_network_guides_also_work_in_build_mode() {
+    for guide in DEFAULT {
+        follow(guide, &configuration(guide).replace(ADOPT, BUILD), |api| {
+            check_default_guide(api, guide, allocated_subnets_are_advertised);
         });
     }
 }
@@ -147,27 +178,28 @@ fn guides_to_the_default_network_do_what_they_say() {
 #[test]
 fn guides_to_networks_of_users_do_what_they_say() {
     for guide in USERS {
-        follow(guide, |api| match guide {
+        follow(guide, &configuration(guide), |api| match guide {
             // Nodes are announced when their agents say that they are ready.
-            "A network of users beside OVN-Kubernetes" => {
+            SWITCH_NETWORK => {
                 let ready = r#"noverlay.io/underlay-ready={"boot":"b","networks":{"cluster_udn_red":["10.150.1.0/24"]}}"#;
                 api.kubectl(&["annotate", "node", "n1", ready]);
                 announces(api, &["10.150.1.0/24"]);
             }
-            "A network of users" => announces(api, &["10.150.0.0/24", "10.150.1.0/24"]),
+            CREATE_NETWORK => announces(api, &["10.150.0.0/24", "10.150.1.0/24"]),
             _ => announces(api, &["10.151.0.0/24", "10.151.1.0/24"]),
         });
     }
 }
 
+/// The permissions guide has no configuration of its own. The drain procedure is in docs/operations.md.
 #[test]
 fn guides_to_rights_and_to_the_way_back_do_what_they_say() {
-    let [rights, back] = RIGHTS;
-    follow(rights, |api| {
-        let steps: [String; 2] = blocks("guides.md", back, "sh").try_into().unwrap();
+    follow(RIGHTS, &configuration(FABRIC), |api| {
+        let steps = blocks("operations.md", "Drain a node", "sh");
         // A node-agent drains where both hold; that it does is tested in the lab.
-        for (step, drains) in steps.iter().zip([true, false]) {
-            run(api, &top(), step).unwrap();
+        for (command, drains) in [("kubectl cordon", true), ("kubectl uncordon", false)] {
+            let step = steps.iter().find(|step| step.contains(command)).unwrap();
+            run(api, &top(), &step.replace("NODE", "n1")).unwrap();
             let node = &api.items("nodes")[0];
             let annotation = &node["metadata"]["annotations"][model::node::annotation::DRAIN];
             assert_eq!(annotation.is_string(), drains, "{step}");
@@ -205,7 +237,7 @@ fn the_operators_object_takes_the_switch_of_the_guide() {
 /// docs/migration.md: OVN-Kubernetes' own file is read, and what is said of its keys is so.
 #[test]
 fn ovn_kubernetes_configuration_is_read_as_the_page_says() {
-    let text = blocks("migration.md", "The configuration file", "ini").concat();
+    let text = blocks("migration.md", "Convert the configuration", "ini").concat();
     let bind = "127.0.0.1:0".parse().unwrap();
     let settings = settings::parse("ovnkube.conf", &text, bind).unwrap();
     let [warning] = settings.warnings.as_slice() else {
@@ -223,6 +255,35 @@ fn ovn_kubernetes_configuration_is_read_as_the_page_says() {
         without, settings,
         "frr-namespace is frr-k8s-system where it is not said"
     );
+}
+
+/// The migration's safety check fails if OVN-Kubernetes runs a network in no-overlay mode, or if its configuration is missing.
+fn check_passes_only_if_all_networks_use_geneve(api: &ApiServer, check: &str) {
+    // The ConfigMap of OVN-Kubernetes' Helm chart.
+    let configure = |text: &str| {
+        let map = serde_json::json!({
+            "apiVersion": "v1", "kind": "ConfigMap",
+            "metadata": {"name": "ovnkube-config", "namespace": "ovn-kubernetes"},
+            "data": {"ovnkube.conf": text},
+        });
+        api.apply(&map.to_string());
+    };
+    let fails_with = |wanted: &str| {
+        let output = run(api, &top(), check).unwrap_err();
+        assert!(output.contains(wanted), "{output}");
+    };
+    fails_with("not found");
+    configure("[default]\ntransport = no-overlay\n");
+    fails_with("transport = no-overlay");
+    configure("");
+    api.apply(
+        "{apiVersion: k8s.ovn.org/v1, kind: ClusterUserDefinedNetwork, metadata: {name: theirs}, \
+         spec: {namespaceSelector: {matchLabels: {tenant: theirs}}, network: {topology: Layer3, layer3: {role: Primary, subnets: [{cidr: 10.152.0.0/16, hostSubnet: 24}]}, \
+         transport: NoOverlay, noOverlay: {outboundSNAT: Enabled, routing: Managed}}}}\n",
+    );
+    fails_with("NoOverlay");
+    api.kubectl(&["delete", "clusteruserdefinednetwork", "theirs"]);
+    run(api, &top(), check).unwrap();
 }
 
 /// docs/migration.md: what OVN-Kubernetes left is taken away, and nothing else.
@@ -256,16 +317,9 @@ fn what_ovn_kubernetes_left_goes_and_nothing_of_others() {
             .to_owned(),
     ];
     api.apply(&all.concat());
-    let script = blocks("migration.md", "The way", "sh").join("\n");
-    // What would be cut off by it stops it before anything is deleted.
-    let theirs = "{apiVersion: k8s.ovn.org/v1, kind: ClusterUserDefinedNetwork, metadata: {name: theirs}, \
-         spec: {namespaceSelector: {matchLabels: {tenant: theirs}}, network: {topology: Layer3, layer3: {role: Primary, subnets: [{cidr: 10.152.0.0/16, hostSubnet: 24}]}, \
-         transport: NoOverlay, noOverlay: {outboundSNAT: Enabled, routing: Managed}}}}\n";
-    api.apply(theirs);
-    run(&api, &top(), &script).unwrap_err();
-    assert_eq!(api.items("frrconfigurations").len(), 4);
-    api.kubectl(&["delete", "clusteruserdefinednetwork", "theirs"]);
-    run(&api, &top(), &script).unwrap();
+    let [check, cleanup]: [String; 2] = blocks("migration.md", "Migrate", "sh").try_into().unwrap();
+    check_passes_only_if_all_networks_use_geneve(&api, &check);
+    run(&api, &top(), &cleanup).unwrap();
     let names = |kind: &str| {
         let all = api.items(kind);
         let name = |object: &Value| object["metadata"]["name"].as_str().map(str::to_owned);
@@ -289,6 +343,6 @@ fn every_guide_with_commands_is_run() {
     let has: BTreeSet<&str> = sections
         .filter(|section| !blocks("guides.md", section, "sh").is_empty())
         .collect();
-    let run = DEFAULT.into_iter().chain(USERS).chain(RIGHTS);
+    let run = DEFAULT.into_iter().chain(USERS).chain([RIGHTS]);
     assert_eq!(has, run.chain([OPERATOR]).collect());
 }

@@ -12,10 +12,22 @@ pub(crate) fn blocks(page: &str, section: &str, language: &str) -> Vec<String> {
     let head = format!("\n## {section}\n");
     let (_, text) = page.split_once(&head).unwrap();
     let text = text.split("\n## ").next().unwrap();
-    let mark = format!("\n```{language}\n");
-    let code = text.split(mark.as_str()).skip(1);
-    code.map(|code| code.split("\n```").next().unwrap().to_owned())
-        .collect()
+    let mark = format!("```{language}");
+    let mut found = Vec::new();
+    let mut lines = text.lines();
+    while let Some(line) = lines.next() {
+        // A block inside a list item is indented like its fence.
+        let Some(indent) = line.strip_suffix(mark.as_str()) else {
+            continue;
+        };
+        let code: Vec<&str> = lines
+            .by_ref()
+            .take_while(|line| line.trim() != "```")
+            .map(|line| line.strip_prefix(indent).unwrap_or(line))
+            .collect();
+        found.push(code.join("\n"));
+    }
+    found
 }
 
 /// Runs a script in a folder as the cluster's administrator; gives what it says where it fails.
