@@ -108,7 +108,7 @@ def graph(x, y, width, height, series, unit, begin, end):
     top, left = y + 26, x + 52
     points = [value for _, values in series for _, value in values if value == value]
     if not points:
-        return [text(x + width / 2, y + height / 2, "nothing", 11, "#999", "middle")]
+        return [text(x + width / 2, y + height / 2, "No data", 11, "#999", "middle")]
     low, high = min(0, min(points)), max(points)
     high = high if high > low else low + 1
     place = lambda at, value: (left + (at - begin) / (end - begin) * (x + width - 10 - left), bottom - (value - low) / (high - low) * (bottom - top))

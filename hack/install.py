@@ -16,7 +16,7 @@ work, pods, situation = sys.argv[1], int(sys.argv[2]), sys.argv[3]
 # Panels without data: no route is refused, and beside OVN-Kubernetes no frr-agent is scraped.
 expected = ["Not imported, by reason"]
 if situation == "beside":
-    expected += ["Sessions", "Prefixes", "Behind the objects", "Reloads", "Time of a reload", "Conflicts"]
+    expected += ["Sessions", "Prefixes", "Time out of sync", "Reloads", "Reload duration", "Conflicts"]
 overlay = "manifests/overlays/monitoring"
 
 

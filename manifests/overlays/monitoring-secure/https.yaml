@@ -1,5 +1,5 @@
-# A daemon's certificate is its own, made at its start, unless [metrics] tls-cert and tls-key name another: then take
-# insecureSkipVerify away and name the authority here.
+# The daemons use self-signed certificates by default. If you set [metrics] tls-cert and tls-key,
+# replace insecureSkipVerify with your certificate authority.
 - op: add
   path: /spec/podMetricsEndpoints/0/scheme
   value: https

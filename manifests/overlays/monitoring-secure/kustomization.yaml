@@ -1,5 +1,5 @@
-# The overlay `monitoring` where the daemons' file has `[metrics] secure = true`: they ask the API server who scrapes them, and Prometheus
-# scrapes with a token of its own.
+# Use instead of the monitoring overlay if noverlay.conf sets [metrics] secure = true.
+# Adds a token for Prometheus, and lets the daemons verify it.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 labels:

@@ -1,5 +1,5 @@
-# What Prometheus Operator and Grafana (its sidecar for dashboards) take up beside any other overlay: PodMonitors, rules, a dashboard.
-# docs/monitoring.md says what to do without them.
+# PodMonitors, rules and a Grafana dashboard for Prometheus Operator. Apply it in addition to another overlay.
+# docs/monitoring.md also describes plain Prometheus.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 labels:
@@ -14,6 +14,6 @@ configMapGenerator:
   namespace: noverlay-system
   files: [dashboard.json]
   options:
-    # The dashboard's sidecar follows the name.
+    # Keep the name stable for Grafana's dashboard sidecar.
     disableNameSuffixHash: true
     labels: {grafana_dashboard: "1"}

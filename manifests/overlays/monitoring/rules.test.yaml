@@ -1,6 +1,5 @@
-# Each alert: silent while all is well, silent while its fault is younger than it allows or smaller than what it is for, and raised
-# after that; and what the recording rules record.
-# rules.yml is what is below `spec` of rules.yaml.
+# Each alert must stay silent on a healthy cluster and below its threshold or duration, then fire.
+# The recording rules are tested too. rules.yml is the content of `spec` in rules.yaml.
 rule_files: [rules.yml]
 evaluation_interval: 30s
 tests:
@@ -103,8 +102,8 @@ tests:
         node: n1
         severity: critical
       exp_annotations:
-        summary: 'noverlay-system/node-agent on 192.0.2.1:9161 does not answer'
-        description: 'What was written into OVN, the kernel and FRR goes on as it is; changes are not followed. See the pod''s state and log; with [metrics] secure Prometheus has to be let in (overlay monitoring-secure).'
+        summary: 'noverlay-system/node-agent on 192.0.2.1:9161 is down'
+        description: 'Existing routes keep forwarding, but the daemon applies no changes. Check the pod and its log. With [metrics] secure, apply the monitoring-secure overlay.'
 - name: NoverlayNotReady
   interval: 30s
   input_series:
@@ -123,7 +122,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 'noverlay-system/node-agent on 192.0.2.1:9161 is not ready: import'
-        description: 'The daemon runs and cannot do its work; its log says why once. See /readyz and `noverlay status`.'
+        description: 'The daemon is running but cannot do its work. Check /readyz, the log and `noverlay status`.'
 - name: NoverlayApiServerUnreachable
   interval: 30s
   input_series:
@@ -140,8 +139,8 @@ tests:
         node: n1
         severity: warning
       exp_annotations:
-        summary: 'noverlay-system/node-agent on 192.0.2.1:9161: 3 watches of the API server are broken'
-        description: 'Forwarding, BGP and routes go on; changes of objects are not followed, and reports about the node are old. See the API server, the way to it, and the daemon''s log.'
+        summary: 'noverlay-system/node-agent on 192.0.2.1:9161 has 3 broken API server watches'
+        description: 'Forwarding and BGP continue, but the daemon misses object changes and its reports are stale. Check the API server, the network path to it and the log.'
 - name: NoverlayNoLeader
   interval: 30s
   input_series:
@@ -155,8 +154,8 @@ tests:
     - exp_labels:
         severity: critical
       exp_annotations:
-        summary: 'No cluster-manager leads'
-        description: 'No object is validated, no FRRConfiguration generated; what is generated stays. See both replicas'' logs and Lease noverlay-cluster-manager. It is also raised where Prometheus has no targets in noverlay-system.'
+        summary: 'No cluster-manager is the leader'
+        description: 'Existing FRRConfigurations remain, but nothing is validated or generated. Check the replica logs and the Lease noverlay-cluster-manager. Also fires if Prometheus has no targets in noverlay-system.'
 - name: NoverlayConfigurationRefused
   interval: 30s
   input_series:
@@ -173,8 +172,8 @@ tests:
         node: n1
         severity: warning
       exp_annotations:
-        summary: 'noverlay-system/cluster-manager on 192.0.2.1:9160 does not work by 2 statements of its configuration'
-        description: 'The file was changed to something that is wrong, or that cannot change while the daemon runs. Its log names section, key and value.'
+        summary: 'noverlay-system/cluster-manager on 192.0.2.1:9160 has rejected 2 configuration settings'
+        description: 'A setting is invalid or cannot change at run time. Find the key in the log. Correct its value, or restart the daemon if the key requires a restart.'
 - name: NoverlayProblems
   interval: 30s
   input_series:
@@ -193,8 +192,8 @@ tests:
         reason: NoInternalIP
         severity: warning
       exp_annotations:
-        summary: '1 problems of Node: NoInternalIP'
-        description: 'The condition or event of that reason on the object says what is wrong.'
+        summary: 'Node objects have 1 problems with reason NoInternalIP'
+        description: 'The cluster-manager cannot fully process an object. Read its conditions and events for the cause.'
 - name: NoverlayObjectsRefused
   interval: 30s
   input_series:
@@ -211,8 +210,8 @@ tests:
         node: n1
         severity: warning
       exp_annotations:
-        summary: 'The API server refuses or does not answer 3 writes'
-        description: 'A right, a definition or an admission webhook stands in the way; the cluster-manager''s log names each object.'
+        summary: 'The cluster-manager cannot write 3 objects'
+        description: 'The API server rejected the writes or did not respond. Find the objects in the cluster-manager log, then check RBAC, CRDs and admission webhooks.'
 - name: NoverlayKindMissing
   interval: 30s
   input_series:
@@ -230,8 +229,8 @@ tests:
         kind: EgressIP
         severity: warning
       exp_annotations:
-        summary: 'The API server does not have, or does not show, EgressIP'
-        description: 'Objects of that kind count as none. Install the definition, or give the cluster-manager the right to list them.'
+        summary: 'The cluster-manager cannot list EgressIP objects'
+        description: 'The cluster-manager ignores objects of this kind. Install the CRD, or grant permission to list them.'
 - name: NoverlayNodesExcluded
   interval: 30s
   input_series:
@@ -248,8 +247,8 @@ tests:
         node: n1
         severity: warning
       exp_annotations:
-        summary: '1 nodes are left out of the managed fabric'
-        description: 'Their pods are reached by nobody whose network is without an overlay. Events on these Nodes say why.'
+        summary: '1 nodes are excluded from the managed fabric'
+        description: 'Other nodes have no BGP routes to their pods. Read the events on these Nodes for the cause.'
 - name: NoverlayNodeSubnetsShort
   interval: 30s
   input_series:
@@ -270,8 +269,8 @@ tests:
         family: IPv4
         severity: warning
       exp_annotations:
-        summary: 'default (IPv4) has 231 node subnets given out, more than nine of ten'
-        description: 'Nodes that join when none is left get none, and no pods of the network. Add a cluster subnet.'
+        summary: 'Network default (IPv4) has allocated 231 node subnets, over 90% of its range'
+        description: 'When the subnets run out, new nodes cannot run pods on this network. Add a cluster subnet.'
 - name: NoverlayNodesUnreachable
   interval: 30s
   input_series:
@@ -289,8 +288,8 @@ tests:
         network: default
         severity: critical
       exp_annotations:
-        summary: '192.0.2.1:9161: 2 subnets of other nodes have no route (default)'
-        description: 'Pods of this node do not reach pods of these nodes (with topology = adopt they take the tunnels). `noverlay status` names node and subnet; see sessions and routes there.'
+        summary: '192.0.2.1:9161 has no route to 2 node subnets of network default'
+        description: 'In build mode, pods cannot reach these subnets. In adopt mode, they use Geneve. Run `noverlay status` to find the nodes, then check their BGP sessions.'
 - name: NoverlayNetworkNotBuilt
   interval: 30s
   input_series:
@@ -308,8 +307,8 @@ tests:
         network: blue
         severity: warning
       exp_annotations:
-        summary: 'blue is not built as declared on 192.0.2.1:9161'
-        description: 'Condition Built in NodeRoutes of the node says why.'
+        summary: 'Network blue is not configured as declared on 192.0.2.1:9161'
+        description: 'The node-agent cannot fully set up the network. Read the Built condition in the NodeRoutes object of the node.'
 - name: NoverlayPlanProblems
   interval: 30s
   input_series:
@@ -326,8 +325,8 @@ tests:
         node: n1
         severity: warning
       exp_annotations:
-        summary: '192.0.2.1:9161 has 1 problems in its plan'
-        description: 'Part of the node''s networks is left as it was; the node-agent''s log and NodeRoutes name each.'
+        summary: 'The node-agent on 192.0.2.1:9161 reports 1 network problems'
+        description: 'Part of the network configuration is not applied. Check the node-agent log and the NodeRoutes object of the node.'
 - name: NoverlayAnnotationsIgnored
   interval: 30s
   input_series:
@@ -344,8 +343,8 @@ tests:
         node: n1
         severity: warning
       exp_annotations:
-        summary: '192.0.2.1:9161 ignores 1 values in Nodes'' annotations'
-        description: 'Somebody writes what cannot be right; the node-agent''s log names Node and value.'
+        summary: '192.0.2.1:9161 ignores 1 invalid values in Node annotations'
+        description: 'A Node annotation has an invalid subnet or MTU. Find the Node and the value in the node-agent log, and correct it.'
 - name: NoverlayDatabaseDown
   interval: 30s
   input_series:
@@ -363,8 +362,8 @@ tests:
         database: OVN_Northbound
         severity: critical
       exp_annotations:
-        summary: '192.0.2.1:9161 does not reach OVSDB OVN_Northbound'
-        description: 'Pods keep what they have; routes are not followed. See ovsdb-server on the node and the node-agent''s sockets.'
+        summary: '192.0.2.1:9161 cannot reach OVSDB database OVN_Northbound'
+        description: 'Existing routes remain, but route changes do not reach OVN. Check ovsdb-server on the node and the socket mounts of the node-agent.'
 - name: NoverlayImportFailing
   interval: 30s
   input_series:
@@ -382,8 +381,8 @@ tests:
         cause: database
         severity: warning
       exp_annotations:
-        summary: 'Routes of default are not imported on 192.0.2.1:9161: database'
-        description: 'Passes fail and are tried again; the node-agent''s log has the error.'
+        summary: 'Route import for network default is failing on 192.0.2.1:9161: database'
+        description: 'The node-agent keeps retrying the import. Check its log for the error.'
 - name: NoverlayImportInputsStale
   interval: 30s
   input_series:
@@ -401,8 +400,8 @@ tests:
         network: default
         severity: warning
       exp_annotations:
-        summary: '192.0.2.1:9161 imports default by what it knew last of its own Node and bridge'
-        description: 'Its own Node or the bridge cannot be read. See /readyz and the node-agent''s log.'
+        summary: 'Route import for network default on 192.0.2.1:9161 uses stale data'
+        description: 'The node-agent cannot read its Node or the external bridge. Check /readyz and the log.'
 - name: NoverlayRoutesRetained
   interval: 30s
   input_series:
@@ -420,8 +419,8 @@ tests:
         network: default
         severity: warning
       exp_annotations:
-        summary: '192.0.2.1:9161 retains 40 routes of default that its FRR does not have'
-        description: 'FRR is gone or restarts, or too many routes went at once; they go when their time is over. See FRR and the sessions.'
+        summary: '192.0.2.1:9161 retains 40 withdrawn routes of network default'
+        description: 'FRR is down or restarting, or many routes were withdrawn together. The retained routes will expire. Check FRR and its BGP sessions.'
 - name: NoverlayRoutesOverLimit
   interval: 30s
   input_series:
@@ -440,8 +439,8 @@ tests:
         reason: over_limit
         severity: warning
       exp_annotations:
-        summary: '192.0.2.1:9161 leaves out 7 routes of default: over [limits] max-imported-routes'
-        description: 'Raise the limit, or announce fewer routes to the nodes.'
+        summary: '192.0.2.1:9161 skips 7 routes of network default over the import limit'
+        description: 'The network exceeds [limits] max-imported-routes. Raise the limit, or advertise fewer routes to the nodes.'
 - name: NoverlayForeignRoutes
   interval: 30s
   input_series:
@@ -459,8 +458,8 @@ tests:
         network: default
         severity: warning
       exp_annotations:
-        summary: '2 imported routes of default on 192.0.2.1:9161 are another writer''s'
-        description: 'OVN-Kubernetes'' own route import is at work on the same gateway router: turn one of the two off.'
+        summary: 'Another controller imported 2 routes of network default on 192.0.2.1:9161'
+        description: 'OVN-Kubernetes also imports routes into this gateway router. Turn off its route advertisements, or stop noverlay.'
 - name: NoverlayBgpSessionsDown
   interval: 30s
   input_series:
@@ -481,8 +480,8 @@ tests:
         node: n1
         severity: warning
       exp_annotations:
-        summary: '192.0.2.1:9162: 1 BGP sessions are not established'
-        description: '`noverlay status` and BGPSessionStates name peer and state.'
+        summary: '192.0.2.1:9162 has 1 BGP sessions down'
+        description: 'The sessions are not established. Find the peers with `noverlay status` or in BGPSessionStates, then check the peers and TCP port 179.'
 - name: NoverlayFrrOutOfSync
   interval: 30s
   input_series:
@@ -499,8 +498,8 @@ tests:
         node: n1
         severity: warning
       exp_annotations:
-        summary: 'FRR on 192.0.2.1:9162 has not run what its objects say for 90 s'
-        description: 'The reload fails, objects do not merge, or bfdd does not run although sessions are to be watched by BFD: see FRRNodeState of the node and the frr-agent''s log.'
+        summary: 'FRR on 192.0.2.1:9162 has been out of sync for 90 s'
+        description: 'A reload failed, FRRConfigurations conflict, or BFD is configured but bfdd is not running. Check the FRRNodeState and the frr-agent log.'
 - name: NoverlayFrrMergeConflicts
   interval: 30s
   input_series:
@@ -517,8 +516,8 @@ tests:
         node: n1
         severity: warning
       exp_annotations:
-        summary: '1 conflicts between FRRConfigurations of 192.0.2.1:9162'
-        description: 'FRRNodeState of the node names objects and fields.'
+        summary: 'FRRConfigurations for 192.0.2.1:9162 have 1 conflicts'
+        description: 'The FRRConfigurations of the node cannot be merged. Correct the objects and fields that its FRRNodeState lists.'
 - name: NoverlayFrrChangedByOthers
   interval: 30s
   input_series:
@@ -534,8 +533,8 @@ tests:
         node: n1
         severity: warning
       exp_annotations:
-        summary: 'Somebody keeps changing FRR on 192.0.2.1:9162'
-        description: 'It is put back each time. Find who runs vtysh or another controller on the node.'
+        summary: 'The FRR configuration on 192.0.2.1:9162 keeps being changed outside noverlay'
+        description: 'frr-agent reverts each change. Find and stop the vtysh user or the other controller on the node.'
 - name: NoverlayPathMtuNarrow
   interval: 30s
   input_series:
@@ -554,8 +553,8 @@ tests:
         family: IPv4
         severity: warning
       exp_annotations:
-        summary: 'Packets to 192.0.2.3 from 192.0.2.1:9161 may have 1450 bytes, fewer than pods send'
-        description: 'Large packets are lost without an answer. Raise the MTU of the way, or lower [default] mtu.'
+        summary: 'The path MTU from 192.0.2.1:9161 to 192.0.2.3 is 1450 bytes, too small for pod traffic'
+        description: 'Large packets are dropped silently. Raise the underlay MTU, or lower the pod MTU and [default] mtu.'
 - name: what is smaller than what alerts are for raises none
   interval: 30s
   input_series:
@@ -600,8 +599,8 @@ tests:
     - exp_labels:
         severity: critical
       exp_annotations:
-        summary: 'No cluster-manager leads'
-        description: 'No object is validated, no FRRConfiguration generated; what is generated stays. See both replicas'' logs and Lease noverlay-cluster-manager. It is also raised where Prometheus has no targets in noverlay-system.'
+        summary: 'No cluster-manager is the leader'
+        description: 'Existing FRRConfigurations remain, but nothing is validated or generated. Check the replica logs and the Lease noverlay-cluster-manager. Also fires if Prometheus has no targets in noverlay-system.'
 - name: rules that record
   interval: 30s
   input_series:

@@ -1,4 +1,4 @@
-# For promtool: what is below `spec` alone is a file of rules. Each alert has a test in rules.test.yaml and a row in docs/monitoring.md.
+# The content of `spec` is a plain Prometheus rule file. Each alert has a test in rules.test.yaml and a row in docs/monitoring.md.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -23,173 +23,173 @@ spec:
       for: 5m
       labels: {severity: critical}
       annotations:
-        summary: '{{ $labels.job }} on {{ $labels.instance }} does not answer'
-        description: 'What was written into OVN, the kernel and FRR goes on as it is; changes are not followed. See the pod''s state and log; with [metrics] secure Prometheus has to be let in (overlay monitoring-secure).'
+        summary: '{{ $labels.job }} on {{ $labels.instance }} is down'
+        description: 'Existing routes keep forwarding, but the daemon applies no changes. Check the pod and its log. With [metrics] secure, apply the monitoring-secure overlay.'
     - alert: NoverlayNotReady
       expr: 'noverlay_ready == 0'
       for: 10m
       labels: {severity: warning}
       annotations:
         summary: '{{ $labels.job }} on {{ $labels.instance }} is not ready: {{ $labels.condition }}'
-        description: 'The daemon runs and cannot do its work; its log says why once. See /readyz and `noverlay status`.'
+        description: 'The daemon is running but cannot do its work. Check /readyz, the log and `noverlay status`.'
     - alert: NoverlayApiServerUnreachable
       expr: 'noverlay_api_watches_broken > 0'
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: '{{ $labels.job }} on {{ $labels.instance }}: {{ $value }} watches of the API server are broken'
-        description: 'Forwarding, BGP and routes go on; changes of objects are not followed, and reports about the node are old. See the API server, the way to it, and the daemon''s log.'
+        summary: '{{ $labels.job }} on {{ $labels.instance }} has {{ $value }} broken API server watches'
+        description: 'Forwarding and BGP continue, but the daemon misses object changes and its reports are stale. Check the API server, the network path to it and the log.'
     - alert: NoverlayNoLeader
       expr: '(sum(noverlay_cluster_manager_leader) or vector(0)) == 0'
       for: 2m
       labels: {severity: critical}
       annotations:
-        summary: 'No cluster-manager leads'
-        description: 'No object is validated, no FRRConfiguration generated; what is generated stays. See both replicas'' logs and Lease noverlay-cluster-manager. It is also raised where Prometheus has no targets in noverlay-system.'
+        summary: 'No cluster-manager is the leader'
+        description: 'Existing FRRConfigurations remain, but nothing is validated or generated. Check the replica logs and the Lease noverlay-cluster-manager. Also fires if Prometheus has no targets in noverlay-system.'
     - alert: NoverlayConfigurationRefused
       expr: 'noverlay_configuration_refused > 0'
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: '{{ $labels.job }} on {{ $labels.instance }} does not work by {{ $value }} statements of its configuration'
-        description: 'The file was changed to something that is wrong, or that cannot change while the daemon runs. Its log names section, key and value.'
+        summary: '{{ $labels.job }} on {{ $labels.instance }} has rejected {{ $value }} configuration settings'
+        description: 'A setting is invalid or cannot change at run time. Find the key in the log. Correct its value, or restart the daemon if the key requires a restart.'
     - alert: NoverlayProblems
       expr: 'noverlay_cluster_manager_problems > 0'
       for: 10m
       labels: {severity: warning}
       annotations:
-        summary: '{{ $value }} problems of {{ $labels.kind }}: {{ $labels.reason }}'
-        description: 'The condition or event of that reason on the object says what is wrong.'
+        summary: '{{ $labels.kind }} objects have {{ $value }} problems with reason {{ $labels.reason }}'
+        description: 'The cluster-manager cannot fully process an object. Read its conditions and events for the cause.'
     - alert: NoverlayObjectsRefused
       expr: 'noverlay_cluster_manager_refused_objects > 0'
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: 'The API server refuses or does not answer {{ $value }} writes'
-        description: 'A right, a definition or an admission webhook stands in the way; the cluster-manager''s log names each object.'
+        summary: 'The cluster-manager cannot write {{ $value }} objects'
+        description: 'The API server rejected the writes or did not respond. Find the objects in the cluster-manager log, then check RBAC, CRDs and admission webhooks.'
     - alert: NoverlayKindMissing
       expr: 'noverlay_cluster_manager_kind_missing == 1'
       for: 10m
       labels: {severity: warning}
       annotations:
-        summary: 'The API server does not have, or does not show, {{ $labels.kind }}'
-        description: 'Objects of that kind count as none. Install the definition, or give the cluster-manager the right to list them.'
+        summary: 'The cluster-manager cannot list {{ $labels.kind }} objects'
+        description: 'The cluster-manager ignores objects of this kind. Install the CRD, or grant permission to list them.'
     - alert: NoverlayNodesExcluded
       expr: 'noverlay_excluded_nodes > 0'
       for: 10m
       labels: {severity: warning}
       annotations:
-        summary: '{{ $value }} nodes are left out of the managed fabric'
-        description: 'Their pods are reached by nobody whose network is without an overlay. Events on these Nodes say why.'
+        summary: '{{ $value }} nodes are excluded from the managed fabric'
+        description: 'Other nodes have no BGP routes to their pods. Read the events on these Nodes for the cause.'
     - alert: NoverlayNodeSubnetsShort
       expr: 'noverlay_node_subnets_allocated > 0.9 * noverlay_node_subnets'
       for: 10m
       labels: {severity: warning}
       annotations:
-        summary: '{{ $labels.network }} ({{ $labels.family }}) has {{ $value }} node subnets given out, more than nine of ten'
-        description: 'Nodes that join when none is left get none, and no pods of the network. Add a cluster subnet.'
+        summary: 'Network {{ $labels.network }} ({{ $labels.family }}) has allocated {{ $value }} node subnets, over 90% of its range'
+        description: 'When the subnets run out, new nodes cannot run pods on this network. Add a cluster subnet.'
     - alert: NoverlayNodesUnreachable
       expr: 'noverlay_missing_node_subnets > 0'
       for: 2m
       labels: {severity: critical}
       annotations:
-        summary: '{{ $labels.instance }}: {{ $value }} subnets of other nodes have no route ({{ $labels.network }})'
-        description: 'Pods of this node do not reach pods of these nodes (with topology = adopt they take the tunnels). `noverlay status` names node and subnet; see sessions and routes there.'
+        summary: '{{ $labels.instance }} has no route to {{ $value }} node subnets of network {{ $labels.network }}'
+        description: 'In build mode, pods cannot reach these subnets. In adopt mode, they use Geneve. Run `noverlay status` to find the nodes, then check their BGP sessions.'
     - alert: NoverlayNetworkNotBuilt
       expr: 'noverlay_network_built == 0'
       for: 10m
       labels: {severity: warning}
       annotations:
-        summary: '{{ $labels.network }} is not built as declared on {{ $labels.instance }}'
-        description: 'Condition Built in NodeRoutes of the node says why.'
+        summary: 'Network {{ $labels.network }} is not configured as declared on {{ $labels.instance }}'
+        description: 'The node-agent cannot fully set up the network. Read the Built condition in the NodeRoutes object of the node.'
     - alert: NoverlayPlanProblems
       expr: 'noverlay_plan_problems > 0'
       for: 10m
       labels: {severity: warning}
       annotations:
-        summary: '{{ $labels.instance }} has {{ $value }} problems in its plan'
-        description: 'Part of the node''s networks is left as it was; the node-agent''s log and NodeRoutes name each.'
+        summary: 'The node-agent on {{ $labels.instance }} reports {{ $value }} network problems'
+        description: 'Part of the network configuration is not applied. Check the node-agent log and the NodeRoutes object of the node.'
     - alert: NoverlayAnnotationsIgnored
       expr: 'noverlay_ignored_node_annotations > 0'
       for: 10m
       labels: {severity: warning}
       annotations:
-        summary: '{{ $labels.instance }} ignores {{ $value }} values in Nodes'' annotations'
-        description: 'Somebody writes what cannot be right; the node-agent''s log names Node and value.'
+        summary: '{{ $labels.instance }} ignores {{ $value }} invalid values in Node annotations'
+        description: 'A Node annotation has an invalid subnet or MTU. Find the Node and the value in the node-agent log, and correct it.'
     - alert: NoverlayDatabaseDown
       expr: 'noverlay_ovsdb_session_up == 0'
       for: 2m
       labels: {severity: critical}
       annotations:
-        summary: '{{ $labels.instance }} does not reach OVSDB {{ $labels.database }}'
-        description: 'Pods keep what they have; routes are not followed. See ovsdb-server on the node and the node-agent''s sockets.'
+        summary: '{{ $labels.instance }} cannot reach OVSDB database {{ $labels.database }}'
+        description: 'Existing routes remain, but route changes do not reach OVN. Check ovsdb-server on the node and the socket mounts of the node-agent.'
     - alert: NoverlayImportFailing
       expr: 'increase(noverlay_import_retries_total[5m]) > 10'
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: 'Routes of {{ $labels.network }} are not imported on {{ $labels.instance }}: {{ $labels.cause }}'
-        description: 'Passes fail and are tried again; the node-agent''s log has the error.'
+        summary: 'Route import for network {{ $labels.network }} is failing on {{ $labels.instance }}: {{ $labels.cause }}'
+        description: 'The node-agent keeps retrying the import. Check its log for the error.'
     - alert: NoverlayImportInputsStale
       expr: 'noverlay_import_inputs_stale == 1'
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: '{{ $labels.instance }} imports {{ $labels.network }} by what it knew last of its own Node and bridge'
-        description: 'Its own Node or the bridge cannot be read. See /readyz and the node-agent''s log.'
+        summary: 'Route import for network {{ $labels.network }} on {{ $labels.instance }} uses stale data'
+        description: 'The node-agent cannot read its Node or the external bridge. Check /readyz and the log.'
     - alert: NoverlayRoutesRetained
       expr: 'noverlay_retained_destinations > 0'
       for: 30s
       labels: {severity: warning}
       annotations:
-        summary: '{{ $labels.instance }} retains {{ $value }} routes of {{ $labels.network }} that its FRR does not have'
-        description: 'FRR is gone or restarts, or too many routes went at once; they go when their time is over. See FRR and the sessions.'
+        summary: '{{ $labels.instance }} retains {{ $value }} withdrawn routes of network {{ $labels.network }}'
+        description: 'FRR is down or restarting, or many routes were withdrawn together. The retained routes will expire. Check FRR and its BGP sessions.'
     - alert: NoverlayRoutesOverLimit
       expr: 'noverlay_skipped_destinations{reason="over_limit"} > 0'
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: '{{ $labels.instance }} leaves out {{ $value }} routes of {{ $labels.network }}: over [limits] max-imported-routes'
-        description: 'Raise the limit, or announce fewer routes to the nodes.'
+        summary: '{{ $labels.instance }} skips {{ $value }} routes of network {{ $labels.network }} over the import limit'
+        description: 'The network exceeds [limits] max-imported-routes. Raise the limit, or advertise fewer routes to the nodes.'
     - alert: NoverlayForeignRoutes
       expr: 'noverlay_foreign_imported_routes > 0'
       for: 10m
       labels: {severity: warning}
       annotations:
-        summary: '{{ $value }} imported routes of {{ $labels.network }} on {{ $labels.instance }} are another writer''s'
-        description: 'OVN-Kubernetes'' own route import is at work on the same gateway router: turn one of the two off.'
+        summary: 'Another controller imported {{ $value }} routes of network {{ $labels.network }} on {{ $labels.instance }}'
+        description: 'OVN-Kubernetes also imports routes into this gateway router. Turn off its route advertisements, or stop noverlay.'
     - alert: NoverlayBgpSessionsDown
       expr: 'sum by (job, instance, node) (noverlay_bgp_sessions{state!="Established"}) > 0'
       for: 2m
       labels: {severity: warning}
       annotations:
-        summary: '{{ $labels.instance }}: {{ $value }} BGP sessions are not established'
-        description: '`noverlay status` and BGPSessionStates name peer and state.'
+        summary: '{{ $labels.instance }} has {{ $value }} BGP sessions down'
+        description: 'The sessions are not established. Find the peers with `noverlay status` or in BGPSessionStates, then check the peers and TCP port 179.'
     - alert: NoverlayFrrOutOfSync
       expr: 'noverlay_frr_out_of_sync_seconds > 60'
       for: 2m
       labels: {severity: warning}
       annotations:
-        summary: 'FRR on {{ $labels.instance }} has not run what its objects say for {{ $value }} s'
-        description: 'The reload fails, objects do not merge, or bfdd does not run although sessions are to be watched by BFD: see FRRNodeState of the node and the frr-agent''s log.'
+        summary: 'FRR on {{ $labels.instance }} has been out of sync for {{ $value }} s'
+        description: 'A reload failed, FRRConfigurations conflict, or BFD is configured but bfdd is not running. Check the FRRNodeState and the frr-agent log.'
     - alert: NoverlayFrrMergeConflicts
       expr: 'noverlay_frr_merge_conflicts > 0'
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: '{{ $value }} conflicts between FRRConfigurations of {{ $labels.instance }}'
-        description: 'FRRNodeState of the node names objects and fields.'
+        summary: 'FRRConfigurations for {{ $labels.instance }} have {{ $value }} conflicts'
+        description: 'The FRRConfigurations of the node cannot be merged. Correct the objects and fields that its FRRNodeState lists.'
     - alert: NoverlayFrrChangedByOthers
       expr: 'increase(noverlay_frr_drift_corrections_total[15m]) > 3'
       for: 0s
       labels: {severity: warning}
       annotations:
-        summary: 'Somebody keeps changing FRR on {{ $labels.instance }}'
-        description: 'It is put back each time. Find who runs vtysh or another controller on the node.'
+        summary: 'The FRR configuration on {{ $labels.instance }} keeps being changed outside noverlay'
+        description: 'frr-agent reverts each change. Find and stop the vtysh user or the other controller on the node.'
     - alert: NoverlayPathMtuNarrow
       expr: 'noverlay_path_mtu_bytes > 0'
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: 'Packets to {{ $labels.peer }} from {{ $labels.instance }} may have {{ $value }} bytes, fewer than pods send'
-        description: 'Large packets are lost without an answer. Raise the MTU of the way, or lower [default] mtu.'
+        summary: 'The path MTU from {{ $labels.instance }} to {{ $labels.peer }} is {{ $value }} bytes, too small for pod traffic'
+        description: 'Large packets are dropped silently. Raise the underlay MTU, or lower the pod MTU and [default] mtu.'

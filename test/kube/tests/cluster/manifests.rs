@@ -157,7 +157,7 @@ fn workload<'a>(objects: &'a [Value], name: &str) -> &'a Value {
 fn probes_and_the_page_name_the_ports_that_the_daemons_listen_on() {
     let Some(tools) = tools() else { return };
     let objects = rendered(&tools, "standalone");
-    let page = std::fs::read_to_string(top().join("docs/operations.md")).unwrap();
+    let page = std::fs::read_to_string(top().join("docs/reference/security.md")).unwrap();
     for daemon in settings::Daemon::ALL {
         let name = daemon.metrics_key().trim_end_matches("-bind-address");
         let port = daemon.metrics_default().port();
@@ -231,9 +231,9 @@ fn metrics(expressions: &[&str]) -> BTreeSet<String> {
     found
 }
 
-/// Names of metrics that docs/operations.md has a row for.
+/// Names of metrics that docs/reference/metrics.md has a row for.
 fn documented() -> BTreeSet<String> {
-    let text = std::fs::read_to_string(top().join("docs/operations.md")).unwrap();
+    let text = std::fs::read_to_string(top().join("docs/reference/metrics.md")).unwrap();
     let rows = text
         .lines()
         .filter_map(|line| line.strip_prefix("| `noverlay_"));
@@ -272,7 +272,10 @@ fn rules_raise_what_they_are_for_and_name_metrics_that_exist() {
     assert!(named.len() > 15, "{named:?}");
     let known = documented();
     let unknown: Vec<&String> = named.difference(&known).collect();
-    assert!(unknown.is_empty(), "not in docs/operations.md: {unknown:?}");
+    assert!(
+        unknown.is_empty(),
+        "not in docs/reference/metrics.md: {unknown:?}"
+    );
     each_is_tested_and_in_the_page(&all);
 }
 
@@ -349,7 +352,10 @@ fn the_dashboard_shows_metrics_that_exist() {
     let named = metrics(&expressions);
     let documented = documented();
     let unknown: Vec<&String> = named.difference(&documented).collect();
-    assert!(unknown.is_empty(), "not in docs/operations.md: {unknown:?}");
+    assert!(
+        unknown.is_empty(),
+        "not in docs/reference/metrics.md: {unknown:?}"
+    );
     // What is not shown is told by an alert, or is a count beside what is shown.
     let rules = yaml(&monitoring("rules.yaml")).to_string();
     let nowhere: Vec<&String> = documented
