@@ -40,11 +40,11 @@ spec:
       : request.name == variables.node
   validations:
   - expression: variables.node != ''
-    messageExpression: "'the token of ' + request.userInfo.username + ' names no node (it has to be bound to a pod)'"
+    messageExpression: "'the token of ' + request.userInfo.username + ' names no node; use a token that is bound to a pod'"
     reason: Forbidden
   - expression: variables.its
     messageExpression: >-
-      'an agent on node ' + variables.node + ' may not write ' + request.resource.resource + ' ' + request.name
+      'an agent on node ' + variables.node + ' may not write ' + request.resource.resource + ' ' + request.name + '; it may write only the objects of its own node'
     reason: Forbidden
   # What others go by: the label, and the node in the report.
   - expression: >-
@@ -53,7 +53,7 @@ spec:
       && object.metadata.labels['frrk8s.metallb.io/node'] == variables.node
       && (!has(object.status) || !has(object.status.node) || object.status.node == '' || object.status.node == variables.node))
     messageExpression: >-
-      'an agent on node ' + variables.node + ' may report no session of another node (label frrk8s.metallb.io/node and status.node of ' + request.name + ')'
+      'an agent on node ' + variables.node + ' may not report sessions of another node; set label frrk8s.metallb.io/node and status.node of ' + request.name + ' to its own node'
     reason: Forbidden
   # Of its Node it writes annotations with the prefixes of OVN-Kubernetes and its own, and nothing that schedules or keeps it.
   - expression: >-
@@ -65,7 +65,7 @@ spec:
       && (!has(object.metadata.finalizers) || object.metadata.finalizers == oldObject.metadata.finalizers)
       && has(object.metadata.ownerReferences) == has(oldObject.metadata.ownerReferences)
       && (!has(object.metadata.ownerReferences) || object.metadata.ownerReferences == oldObject.metadata.ownerReferences))
-    messageExpression: "'an agent may not change spec, labels, finalizers and owners of its Node ' + request.name"
+    messageExpression: "'an agent may not change the spec, labels, finalizers or owners of its Node ' + request.name"
     reason: Forbidden
   - expression: >-
       request.resource.resource != 'nodes' ||
@@ -75,7 +75,7 @@ spec:
       && (!has(oldObject.metadata.annotations) || oldObject.metadata.annotations.all(key,
       key.startsWith('k8s.ovn.org/') || key.startsWith('noverlay.io/')
       || (has(object.metadata.annotations) && key in object.metadata.annotations))))
-    messageExpression: "'an agent may change annotations of its Node ' + request.name + ' with the prefixes k8s.ovn.org/ and noverlay.io/ alone'"
+    messageExpression: "'an agent may change only k8s.ovn.org/ and noverlay.io/ annotations of its Node ' + request.name"
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

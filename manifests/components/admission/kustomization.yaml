@@ -1,8 +1,7 @@
-# ValidatingAdmissionPolicies for what RBAC cannot say. Name it beside an overlay, in a kustomization of your own:
-#   resources: [../noverlay/manifests/overlays/standalone]
-#   components: [../noverlay/manifests/components/admission]
-# docs/install.md, "Admission", says what it asks of others who write these objects. Kubernetes 1.32 or newer: an account's
-# token has to name the node it is used on.
+# ValidatingAdmissionPolicies for restrictions that RBAC cannot express. Add it to your kustomization:
+#   resources: [../manifests/overlays/standalone]
+#   components: [../manifests/components/admission]
+# See docs/reference/security.md. Requires Kubernetes 1.32 or later, whose ServiceAccount tokens identify the node.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:

@@ -19,7 +19,7 @@ spec:
       (oldObject != null && object.spec == oldObject.spec &&
       object.metadata.?annotations[?'noverlay.io/outbound-snat'] == oldObject.metadata.?annotations[?'noverlay.io/outbound-snat']) ||
       authorizer.group('k8s.ovn.org').resource('routeadvertisements').name(object.metadata.name).check('advertise').allowed()
-    messageExpression: "request.userInfo.username + ' may not advertise networks: it has not the verb advertise on routeadvertisements'"
+    messageExpression: "request.userInfo.username + ' may not advertise networks; grant the verb advertise on routeadvertisements'"
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -53,7 +53,7 @@ spec:
       (!has(object.spec.nodeSelector) || object.spec.nodeSelector == oldObject.spec.nodeSelector)) ||
       authorizer.group('frrk8s.metallb.io').resource('frrconfigurations').namespace(object.metadata.namespace).check('raw').allowed()
     messageExpression: >-
-      request.userInfo.username + ' may not write spec.raw.rawConfig: it has not the verb raw on frrconfigurations in ' + object.metadata.namespace
+      request.userInfo.username + ' may not write spec.raw.rawConfig; grant the verb raw on frrconfigurations in namespace ' + object.metadata.namespace
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -116,7 +116,7 @@ fn agents_write_what_is_their_nodes(api: &ApiServer) {
             |()| Err("another's Node was written".to_owned()),
         )
     });
-    let spec = "an agent may not change spec, labels, finalizers and owners of its Node n1";
+    let spec = "an agent may not change the spec, labels, finalizers or owners of its Node n1";
     own.may_not(&["label", "node", "n1", "role=master"], "", spec);
     own.may_not(
         &["label", "node", "n1", "kubernetes.io/hostname-"],
@@ -151,7 +151,7 @@ fn agents_write_what_is_their_nodes(api: &ApiServer) {
 
 fn of_annotations_those_that_are_theirs(api: &ApiServer) {
     let own = agent(api, "node-agent", Some("n1"));
-    let prefixes = "with the prefixes k8s.ovn.org/ and noverlay.io/ alone";
+    let prefixes = "may change only k8s.ovn.org/ and noverlay.io/ annotations";
     api.kubectl(&["annotate", "node", "n1", "somebody/else=1"]);
     for annotation in ["x=1", "somebody/else-"] {
         own.may_not(&["annotate", "node", "n1", annotation], "", prefixes);
@@ -216,7 +216,7 @@ fn and_the_states_of_their_nodes_frr(api: &ApiServer) {
         )
     };
     let of = |node: &str| format!("frrk8s.metallb.io/node: {node}");
-    let foreign = "may report no session of another node";
+    let foreign = "may not report sessions of another node";
     frr.may(&APPLY, &session("n1-a", &of("n1")));
     frr.may(&STATUS, &status("n1-a", "n1"));
     frr.may_not(&STATUS, &status("n1-a", "n2"), foreign);
