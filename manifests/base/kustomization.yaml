@@ -8,7 +8,7 @@ resources:
 - rbac.yaml
 - cluster-manager.yaml
 - node-agent.yaml
-# Its name changes with its text, so that a change restarts the daemons.
+# The ConfigMap name includes a hash of the content, so a change restarts the daemons.
 configMapGenerator:
 - name: noverlay-config
   namespace: noverlay-system

@@ -1,4 +1,4 @@
-# As objects.yaml, but MetalLB's peer has other timers.
+# Like objects.yaml, but MetalLB's peer has conflicting timers.
 apiVersion: frrk8s.metallb.io/v1beta1
 kind: FRRConfiguration
 metadata: {name: fabric, namespace: frr-k8s-system}

@@ -1,4 +1,4 @@
-# One object that loads, but not as it is written: the node itself is a neighbor, and a default is among the timers.
+# This object loads with warnings: it lists the node itself as a neighbor, and sets a timer to its default.
 apiVersion: frrk8s.metallb.io/v1beta1
 kind: FRRConfiguration
 metadata: {name: fabric, namespace: frr-k8s-system}

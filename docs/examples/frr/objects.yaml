@@ -1,4 +1,4 @@
-# Two objects for node n1: what its administrator wrote, and what MetalLB writes beside it.
+# Two objects for node n1: one from the administrator and one from MetalLB.
 apiVersion: frrk8s.metallb.io/v1beta1
 kind: FRRConfiguration
 metadata: {name: fabric, namespace: frr-k8s-system}

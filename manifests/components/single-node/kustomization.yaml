@@ -1,5 +1,4 @@
-# For a cluster with one node for the cluster-manager. A second replica would stay Pending for want of the host port, and count as
-# the one unavailable pod that a rollout allows: the running one would never be replaced.
+# Runs one cluster-manager. On a single node, a second replica would wait for the host port and block every rollout.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

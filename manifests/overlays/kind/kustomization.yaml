@@ -1,5 +1,5 @@
-# A cluster of kind with OVN-Kubernetes as its own contrib/kind.sh makes it (one zone a node, with frr-k8s), and our images of this
-# machine: `docker load` them, `kind load docker-image` them. docs/install.md has the commands.
+# Adopt mode, for a kind cluster created by OVN-Kubernetes' contrib/kind.sh with frr-k8s.
+# Uses locally loaded images and enables no-overlay immediately. See docs/install.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,6 +1,6 @@
-# OpenShift with frr-k8s: transport, its options and the managed fabric are what the operator's object says
-# (network.operator.openshift.io cluster); the cluster-manager writes them into ConfigMap noverlay-operator, which the
-# daemons read over their file. OpenShift brings the kinds of OVN-Kubernetes, frr-k8s and the operator.
+# Adopt mode on OpenShift with frr-k8s. Untested: read the known obstacles in docs/install.md first.
+# The cluster-manager copies the transport settings from network.operator.openshift.io/cluster into
+# the ConfigMap noverlay-operator, which overrides noverlay.conf.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

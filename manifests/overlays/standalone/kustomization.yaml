@@ -1,5 +1,5 @@
-# A cluster whose CNI, Open vSwitch, OVN (one zone a node) and FRR are there, but neither OVN-Kubernetes nor frr-k8s:
-# all CRDs, and frr-agent beside the two daemons.
+# Build mode, for a cluster without OVN-Kubernetes and frr-k8s. Adds all CRDs and frr-agent.
+# Each node needs Open vSwitch, OVN, FRR and a CNI plugin: see docs/install.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

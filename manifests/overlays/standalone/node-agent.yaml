@@ -1,6 +1,6 @@
-# FRR's sockets, so that routes are retained while FRR itself is gone or restarts. Where the node's FRR lets only a group of
-# its own ask (Debian: frrvty), add that group's number to the pod's securityContext.supplementalGroups; else nothing is
-# held. The same goes for Open vSwitch where its sockets are a group's (openvswitch): else the agent reaches nothing.
+# Mounts FRR's sockets, so that the node-agent can retain routes while FRR is down.
+# If a group owns the sockets of FRR (frrvty on Debian) or Open vSwitch (openvswitch on RHEL),
+# add its ID to the pod's securityContext.supplementalGroups.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

@@ -1,5 +1,5 @@
-# Beside OVN-Kubernetes (one zone a node) and frr-k8s, which are there: only our own kinds, and nothing of theirs is changed.
-# As it stands pods stay in the tunnels: [default] transport of noverlay.conf leads them past, and back.
+# Adopt mode, for a cluster that runs OVN-Kubernetes and frr-k8s. Adds only noverlay's own CRD.
+# Pod traffic stays on Geneve until you change [default] transport in noverlay.conf.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

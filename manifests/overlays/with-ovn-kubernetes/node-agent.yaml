@@ -1,4 +1,4 @@
-# OVN-Kubernetes' pods have OVN's sockets in the host's folder of Open vSwitch; OpenShift's have them in /var/run/ovn-ic.
+# OVN-Kubernetes puts OVN's sockets in the host's Open vSwitch directory. OpenShift uses /var/run/ovn-ic.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

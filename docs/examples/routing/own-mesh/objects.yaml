@@ -1,4 +1,4 @@
-# Every node is in the list: each leaves itself out.
+# The list contains every node. Each node skips its own address.
 apiVersion: frrk8s.metallb.io/v1beta1
 kind: FRRConfiguration
 metadata:
