@@ -11,8 +11,9 @@ resources:
 patches:
 - path: cluster-manager.yaml
 - path: node-agent.yaml
-# DNS is not in kube-system.
+# DNS is not in kube-system. One deletion per file: kustomize 5.5 crashes on two.
 - path: no-kube-dns.yaml
+- path: no-kube-dns-binding.yaml
 configMapGenerator:
 - name: noverlay-config
   namespace: noverlay-system
