@@ -1,6 +1,6 @@
 //! The list of what differs on purpose between our plans and nodes of OVN-Kubernetes.
 //! In: `differences.txt`. Out: whether a difference is listed, which lines are not true any more.
-//! Invariant: each line is below a phrase of decision 0012, each pattern of its cases has a case with such a difference, and no
+//! Invariant: each line is below a phrase of docs/compatibility.md, each pattern of its cases has a case with such a difference, and no
 //! `missing` line covers what both have.
 //! Not here: finding differences.
 //!
