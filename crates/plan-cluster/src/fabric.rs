@@ -382,7 +382,7 @@ fn neighbor(ip: IpAddr, received: Vec<PrefixRange>, settings: &FabricSettings) -
         session.keepalive_time = Some(3);
         session.connect_time = Some(2);
         // Together or not at all. Graceful restart alone would keep the routes of a dead node for its restart time of two
-        // minutes; BFD says at once that the way is gone, and a bgpd that merely restarts loses nothing.
+        // minutes; BFD detects that within a second. A restart of bgpd can still withdraw routes: see docs/failures.md.
         session.bfd_profile = Some(BFD_PROFILE.to_owned());
         session.graceful_restart = true;
     }

@@ -14,9 +14,12 @@
     reason = "what serves tests fails by panicking"
 )]
 
-use std::collections::BTreeMap;
+mod records;
+
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+
+pub use crate::records::{Cells, Record, passed, records, tables};
 
 /// Set in the virtual machine, so that a test does not start another one there.
 const INSIDE: &str = "NOVERLAY_IN_VM";
@@ -64,10 +67,14 @@ pub fn lacks_vm() -> bool {
 }
 
 /// The lab's program, which the tests' build does not make; with it the daemons are there.
+/// `NOVERLAY_PROFILE` selects another Cargo profile than that of the test.
 fn lab() -> PathBuf {
     let here = std::env::current_exe().unwrap();
     let profile = here.parent().and_then(|deps| deps.parent()).unwrap();
-    profile.join("lab")
+    match std::env::var("NOVERLAY_PROFILE") {
+        Ok(other) if other != "dev" => profile.with_file_name(other).join("lab"),
+        _ => profile.join("lab"),
+    }
 }
 
 /// What a script prints in the virtual machine, in at most so many seconds; `LAB` in it is the lab's program, for a lab `vm`.
@@ -88,7 +95,10 @@ pub fn in_lab(limit: u32, script: &str) -> Option<String> {
     }
     let tools = tools.unwrap();
     let manifests = std::fs::canonicalize("../../manifests/overlays/standalone").unwrap();
-    let script = script.replace("LAB", &format!("{} --name vm", lab().display()));
+    // An emulated machine pauses for longer than BFD's default detection time.
+    let script = script
+        .replace("LAB up ", "LAB up --bfd-interval 5000 ")
+        .replace("LAB", &format!("{} --name vm", lab().display()));
     let done = vm()
         .args(["--timeout", &limit.to_string(), "--memory", LAB_MEMORY])
         .arg(format!("NOVERLAY_TOOLS_DIR={tools}"))
@@ -104,34 +114,6 @@ pub fn in_lab(limit: u32, script: &str) -> Option<String> {
     println!("{}", String::from_utf8_lossy(&done.stderr));
     assert!(done.status.success(), "{}", done.status);
     Some(text)
-}
-
-/// Cells of a table of who reached whom, by who asked and who was asked.
-pub type Cells<'a> = BTreeMap<(&'a str, &'a str), &'a str>;
-
-/// The tables of line 9 that `prove` of the lab printed, in order.
-#[must_use]
-pub fn tables(text: &str) -> Vec<Cells<'_>> {
-    let mut tables: Vec<(Vec<&str>, Cells<'_>)> = Vec::new();
-    for line in text
-        .lines()
-        .filter_map(|line| line.trim().strip_prefix("reach: "))
-    {
-        let words = line
-            .split("  ")
-            .map(str::trim)
-            .filter(|word| !word.is_empty());
-        let words: Vec<&str> = words.collect();
-        match (words.split_first(), tables.last_mut()) {
-            (Some((&"from", columns)), _) => tables.push((columns.to_vec(), Cells::new())),
-            (Some((from, cells)), Some((columns, table))) => {
-                let row = columns.iter().zip(cells);
-                table.extend(row.map(|(to, cell)| ((*from, *to), *cell)));
-            }
-            _ => {}
-        }
-    }
-    tables.into_iter().map(|(_, cells)| cells).collect()
 }
 
 /// Runs the body of the test of this name: here, or by running this same test in the virtual machine.

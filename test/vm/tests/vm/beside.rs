@@ -5,19 +5,27 @@
 //! back, and who reaches whom while they are. Invariant: nothing here knows how packets go. Not here: real OVN-Kubernetes.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test")]
 
-use vm_tests::{in_lab, tables};
+use vm_tests::{in_lab, passed, records, tables};
 
-/// Seconds. Emulated, FRR takes up to two minutes for each change of what it announces: 23 minutes in all with optimized daemons.
-const LIMIT: u32 = 7200;
+/// Seconds. In an emulated machine, FRR takes up to two minutes for each change of what it advertises.
+const LIMIT: u32 = 3000;
 
-/// Both networks are led past the tunnels by hand once more, so that line 9 is looked at meanwhile. Without BFD: the pauses of an emulated
-/// machine are longer than what it takes for a lost peer, and all routes go for seconds.
-const SCRIPT: &str = r#"
+/// Without BFD: an emulated machine pauses for longer than the detection time.
+const UP: &str = r#"
 export NOVERLAY_SLOWER=10
 LAB up --nodes 2 --no-prove --wait 400 --adopt --profile compat --datapath kernel --gateway-mode MODE --families dual --network red=geneve:10.150.0.0/16/24+fd00:150::/48/64,blue=geneve:10.151.0.0/16/24+fd00:151::/48/64
-LAB prove --only 1,2,3,9 || exit 1
-LAB failover --only beside-users || exit 1
-LAB check-access || exit 1
+"#;
+
+const EVENTS: &str = "
+LAB --json prove --only 1,2,3 || exit 1
+LAB --json failover --only adopt-users --state-only || exit 1
+LAB --json transport geneve || exit 1
+";
+
+/// Checks isolation over Geneve, and again after both networks are switched to no-overlay by their annotation.
+const ACCESS: &str = r#"
+LAB --json prove --only 9 || exit 1
+LAB --json check-access || exit 1
 for network in red blue; do
     LAB kubectl annotate clusteruserdefinednetwork $network 'noverlay.io/no-overlay={"outboundSNAT":"Enabled","routing":"Managed"}' || exit 1
 done
@@ -34,7 +42,7 @@ for network in red blue; do
         done
     done
 done
-LAB prove --only 9 || exit 1
+LAB --json prove --only 9 || exit 1
 LAB kubectl annotate clusteruserdefinednetwork red noverlay.io/no-overlay=yes --overwrite || exit 1
 for second in $(seq 60); do
     LAB kubectl get noderoutes n1 -o yaml | grep -q NoOverlayAnnotationInvalid && break
@@ -44,25 +52,34 @@ LAB kubectl get clusteruserdefinednetwork red -o yaml
 LAB kubectl get noderoutes n1 -o yaml
 LAB kubectl patch clusteruserdefinednetwork blue --type=merge -p '{"metadata":{"finalizers":null}}' || exit 1
 LAB kubectl delete clusteruserdefinednetwork blue || exit 1
-LAB transport geneve || exit 1
+LAB --json transport geneve || exit 1
 "#;
 
-fn led_past_the_tunnels(mode: &str) {
-    let Some(text) = in_lab(LIMIT, &SCRIPT.replace("MODE", mode)) else {
+fn run(mode: &str, script: &str) -> Option<String> {
+    let text = in_lab(LIMIT, &(UP.replace("MODE", mode) + script))?;
+    let steps = records(&text, "step");
+    let is_restored = steps.iter().any(|step| step.name == "restored");
+    assert!(
+        is_restored,
+        "the nodes are not back in their original state"
+    );
+    Some(text)
+}
+
+fn migration_and_rollback(mode: &str) {
+    let Some(text) = run(mode, EVENTS) else {
         return;
     };
-    let lines = text.lines().filter_map(|line| line.strip_prefix("line "));
-    let seen: Vec<&str> = lines.filter(|rest| !rest.is_empty()).collect();
-    assert_eq!(seen.len(), 5, "{seen:?}");
-    assert!(seen.iter().all(|line| line.contains(" ok ")), "{seen:?}");
-    let done = text.matches("done after").count();
-    let again = text.matches("tried again: ").count();
-    assert_eq!(done, 6 + again, "events that ended");
-    assert_eq!(
-        text.matches("access  ok").count(),
-        4,
-        "forms of the networks"
-    );
+    assert_eq!(passed(&text, "check").len(), 3);
+    assert_eq!(passed(&text, "event").len(), 6);
+}
+
+fn access(mode: &str) {
+    let Some(text) = run(mode, ACCESS) else {
+        return;
+    };
+    assert_eq!(passed(&text, "check"), ["network-isolation"; 2]);
+    assert_eq!(passed(&text, "access").len(), 4, "forms of the networks");
     let led = text.lines().filter_map(|line| line.strip_prefix("led: "));
     let led: Vec<usize> = led.map(|line| line.split_whitespace().count()).collect();
     assert_eq!(led, [3; 8], "the other node's subnet is in each set");
@@ -84,16 +101,24 @@ fn led_past_the_tunnels(mode: &str) {
     // What cannot be read is said, on the object and on the node.
     let reasons = text.matches("reason: NoOverlayAnnotationInvalid").count();
     assert_eq!(reasons, 2, "the network's condition, and the node's");
-    // Also of a network that was deleted while it was led.
-    assert!(text.contains("all 2 nodes are as they were found"));
 }
 
 #[test]
-fn networks_of_users_beside_others_are_led_past_the_tunnels_and_back_in_shared_gateway_mode() {
-    led_past_the_tunnels("shared");
+fn migration_and_rollback_in_shared_gateway_mode() {
+    migration_and_rollback("shared");
 }
 
 #[test]
-fn networks_of_users_beside_others_are_led_past_the_tunnels_and_back_in_local_gateway_mode() {
-    led_past_the_tunnels("local");
+fn migration_and_rollback_in_local_gateway_mode() {
+    migration_and_rollback("local");
+}
+
+#[test]
+fn access_in_shared_gateway_mode() {
+    access("shared");
+}
+
+#[test]
+fn access_in_local_gateway_mode() {
+    access("local");
 }

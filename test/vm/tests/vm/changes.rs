@@ -9,7 +9,7 @@
 use std::net::IpAddr;
 
 use journal::Journal;
-use vm_tests::in_lab;
+use vm_tests::{in_lab, passed};
 
 /// Seconds; emulated and built without optimization.
 const LIMIT: u32 = 2400;
@@ -18,7 +18,7 @@ const LIMIT: u32 = 2400;
 const SCRIPT: &str = "
 for mode in shared local; do
     LAB up --nodes 2 --no-prove --wait 400 --datapath kernel --gateway-mode $mode --network red=10.150.0.0/16/24,blue=10.151.0.0/16/24
-    LAB failover --only change || exit 1
+    LAB --json failover --only change --state-only || exit 1
     for node in n1 n2; do
         sed \"s/^/journal $mode $node /\" /run/noverlay-lab/vm/$node/ovs/ovnnb.db
     done
@@ -62,15 +62,15 @@ fn a_network_that_comes_and_goes_costs_no_pair_its_way() {
     let Some(text) = in_lab(LIMIT, SCRIPT) else {
         return;
     };
-    for change in [
-        "a network comes",
-        "it goes",
-        "outbound SNAT switched",
-        "ended by SIGTERM",
-    ] {
-        let is_of = |line: &&str| line.contains(change) && line.contains(": done after ");
-        assert_eq!(text.lines().filter(is_of).count(), 2, "{change}");
-    }
+    let events = [
+        "snat-switched",
+        "agents-killed",
+        "agents-terminated",
+        "ovn-controllers-killed",
+        "network-created",
+        "network-deleted",
+    ];
+    assert_eq!(passed(&text, "event"), events.repeat(2));
     for mode in ["shared", "local"] {
         for node in ["n1", "n2"] {
             let (of_nat, wrong) = replayed(&text, mode, node);

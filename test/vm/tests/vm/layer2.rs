@@ -9,7 +9,7 @@
 //! Not here: the lines of the proof (the lab), rows (the tests of plans and of northd).
 #![allow(clippy::unwrap_used, reason = "a test")]
 
-use vm_tests::{in_lab, tables};
+use vm_tests::{in_lab, passed, records, tables};
 
 /// Seconds; emulated, each mode takes five to eleven minutes by the machine.
 const LIMIT: u32 = 2400;
@@ -18,7 +18,7 @@ const LIMIT: u32 = 2400;
 const SCRIPT: &str = "
 for mode in shared local; do
     LAB up --nodes 2 --no-prove --wait 400 --datapath kernel --families dual --gateway-mode $mode --network red=10.151.0.0/16/24+fd00:151::/48/64,blue=layer2:10.160.0.0/16+fd00:160::/64,gray=geneve:10.170.0.0/16/24+fd00:170::/48/64
-    LAB prove --only 9 || exit 1
+    LAB --json prove --only 9 || exit 1
     north=\"LAB exec n1 ovn-nbctl --db=unix:/run/noverlay-lab/vm/n1/ovs/ovnnb_db.sock\"
     echo \"option $mode $($north get NB_Global . options)\"
     LAB down
@@ -30,12 +30,10 @@ fn pods_of_networks_over_tunnels_reach_each_other_and_the_outside_and_no_other_n
     let Some(text) = in_lab(LIMIT, SCRIPT) else {
         return;
     };
-    let line = text.lines().filter(|line| line.starts_with("line 9  ok"));
-    assert_eq!(line.count(), 2, "line 9 in both gateway modes");
-    assert!(
-        !text.contains("no VRFs here"),
-        "nodes and Services were looked at"
-    );
+    assert_eq!(passed(&text, "check"), ["network-isolation"; 2]);
+    for check in records(&text, "check") {
+        assert_eq!(check.details.get("vrfs"), Some(&true.into()));
+    }
     let tables = tables(&text);
     assert_eq!(tables.len(), 2, "a table of each");
     // `gray` is not advertised: its pods reach the others' as any host outside does, which is not looked at here.

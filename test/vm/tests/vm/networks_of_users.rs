@@ -8,7 +8,7 @@
 //! Not here: the lines of the proof (the lab), other forms of the lab (`hack/matrix`).
 #![allow(clippy::unwrap_used, reason = "a test")]
 
-use vm_tests::{in_lab, tables};
+use vm_tests::{in_lab, records, tables};
 
 /// Seconds; emulated and built without optimization it takes ten minutes.
 const LIMIT: u32 = 2000;
@@ -19,7 +19,7 @@ const SOME: &str = "some";
 /// In local gateway mode the VRFs lead to one another's remote pods, and only the ACLs keep networks apart.
 const SCRIPT: &str = "
 LAB up --nodes 2 --no-prove --wait 400 --datapath kernel --gateway-mode local --network red=10.150.0.0/16/24,blue=10.151.0.0/16/24
-LAB prove --only 1,3,5,9 || exit 1
+LAB --json prove --only 1,3,5,9 || exit 1
 for node in n1 n2; do
     LAB daemon freeze $node node-agent || exit 1
     north=\"LAB exec $node ovn-nbctl --db=unix:/run/noverlay-lab/vm/$node/ovs/ovnnb_db.sock\"
@@ -30,7 +30,7 @@ for node in n1 n2; do
     done
     LAB exec $node nft flush chain inet ovn-kubernetes udn-bgp-drop || exit 1
 done
-LAB prove --only 9 && exit 1
+LAB --json prove --only 9 && exit 1
 for node in n1 n2; do
     LAB daemon thaw $node node-agent
     north=\"LAB exec $node ovn-nbctl --db=unix:/run/noverlay-lab/vm/$node/ovs/ovnnb_db.sock\"
@@ -40,10 +40,10 @@ for node in n1 n2; do
     done
     $north --wait=hv sync
 done
-LAB prove --only 9 || exit 1
+LAB --json prove --only 9 || exit 1
 LAB down
 LAB up --nodes 2 --no-prove --wait 400 --datapath kernel --gateway-mode shared --outbound-snat disabled --isolation loose --network red=10.150.0.0/16/24,blue=10.151.0.0/16/24
-LAB prove --only 9
+LAB --json prove --only 9
 ";
 
 #[test]
@@ -51,13 +51,14 @@ fn pods_of_each_network_reach_their_own_network_and_the_outside_and_no_other() {
     let Some(text) = in_lab(LIMIT, SCRIPT) else {
         return;
     };
-    let line = text
-        .lines()
-        .filter_map(|line| line.strip_prefix("line 9  "));
-    let seen: Vec<&str> = line.filter_map(|rest| rest.split(' ').next()).collect();
+    let checks = records(&text, "check");
+    let isolation = checks
+        .iter()
+        .filter(|check| check.name == "network-isolation");
+    let seen: Vec<&str> = isolation.map(|check| check.result).collect();
     assert_eq!(
         seen,
-        ["ok", "FAIL", "ok", "ok"],
+        ["ok", "failed", "ok", "ok"],
         "line 9: whole, without ACLs and drops, with them again, and loose in shared gateway mode"
     );
     let tables = tables(&text);
