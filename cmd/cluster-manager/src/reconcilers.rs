@@ -3,6 +3,7 @@
 //! Not here: decisions; every `if` here is about what stands there already.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use daemon::Configuration;
@@ -11,6 +12,7 @@ use kube_edge::leadership::Term;
 use kube_edge::{Leadership, Writer, events};
 use model::intent::Event;
 use model::{NodeName, ObjectKey, Problem};
+use plan_cluster::World;
 use plan_cluster::advertise::{self, Planner};
 use plan_cluster::transport::DefaultNetwork;
 use plan_cluster::unsupported::Feature;
@@ -146,21 +148,30 @@ impl ClusterReconciler {
         self.clients.readiness.set("route advertisements", true);
     }
 
-    /// Events on nodes, when what is to be reported of a subject changed. The first time after a start those are left out
-    /// that a condition already there names: the leader before us reported them.
-    pub(super) fn report_on_nodes(&mut self, subject: &'static str, problems: Vec<Problem>) {
+    /// Publishes events on nodes when the problems of a subject change. The first call after a start skips the nodes that
+    /// the status of a RouteAdvertisements already reports, because the previous leader published their events.
+    pub(super) fn report_on_nodes(
+        &mut self,
+        subject: &'static str,
+        problems: Vec<Problem>,
+        world: &Arc<World>,
+    ) {
+        let known = if self.reported.contains_key(subject) || problems.is_empty() {
+            BTreeSet::new()
+        } else {
+            self.reported_nodes(world)
+        };
         let before = self.reported.get(subject);
         if before == Some(&problems) {
             return;
         }
-        let first = before.is_none();
         for problem in &problems {
             tracing::warn!(reason = problem.reason, "{problem}");
             let Some(name) = problem.subject.strip_prefix("Node/") else {
                 continue;
             };
             if before.is_some_and(|list| list.contains(problem))
-                || (first && self.is_reported(name))
+                || known.contains(&NodeName::from(name))
             {
                 continue;
             }
@@ -220,7 +231,7 @@ impl ClusterReconciler {
         match key {
             Key::Operator => self.operator().await,
             Key::Networks => self.networks(&world, &complete).await,
-            Key::Fabric => self.fabric(&fabric).await,
+            Key::Fabric => self.fabric(&fabric, &complete).await,
             Key::Sessions => self.sessions(&complete, &fabric).await,
             Key::UserNetworks => {
                 self.user_networks(&complete, &fabric.labelled, &generations)
@@ -234,14 +245,6 @@ impl ClusterReconciler {
             Key::Features => self.features(&complete),
             Key::Leftovers => self.leftovers(&world).await,
         }
-    }
-
-    fn is_reported(&self, node: &str) -> bool {
-        let words = format!("node {node}: ");
-        self.caches.advertisements.with(|map| {
-            let mut conditions = map.values().flat_map(|e| e.value.conditions.iter());
-            conditions.any(|c| c.message.contains(&words))
-        })
     }
 }
 

@@ -61,6 +61,8 @@ pub struct Plan {
     pub awaited: Option<Awaited>,
     /// Who is left out, and why, and what is wrong with other people's objects beside ours; events on the RA.
     pub problems: Vec<Problem>,
+    /// The nodes that the conditions report as left out, entirely or in part.
+    pub left_out_nodes: BTreeSet<NodeName>,
 }
 
 impl Plan {
@@ -70,6 +72,16 @@ impl Plan {
         self.conditions
             .iter()
             .all(|c| c.kind != "Accepted" || c.status)
+    }
+
+    /// The left-out nodes that the stored status already reports; `is_stored` compares a planned condition with that status.
+    pub fn reported_nodes(
+        &self,
+        is_stored: impl Fn(&Condition) -> bool,
+    ) -> impl Iterator<Item = &NodeName> {
+        let mut conditions = self.conditions.iter();
+        let is_reported = conditions.any(|c| c.kind == "Complete" && is_stored(c));
+        self.left_out_nodes.iter().filter(move |_| is_reported)
     }
 }
 
@@ -261,10 +273,14 @@ fn objects<'a>(
 
 /// Who is left out and why; what concerns nodes comes first, whatever others are called.
 #[derive(Debug, Default)]
-pub(crate) struct LeftOut(BTreeSet<(u8, String, String)>);
+pub(crate) struct LeftOut {
+    reasons: BTreeSet<(u8, String, String)>,
+    nodes: BTreeSet<NodeName>,
+}
 
 impl LeftOut {
     pub(crate) fn node(&mut self, node: &Node, why: &str) {
+        self.nodes.insert(node.name.clone());
         self.add(0, format!("node {}", node.name), why);
     }
 
@@ -281,23 +297,24 @@ impl LeftOut {
     }
 
     fn add(&mut self, rank: u8, who: String, why: &str) {
-        self.0.insert((rank, who, why.to_owned()));
+        self.reasons.insert((rank, who, why.to_owned()));
     }
 
     /// Those of another, too.
     fn extend(&mut self, other: &Self) {
-        self.0.extend(other.0.iter().cloned());
+        self.reasons.extend(other.reasons.iter().cloned());
+        self.nodes.extend(other.nodes.iter().cloned());
     }
 
     /// One entry a reason, each cut to size, and not too many of one.
     fn entries(&self) -> Vec<String> {
         let mut of_one: BTreeMap<&str, usize> = BTreeMap::new();
-        for (_, who, _) in &self.0 {
+        for (_, who, _) in &self.reasons {
             *of_one.entry(who).or_default() += 1;
         }
         let mut reported: BTreeMap<&str, usize> = BTreeMap::new();
         let mut out = Vec::new();
-        for (_, who, why) in &self.0 {
+        for (_, who, why) in &self.reasons {
             let so_far = reported.entry(who).or_default();
             *so_far += 1;
             if *so_far <= ENTRIES_OF_ONE {
@@ -366,6 +383,7 @@ fn finish(ra: &str, draft: Draft<'_>) -> Plan {
         serves: draft.serves,
         conditions,
         problems,
+        left_out_nodes: draft.left_out.nodes,
     }
 }
 

@@ -10,8 +10,8 @@ use api::frr_configuration::FRRConfiguration;
 use api::route_advertisements::RouteAdvertisements;
 use k8s_openapi::jiff::Timestamp;
 use kube_edge::WriteError;
-use model::ObjectKey;
 use model::intent::{Condition, Event};
+use model::{NodeName, ObjectKey};
 use plan_cluster::advertise::{self, Plan};
 use plan_cluster::fabric::awaited;
 use plan_cluster::refused::{self, Refusal};
@@ -101,6 +101,20 @@ impl ClusterReconciler {
         } else {
             done.action()
         }
+    }
+
+    /// The nodes that the stored status of a RouteAdvertisements already reports as left out.
+    pub(super) fn reported_nodes(&mut self, world: &Arc<World>) -> BTreeSet<NodeName> {
+        let planner = &mut self.planner;
+        let plans = planned(|| planner.plan_all(world));
+        let mut nodes = BTreeSet::new();
+        for (name, plan) in plans.iter() {
+            let key = ObjectKey::new("", name.as_str());
+            if let Some(entry) = self.caches.advertisements.get(&key) {
+                nodes.extend(plan.reported_nodes(|c| says(&entry.value, c)).cloned());
+            }
+        }
+        nodes
     }
 
     /// The writes that bring the FRRConfigurations to the plan.

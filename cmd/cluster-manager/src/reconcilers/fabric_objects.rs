@@ -3,6 +3,7 @@
 //! Not here: the nodes' objects (`advertisement`).
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use api::frr_configuration::FRRConfiguration;
 use api::route_advertisements::RouteAdvertisements;
@@ -10,7 +11,7 @@ use kube::Resource;
 use model::frr::FrrConfiguration;
 use model::intent::Event;
 use model::{Asn, ObjectKey, intent};
-use plan_cluster::{MANAGED_BY, fabric};
+use plan_cluster::{MANAGED_BY, World, fabric};
 use reconcile::Action;
 use serde_json::json;
 
@@ -28,7 +29,7 @@ pub(super) struct Renumbered {
 }
 
 impl ClusterReconciler {
-    pub(super) async fn fabric(&mut self, plan: &fabric::Plan) -> Action {
+    pub(super) async fn fabric(&mut self, plan: &fabric::Plan, world: &Arc<World>) -> Action {
         let problems = plan.problems.iter();
         let left_out = problems.filter(|p| p.reason == fabric::NODE_LEFT_OUT);
         let left_out = i64::try_from(left_out.count()).unwrap_or(i64::MAX);
@@ -38,7 +39,7 @@ impl ClusterReconciler {
         let jobs = self.managed_advertisements(&plan.advertisements);
         let done = done.and(self.write_all::<RouteAdvertisements>(&subject, jobs).await);
         self.tell_problems(Key::Fabric, &plan.problems);
-        self.report_on_nodes("fabric", plan.problems.clone());
+        self.report_on_nodes("fabric", plan.problems.clone(), world);
         done.action()
     }
 

@@ -98,7 +98,7 @@ impl ClusterReconciler {
         let mut problems = plan.problems;
         problems.extend(self.refused_allocations());
         self.tell_problems(Key::Networks, &problems);
-        self.report_on_nodes("networks", problems);
+        self.report_on_nodes("networks", problems, complete);
         if writes.waits {
             return Action::Requeue;
         }

@@ -1116,3 +1116,30 @@ fn egress_ips_that_are_announced_stay_while_nobody_lists_them() {
         "{conditions:?}"
     );
 }
+
+#[test]
+fn left_out_nodes_count_as_reported_only_if_the_stored_condition_matches() {
+    let mut world = mk_managed();
+    let ra = managed_ra(&world);
+    let (n2, n3) = (NodeName::from("n2"), NodeName::from("n3"));
+    let reported = |world: &World, stored: &[Condition]| -> Vec<NodeName> {
+        let plan = plan(world, &ra);
+        plan.reported_nodes(|c| stored.contains(c))
+            .cloned()
+            .collect()
+    };
+    let healthy = plan(&world, &ra).conditions;
+    assert_eq!(reported(&world, &healthy), []);
+
+    // The message about n2 quotes a value that looks like an entry about n1.
+    world.nodes.get_mut(&n2).unwrap().subnets = Fact::Malformed("node n1: x".to_owned());
+    let stored = plan(&world, &ra).conditions;
+    assert!(stored[1].message.contains("node n1: x"), "{stored:?}");
+    assert_eq!(reported(&world, &healthy), []);
+    assert_eq!(reported(&world, &stored), [n2]);
+
+    // n3 fails while there is no leader, so its event is still due.
+    world.nodes.get_mut(&n3).unwrap().internal_ips.clear();
+    assert!(plan(&world, &ra).left_out_nodes.contains(&n3));
+    assert_eq!(reported(&world, &stored), []);
+}

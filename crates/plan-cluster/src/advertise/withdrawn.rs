@@ -54,6 +54,7 @@ pub fn only_withdrawn(world: &World, ra: &str) -> Plan {
         roles: BTreeMap::new(),
         awaited: None,
         problems: Vec::new(),
+        left_out_nodes: BTreeSet::new(),
     };
     let vrfs = Vrfs::of(world);
     for (key, object) in changed(world, &vrfs, owned.iter(), ra == fabric::base_name()) {
