@@ -33,10 +33,10 @@ spec:
         description: Auto-generated derived type for BGPSessionStateSpec via `CustomResource`
         properties:
           spec:
-            description: "Nothing is asked for: the object is a report."
+            description: "Empty: this object only reports status."
             type: object
           status:
-            description: One session.
+            description: The state of one BGP session.
             properties:
               bfdStatus:
                 description: Up, Down or N/A.
@@ -45,13 +45,13 @@ spec:
                 description: Idle, Connect, Active, OpenSent, OpenConfirm or Established.
                 type: string
               node:
-                description: The node.
+                description: Name of the node.
                 type: string
               peer:
-                description: The peer.
+                description: The BGP peer.
                 type: string
               vrf:
-                description: The VRF; empty is the default one.
+                description: The session's VRF. Empty means the default VRF.
                 type: string
             type: object
         title: BGPSessionState

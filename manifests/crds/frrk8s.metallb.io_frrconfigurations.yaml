@@ -17,18 +17,18 @@ spec:
         description: Auto-generated derived type for FRRConfigurationSpec via `CustomResource`
         properties:
           spec:
-            description: A part of the FRR configuration of the nodes it selects.
+            description: Part of the FRR configuration of the selected nodes.
             properties:
               bgp:
-                description: BGP.
+                description: BGP configuration.
                 properties:
                   bfdProfiles:
-                    description: BFD profiles that the neighbors name.
+                    description: BFD profiles that neighbors can refer to.
                     items:
-                      description: A BFD profile; times in milliseconds.
+                      description: A BFD profile. Intervals are in milliseconds.
                       properties:
                         detectMultiplier:
-                          description: Packets that may be lost.
+                          description: Number of missed packets after which the session is down.
                           format: int32
                           maximum: 255.0
                           minimum: 2.0
@@ -40,19 +40,19 @@ spec:
                           minimum: 10.0
                           type: integer
                         echoMode:
-                          description: Echo mode.
+                          description: Enables echo mode.
                           type: boolean
                         minimumTtl:
-                          description: For multihop sessions only.
+                          description: Minimum TTL of incoming packets. For multihop sessions only.
                           format: int32
                           maximum: 254.0
                           minimum: 1.0
                           type: integer
                         name:
-                          description: Name.
+                          description: Name of the profile.
                           type: string
                         passiveMode:
-                          description: Passive mode.
+                          description: Waits for the peer to start the session.
                           type: boolean
                         receiveInterval:
                           description: Receive interval.
@@ -71,7 +71,7 @@ spec:
                       type: object
                     type: array
                   routers:
-                    description: One a VRF.
+                    description: BGP routers, one per VRF.
                     items:
                       description: A BGP router.
                       properties:
@@ -82,16 +82,16 @@ spec:
                           minimum: 0.0
                           type: integer
                         evpn:
-                          description: EVPN; kept as it is, not supported.
+                          description: EVPN configuration. Stored, but not supported by noverlay.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         id:
-                          description: Router id.
+                          description: BGP router ID.
                           type: string
                         imports:
                           description: VRFs whose routes are imported.
                           items:
-                            description: An import of routes.
+                            description: A VRF to import routes from.
                             properties:
                               vrf:
                                 description: "`default` or the name of a VRF."
@@ -99,12 +99,12 @@ spec:
                             type: object
                           type: array
                         neighbors:
-                          description: Neighbors.
+                          description: The router's BGP neighbors.
                           items:
                             description: A BGP neighbor.
                             properties:
                               address:
-                                description: Address; exactly one of it and interface.
+                                description: The neighbor's IP address. Set exactly one of address and interface.
                                 type: string
                               addressFamilies:
                                 default:
@@ -118,16 +118,16 @@ spec:
                                 maxItems: 2
                                 type: array
                               asn:
-                                description: AS number; exactly one of it and dynamicASN.
+                                description: The neighbor's AS number. Set exactly one of asn and dynamicASN.
                                 format: int64
                                 maximum: 4294967295.0
                                 minimum: 0.0
                                 type: integer
                               bfdProfile:
-                                description: Name of a BFD profile of this object.
+                                description: Name of a BFD profile defined in this object.
                                 type: string
                               connectTime:
-                                description: Time between attempts to connect.
+                                description: Time between connection attempts.
                                 type: string
                                 x-kubernetes-validations:
                                 - message: connect time should be between 1 seconds to 65535
@@ -136,35 +136,35 @@ spec:
                                   rule: duration(self).getMilliseconds() % 1000 == 0
                               disableMP:
                                 default: false
-                                description: Without effect.
+                                description: Has no effect.
                                 type: boolean
                               dualStackAddressFamily:
                                 default: false
-                                description: Both address families over one session.
+                                description: Carries both IP families over one session.
                                 type: boolean
                               dynamicASN:
-                                description: AS of a neighbor by relation.
+                                description: "Accepts the neighbor's AS number by relation: the same as the local one (internal) or different (external)."
                                 enum:
                                 - internal
                                 - external
                                 type: string
                               ebgpMultiHop:
-                                description: The neighbor is more than one hop away.
+                                description: Whether the eBGP neighbor is more than one hop away.
                                 type: boolean
                               enableGracefulRestart:
-                                description: BGP graceful restart.
+                                description: Enables BGP graceful restart.
                                 type: boolean
                               holdTime:
-                                description: Hold time.
+                                description: BGP hold time.
                                 type: string
                               interface:
                                 description: Interface of an unnumbered neighbor.
                                 type: string
                               keepaliveTime:
-                                description: Keepalive time.
+                                description: BGP keepalive interval.
                                 type: string
                               localASN:
-                                description: AS number to show to this neighbor.
+                                description: The local AS number to present to this neighbor.
                                 format: int64
                                 maximum: 4294967295.0
                                 minimum: 1.0
@@ -173,10 +173,10 @@ spec:
                                 description: Password in clear text.
                                 type: string
                               passwordSecret:
-                                description: Secret that holds the password.
+                                description: The Secret that contains the password.
                                 properties:
                                   name:
-                                    description: Name.
+                                    description: Name of the Secret.
                                     type: string
                                   namespace:
                                     description: "Ignored: the daemon's namespace is used."
@@ -184,7 +184,7 @@ spec:
                                 type: object
                                 x-kubernetes-map-type: atomic
                               port:
-                                description: TCP port, 179 where absent.
+                                description: TCP port. Defaults to 179.
                                 format: int32
                                 maximum: 16384.0
                                 minimum: 0.0
@@ -193,33 +193,35 @@ spec:
                                 description: Source address or interface.
                                 type: string
                               toAdvertise:
-                                description: What is advertised.
+                                description: Routes to advertise to this neighbor.
                                 properties:
                                   allowed:
-                                    description: Which prefixes.
+                                    description: The prefixes to advertise.
                                     properties:
                                       mode:
                                         default: filtered
-                                        description: All of this object's, or those listed.
+                                        description: >-
+                                          Whether to advertise all prefixes of this object's router, or only the listed
+                                          ones.
                                         enum:
                                         - all
                                         - filtered
                                         type: string
                                       prefixes:
-                                        description: The list.
+                                        description: The prefixes to advertise in filtered mode.
                                         items:
                                           type: string
                                         type: array
                                     type: object
                                   nextHop:
-                                    description: Next hops to announce.
+                                    description: Next hops to advertise.
                                     properties:
                                       ipv4:
-                                        description: For IPv4 routes.
+                                        description: Next hop for IPv4 routes.
                                         format: ipv4
                                         type: string
                                       ipv6:
-                                        description: For IPv6 routes.
+                                        description: Next hop for IPv6 routes.
                                         format: ipv6
                                         type: string
                                     type: object
@@ -232,7 +234,7 @@ spec:
                                           description: "`a:b` or `large:a:b:c`."
                                           type: string
                                         prefixes:
-                                          description: Prefixes.
+                                          description: The prefixes that get this community.
                                           format: cidr
                                           items:
                                             type: string
@@ -246,11 +248,11 @@ spec:
                                       description: A local preference and its prefixes.
                                       properties:
                                         localPref:
-                                          description: The preference.
+                                          description: The local preference.
                                           format: int32
                                           type: integer
                                         prefixes:
-                                          description: Prefixes.
+                                          description: The prefixes that get this local preference.
                                           format: cidr
                                           items:
                                             type: string
@@ -260,37 +262,37 @@ spec:
                                     type: array
                                 type: object
                               toReceive:
-                                description: What is received.
+                                description: Routes to accept from this neighbor.
                                 properties:
                                   allowed:
-                                    description: Which prefixes.
+                                    description: The prefixes to accept.
                                     properties:
                                       mode:
                                         default: filtered
-                                        description: All, or those listed.
+                                        description: Whether to accept all prefixes, or only the listed ones.
                                         enum:
                                         - all
                                         - filtered
                                         type: string
                                       prefixes:
-                                        description: The list.
+                                        description: The prefixes to accept in filtered mode.
                                         items:
-                                          description: A prefix with bounds of the length.
+                                          description: A prefix with optional bounds on the prefix length.
                                           properties:
                                             ge:
-                                              description: At least this long.
+                                              description: Minimum prefix length to match.
                                               format: int32
                                               maximum: 128.0
                                               minimum: 1.0
                                               type: integer
                                             le:
-                                              description: At most this long.
+                                              description: Maximum prefix length to match.
                                               format: int32
                                               maximum: 128.0
                                               minimum: 1.0
                                               type: integer
                                             prefix:
-                                              description: The prefix.
+                                              description: The prefix in CIDR notation.
                                               format: cidr
                                               type: string
                                           type: object
@@ -305,7 +307,7 @@ spec:
                             type: string
                           type: array
                         vrf:
-                          description: VRF; empty is the default one.
+                          description: The router's VRF. Empty means the default VRF.
                           type: string
                       required:
                       - asn
@@ -314,7 +316,7 @@ spec:
                     type: array
                 type: object
               nodeSelector:
-                description: The nodes; empty means all.
+                description: Selects the nodes. An empty selector selects all nodes.
                 properties:
                   matchExpressions:
                     description: >-
@@ -360,19 +362,21 @@ spec:
                 type: object
                 x-kubernetes-map-type: atomic
               raw:
-                description: Text for FRR, put behind everything else.
+                description: Raw FRR configuration, appended to the generated configuration.
                 properties:
                   priority:
-                    description: Ascending; ties are broken by the object's name.
+                    description: >-
+                      Raw configurations are appended in ascending order of priority, then by object
+                      name.
                     format: int64
                     type: integer
                   rawConfig:
-                    description: The text.
+                    description: Text in frr.conf syntax.
                     type: string
                 type: object
             type: object
           status:
-            description: Never written by anybody.
+            description: Unused.
             type: object
         title: FRRConfiguration
         type: object

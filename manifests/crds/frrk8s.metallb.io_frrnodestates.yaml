@@ -17,19 +17,19 @@ spec:
         description: Auto-generated derived type for FRRNodeStateSpec via `CustomResource`
         properties:
           spec:
-            description: "Nothing is asked for: the object is a report."
+            description: "Empty: this object only reports status."
             type: object
           status:
-            description: What FRR on the node runs.
+            description: The state of FRR on the node.
             properties:
               lastConversionResult:
-                description: "`success`, or `failed: ` and why objects do not make one configuration."
+                description: "`success`, or `failed: ` and the reason why the FRRConfigurations cannot be merged."
                 type: string
               lastReloadResult:
-                description: "`success`, or what the reload tool said."
+                description: "`success`, or the error from the last reload."
                 type: string
               runningConfig:
-                description: The running configuration, passwords taken out.
+                description: The running configuration, with passwords redacted.
                 type: string
             type: object
         title: FRRNodeState

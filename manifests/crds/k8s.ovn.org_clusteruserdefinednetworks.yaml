@@ -21,14 +21,14 @@ spec:
           `CustomResource`
         properties:
           spec:
-            description: A network of the namespaces that it selects.
+            description: A user-defined network shared by the namespaces that it selects.
             properties:
               encapsulation:
-                description: "Refused: the name of `transport` in an early draft."
+                description: Rejected. Use `spec.network.transport` instead.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               namespaceSelector:
-                description: The namespaces whose pods are in it.
+                description: Selects the namespaces whose pods use this network.
                 properties:
                   matchExpressions:
                     description: >-
@@ -74,16 +74,16 @@ spec:
                 type: object
                 x-kubernetes-map-type: atomic
               network:
-                description: The network.
+                description: The network's configuration.
                 properties:
                   evpn:
-                    description: Options of transport EVPN; kept as they are, not supported.
+                    description: Options for the EVPN transport. Stored, but not supported by noverlay.
                     properties:
                       ipVRF:
-                        description: The layer-3 VNI.
+                        description: The IP-VRF (Layer 3 VNI).
                         properties:
                           routeTarget:
-                            description: Its route target, where it is not made from AS number and VNI.
+                            description: The route target. Defaults to one derived from the AS number and VNI.
                             maxLength: 21
                             type: string
                             x-kubernetes-validations:
@@ -110,7 +110,7 @@ spec:
                                 65535 and OPQR <= 4294967295
                               rule: "!self.matches('^[0-9]+:[0-9]+$') || uint(self.split(':')[0]) > 65535u || uint(self.split(':')[1]) <= 4294967295u"
                           vni:
-                            description: Its VXLAN network identifier.
+                            description: The VXLAN network identifier.
                             format: int32
                             maximum: 16777215.0
                             minimum: 1.0
@@ -119,10 +119,10 @@ spec:
                         - vni
                         type: object
                       macVRF:
-                        description: The layer-2 VNI.
+                        description: The MAC-VRF (Layer 2 VNI).
                         properties:
                           routeTarget:
-                            description: Its route target, where it is not made from AS number and VNI.
+                            description: The route target. Defaults to one derived from the AS number and VNI.
                             maxLength: 21
                             type: string
                             x-kubernetes-validations:
@@ -149,7 +149,7 @@ spec:
                                 65535 and OPQR <= 4294967295
                               rule: "!self.matches('^[0-9]+:[0-9]+$') || uint(self.split(':')[0]) > 65535u || uint(self.split(':')[1]) <= 4294967295u"
                           vni:
-                            description: Its VXLAN network identifier.
+                            description: The VXLAN network identifier.
                             format: int32
                             maximum: 16777215.0
                             minimum: 1.0
@@ -170,10 +170,10 @@ spec:
                     - message: macVRF and ipVRF must use different VNIs
                       rule: "!has(self.macVRF) || !has(self.ipVRF) || self.macVRF.vni != self.ipVRF.vni"
                   layer2:
-                    description: For Layer2.
+                    description: Configuration of the Layer2 topology.
                     properties:
                       defaultGatewayIPs:
-                        description: The gateway's addresses, one a family.
+                        description: Default gateway addresses, one per IP family.
                         items:
                           maxLength: 45
                           type: string
@@ -189,7 +189,7 @@ spec:
                             size(self) != 2 || !self.all(i, isIP(i)) || ip(self[0]).family() !=
                             ip(self[1]).family()
                       infrastructureSubnets:
-                        description: Addresses that are the network's own.
+                        description: Addresses reserved for the network's infrastructure, such as the gateway.
                         items:
                           maxLength: 43
                           type: string
@@ -201,16 +201,16 @@ spec:
                         type: array
                         x-kubernetes-list-type: atomic
                       ipam:
-                        description: How pods get their addresses.
+                        description: IP address management for pods.
                         minProperties: 1
                         properties:
                           lifecycle:
-                            description: "`ipam.lifecycle`."
+                            description: The lifecycle of assigned IP addresses.
                             enum:
                             - Persistent
                             type: string
                           mode:
-                            description: "`ipam.mode`."
+                            description: Whether pod IP addresses are assigned automatically.
                             enum:
                             - Enabled
                             - Disabled
@@ -220,7 +220,7 @@ spec:
                         - message: lifecycle Persistent is only supported when ipam.mode is Enabled
                           rule: "!has(self.lifecycle) || self.lifecycle != 'Persistent' || !has(self.mode) || self.mode == 'Enabled'"
                       joinSubnets:
-                        description: Subnets of the join switch, one a family.
+                        description: Subnets of the join switch, one per IP family.
                         items:
                           maxLength: 43
                           type: string
@@ -236,13 +236,13 @@ spec:
                             size(self) != 2 || !self.all(s, isCIDR(s)) || cidr(self[0]).ip().family() !=
                             cidr(self[1]).ip().family()
                       mtu:
-                        description: Bytes; 1400 where absent.
+                        description: MTU in bytes. Defaults to 1400.
                         format: int32
                         maximum: 65536.0
                         minimum: 576.0
                         type: integer
                       reservedSubnets:
-                        description: Addresses that are given only to pods that ask for them.
+                        description: Addresses that are assigned only to pods that request them.
                         items:
                           maxLength: 43
                           type: string
@@ -254,13 +254,13 @@ spec:
                         type: array
                         x-kubernetes-list-type: atomic
                       role:
-                        description: Only primary networks are routed.
+                        description: The network's role. noverlay routes only primary networks.
                         enum:
                         - Primary
                         - Secondary
                         type: string
                       subnets:
-                        description: The ranges of pod addresses, one a family.
+                        description: Pod subnets, one per IP family.
                         items:
                           maxLength: 43
                           type: string
@@ -328,10 +328,10 @@ spec:
                     - message: Layer2 is immutable
                       rule: self == oldSelf
                   layer3:
-                    description: For Layer3.
+                    description: Configuration of the Layer3 topology.
                     properties:
                       joinSubnets:
-                        description: Subnets of the join switch, one a family.
+                        description: Subnets of the join switch, one per IP family.
                         items:
                           maxLength: 43
                           type: string
@@ -347,13 +347,13 @@ spec:
                             size(self) != 2 || !self.all(s, isCIDR(s)) || cidr(self[0]).ip().family() !=
                             cidr(self[1]).ip().family()
                       mtu:
-                        description: Bytes; 1400 where absent.
+                        description: MTU in bytes. Defaults to 1400.
                         format: int32
                         maximum: 65536.0
                         minimum: 576.0
                         type: integer
                       role:
-                        description: Only primary networks are routed.
+                        description: The network's role. noverlay routes only primary networks.
                         enum:
                         - Primary
                         - Secondary
@@ -363,20 +363,20 @@ spec:
                           rule: self == oldSelf
                       subnets:
                         description: >-
-                          The whole ranges of pod addresses; more can be added to a primary network, none
-                          is taken away.
+                          The network's pod CIDRs. You can add CIDRs to a primary network, but not remove
+                          them.
                         items:
-                          description: "`layer3.subnets[]`."
+                          description: A pod CIDR that is split into node subnets.
                           properties:
                             cidr:
-                              description: The range.
+                              description: The range in CIDR notation.
                               maxLength: 43
                               type: string
                               x-kubernetes-validations:
                               - message: CIDR is invalid
                                 rule: isCIDR(self)
                             hostSubnet:
-                              description: Length of a node's share; 24 (IPv4) or 64 where absent.
+                              description: Prefix length of each node's subnet. Defaults to 24 for IPv4 and 64 for IPv6.
                               format: int32
                               maximum: 127.0
                               minimum: 1.0
@@ -430,10 +430,10 @@ spec:
                     - message: Subnets from the same IP family must use the same hostSubnet value
                       rule: "[false, true].all(six, !self.subnets.exists(s, s.cidr.contains(':') == six) || self.subnets.filter(s, s.cidr.contains(':') == six).map(s, has(s.hostSubnet) ? s.hostSubnet : 0).min() == self.subnets.filter(s, s.cidr.contains(':') == six).map(s, has(s.hostSubnet) ? s.hostSubnet : 0).max())"
                   localnet:
-                    description: For Localnet; kept as it is, not supported.
+                    description: Configuration of the Localnet topology. Stored, but not supported by noverlay.
                     properties:
                       excludeSubnets:
-                        description: What pods do not get of them.
+                        description: Parts of the subnets that are not assigned to pods.
                         items:
                           maxLength: 43
                           type: string
@@ -445,16 +445,16 @@ spec:
                         type: array
                         x-kubernetes-list-type: atomic
                       ipam:
-                        description: How pods get their addresses.
+                        description: IP address management for pods.
                         minProperties: 1
                         properties:
                           lifecycle:
-                            description: "`ipam.lifecycle`."
+                            description: The lifecycle of assigned IP addresses.
                             enum:
                             - Persistent
                             type: string
                           mode:
-                            description: "`ipam.mode`."
+                            description: Whether pod IP addresses are assigned automatically.
                             enum:
                             - Enabled
                             - Disabled
@@ -464,13 +464,13 @@ spec:
                         - message: lifecycle Persistent is only supported when ipam.mode is Enabled
                           rule: "!has(self.lifecycle) || self.lifecycle != 'Persistent' || !has(self.mode) || self.mode == 'Enabled'"
                       mtu:
-                        description: Bytes.
+                        description: MTU in bytes.
                         format: int32
                         maximum: 65536.0
                         minimum: 576.0
                         type: integer
                       physicalNetworkName:
-                        description: The bridge mapping.
+                        description: Name of the physical network in the OVN bridge mappings.
                         maxLength: 253
                         minLength: 1
                         type: string
@@ -478,12 +478,12 @@ spec:
                         - message: physicalNetworkName cannot contain `,` or `:` characters
                           rule: self.matches('^[^,:]+$')
                       role:
-                        description: Always Secondary.
+                        description: The network's role. Must be Secondary.
                         enum:
                         - Secondary
                         type: string
                       subnets:
-                        description: The ranges of pod addresses, one a family.
+                        description: Pod subnets, one per IP family.
                         items:
                           maxLength: 43
                           type: string
@@ -499,13 +499,13 @@ spec:
                             size(self) != 2 || !self.all(s, isCIDR(s)) || cidr(self[0]).ip().family() !=
                             cidr(self[1]).ip().family()
                       vlan:
-                        description: The VLAN of its packets.
+                        description: VLAN configuration.
                         properties:
                           access:
-                            description: For Access.
+                            description: Configuration of the Access mode.
                             properties:
                               id:
-                                description: The VLAN.
+                                description: The VLAN ID.
                                 format: int32
                                 maximum: 4094.0
                                 minimum: 1.0
@@ -514,7 +514,7 @@ spec:
                             - id
                             type: object
                           mode:
-                            description: The mode of the port.
+                            description: The VLAN mode of the port.
                             enum:
                             - Access
                             type: string
@@ -542,16 +542,18 @@ spec:
                     - message: Localnet is immutable
                       rule: self == oldSelf
                   noOverlay:
-                    description: Options of transport NoOverlay.
+                    description: Options for the NoOverlay transport.
                     properties:
                       outboundSNAT:
-                        description: Whether traffic that leaves the network bears the node's address.
+                        description: Whether traffic that leaves the network is SNATed to the node's address.
                         enum:
                         - Enabled
                         - Disabled
                         type: string
                       routing:
-                        description: Who makes the BGP configuration.
+                        description: >-
+                          Whether noverlay (Managed) or the administrator (Unmanaged) configures BGP
+                          peering.
                         enum:
                         - Managed
                         - Unmanaged
@@ -561,16 +563,18 @@ spec:
                     - routing
                     type: object
                   noOverlayOptions:
-                    description: The same in the spelling of the design document; one of both.
+                    description: Alias of `noOverlay`, as spelled in OKEP-5259. Set only one of them.
                     properties:
                       outboundSNAT:
-                        description: Whether traffic that leaves the network bears the node's address.
+                        description: Whether traffic that leaves the network is SNATed to the node's address.
                         enum:
                         - Enabled
                         - Disabled
                         type: string
                       routing:
-                        description: Who makes the BGP configuration.
+                        description: >-
+                          Whether noverlay (Managed) or the administrator (Unmanaged) configures BGP
+                          peering.
                         enum:
                         - Managed
                         - Unmanaged
@@ -580,7 +584,7 @@ spec:
                     - routing
                     type: object
                   topology:
-                    description: The kind of network.
+                    description: The network topology.
                     enum:
                     - Layer2
                     - Layer3
@@ -590,7 +594,7 @@ spec:
                     - message: Topology is immutable
                       rule: self == oldSelf
                   transport:
-                    description: "`transport`."
+                    description: How pod traffic is carried between nodes.
                     enum:
                     - Geneve
                     - NoOverlay
@@ -628,9 +632,7 @@ spec:
                   rule: "!has(self.transport) || self.transport != 'NoOverlay' || has(self.noOverlay) || has(self.noOverlayOptions)"
                 - message: spec.noOverlay is forbidden when transport type is not 'NoOverlay'
                   rule: "!has(self.noOverlay) || (has(self.transport) && self.transport == 'NoOverlay')"
-                - message: >-
-                    noOverlay and noOverlayOptions are two spellings of one field, only one of them
-                    can be used
+                - message: noOverlay and noOverlayOptions are aliases; set only one of them
                   rule: "!has(self.noOverlay) || !has(self.noOverlayOptions)"
                 - message: transport 'EVPN' is only supported for Layer2 or Layer3 primary networks
                   rule: "!has(self.transport) || self.transport != 'EVPN' || (self.topology == 'Layer2' && has(self.layer2) && self.layer2.role == 'Primary') || (self.topology == 'Layer3' && has(self.layer3) && self.layer3.role == 'Primary')"
@@ -645,7 +647,7 @@ spec:
                 - message: spec.evpn.macVRF field is forbidden for Layer3 topology when transport is 'EVPN'
                   rule: "!has(self.transport) || self.transport != 'EVPN' || self.topology != 'Layer3' || !has(self.evpn) || !has(self.evpn.macVRF)"
               uplinks:
-                description: Names of Uplinks; kept as they are, not supported.
+                description: Names of Uplinks. Stored, but not supported by noverlay.
                 items:
                   maxLength: 253
                   minLength: 1
@@ -674,10 +676,10 @@ spec:
                 it out
               rule: "!has(self.encapsulation)"
           status:
-            description: What came of a network.
+            description: The observed state of the network.
             properties:
               conditions:
-                description: Among them `NetworkCreated` and `TransportAccepted`.
+                description: Conditions, including `NetworkCreated` and `TransportAccepted`.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

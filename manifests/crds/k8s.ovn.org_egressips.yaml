@@ -29,16 +29,16 @@ spec:
         description: Auto-generated derived type for EgressIPSpec via `CustomResource`
         properties:
           spec:
-            description: Addresses that pods have outside of the cluster.
+            description: Source addresses for traffic from selected pods to external networks.
             properties:
               egressIPs:
-                description: The addresses that are asked for.
+                description: The requested egress IP addresses.
                 items:
                   type: string
                 type: array
                 x-kubernetes-list-type: atomic
               namespaceSelector:
-                description: The namespaces of the pods.
+                description: Selects the namespaces of the pods.
                 properties:
                   matchExpressions:
                     description: >-
@@ -84,7 +84,7 @@ spec:
                 type: object
                 x-kubernetes-map-type: atomic
               podSelector:
-                description: The pods; all where it is empty.
+                description: Selects the pods. An empty selector selects all pods.
                 properties:
                   matchExpressions:
                     description: >-
@@ -134,15 +134,15 @@ spec:
             - namespaceSelector
             type: object
           status:
-            description: "Which node has which address. Not a status subresource: OVN-Kubernetes writes it with the object."
+            description: "Assignments of egress IPs to nodes. This is not a status subresource: OVN-Kubernetes writes it with the object."
             properties:
               items:
-                description: One an address.
+                description: One entry per assigned address.
                 items:
-                  description: "`status.items[]`."
+                  description: The assignment of one egress IP to a node.
                   properties:
                     egressIP:
-                      description: The address.
+                      description: The assigned egress IP address.
                       type: string
                     node:
                       description: Name of the node.

@@ -23,12 +23,12 @@ spec:
         description: Auto-generated derived type for RouteAdvertisementsSpec via `CustomResource`
         properties:
           spec:
-            description: Asks that routes of networks are advertised by BGP.
+            description: Advertises the routes of the selected networks over BGP.
             properties:
               advertisements:
-                description: What is advertised.
+                description: The types of routes to advertise.
                 items:
-                  description: What can be advertised.
+                  description: A type of route to advertise.
                   enum:
                   - PodNetwork
                   - EgressIP
@@ -89,13 +89,13 @@ spec:
               networkSelectors:
                 description: The networks to advertise.
                 items:
-                  description: One kind of networks.
+                  description: Selects networks of one type.
                   properties:
                     clusterUserDefinedNetworkSelector:
-                      description: For ClusterUserDefinedNetworks.
+                      description: Selects ClusterUserDefinedNetworks.
                       properties:
                         networkSelector:
-                          description: By their labels.
+                          description: Selects networks by label.
                           properties:
                             matchExpressions:
                               description: >-
@@ -144,10 +144,10 @@ spec:
                       - networkSelector
                       type: object
                     networkAttachmentDefinitionSelector:
-                      description: For NetworkAttachmentDefinitions (not supported by RouteAdvertisements).
+                      description: Selects NetworkAttachmentDefinitions. Not supported by RouteAdvertisements.
                       properties:
                         namespaceSelector:
-                          description: By the labels of their namespaces.
+                          description: Selects namespaces by label.
                           properties:
                             matchExpressions:
                               description: >-
@@ -193,7 +193,7 @@ spec:
                           type: object
                           x-kubernetes-map-type: atomic
                         networkSelector:
-                          description: By their labels.
+                          description: Selects networks by label.
                           properties:
                             matchExpressions:
                               description: >-
@@ -243,7 +243,7 @@ spec:
                       - networkSelector
                       type: object
                     networkSelectionType:
-                      description: The kind.
+                      description: The type of network to select.
                       enum:
                       - DefaultNetwork
                       - ClusterUserDefinedNetworks
@@ -253,10 +253,10 @@ spec:
                       - NetworkAttachmentDefinitions
                       type: string
                     primaryUserDefinedNetworkSelector:
-                      description: For PrimaryUserDefinedNetworks (not supported by RouteAdvertisements).
+                      description: Selects primary UserDefinedNetworks. Not supported by RouteAdvertisements.
                       properties:
                         namespaceSelector:
-                          description: By the labels of their namespaces.
+                          description: Selects namespaces by label.
                           properties:
                             matchExpressions:
                               description: >-
@@ -305,10 +305,10 @@ spec:
                       - namespaceSelector
                       type: object
                     secondaryUserDefinedNetworkSelector:
-                      description: For SecondaryUserDefinedNetworks (not supported by RouteAdvertisements).
+                      description: Selects secondary UserDefinedNetworks. Not supported by RouteAdvertisements.
                       properties:
                         namespaceSelector:
-                          description: By the labels of their namespaces.
+                          description: Selects namespaces by label.
                           properties:
                             matchExpressions:
                               description: >-
@@ -354,7 +354,7 @@ spec:
                           type: object
                           x-kubernetes-map-type: atomic
                         networkSelector:
-                          description: By their labels.
+                          description: Selects networks by label.
                           properties:
                             matchExpressions:
                               description: >-
@@ -422,7 +422,7 @@ spec:
                 - networkSelectionType
                 x-kubernetes-list-type: map
               nodeSelector:
-                description: The nodes to advertise from; must be empty where pod networks are advertised.
+                description: The nodes to advertise from. Must be empty if PodNetwork is advertised.
                 properties:
                   matchExpressions:
                     description: >-
@@ -468,7 +468,9 @@ spec:
                 type: object
                 x-kubernetes-map-type: atomic
               targetVRF:
-                description: "The VRF to advertise in: absent, empty or `default` is the default VRF, `auto` each network's own, else a VRF's name."
+                description: |-
+                  The VRF to advertise in. Unset, empty or `default` means the default VRF, and `auto` means each network's own VRF. Any
+                  other value is the name of a VRF.
                 type: string
             required:
             - advertisements
@@ -484,14 +486,14 @@ spec:
             - message: Only DefaultNetwork or ClusterUserDefinedNetworks can be selected
               rule: "!self.networkSelectors.exists(i, !(i.networkSelectionType in ['DefaultNetwork', 'ClusterUserDefinedNetworks', 'ClusterUserDefinedNetwork']))"
             - message: >-
-                ClusterUserDefinedNetworks and ClusterUserDefinedNetwork are two spellings of
-                one type, only one of them can be used
+                ClusterUserDefinedNetworks and ClusterUserDefinedNetwork are aliases; use only
+                one of them
               rule: "!(self.networkSelectors.exists(i, i.networkSelectionType == 'ClusterUserDefinedNetworks') && self.networkSelectors.exists(i, i.networkSelectionType == 'ClusterUserDefinedNetwork'))"
           status:
-            description: What came of it.
+            description: The observed state of the RouteAdvertisements.
             properties:
               conditions:
-                description: "`Accepted` and `Complete`."
+                description: Conditions, including `Accepted` and `Complete`.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -554,7 +556,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               status:
-                description: One line for people.
+                description: A one-line, human-readable summary.
                 type: string
             type: object
         required:

@@ -19,17 +19,19 @@ spec:
         description: Auto-generated derived type for UserDefinedNetworkSpec via `CustomResource`
         properties:
           spec:
-            description: A network of one namespace.
+            description: A user-defined network for one namespace.
             properties:
               encapsulation:
-                description: "Refused: the name of `transport` in an early draft."
+                description: >-
+                  Rejected. For no-overlay mode, use a ClusterUserDefinedNetwork with
+                  `spec.network.transport`.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               layer2:
-                description: For Layer2.
+                description: Configuration of the Layer2 topology.
                 properties:
                   defaultGatewayIPs:
-                    description: The gateway's addresses, one a family.
+                    description: Default gateway addresses, one per IP family.
                     items:
                       maxLength: 45
                       type: string
@@ -45,7 +47,7 @@ spec:
                         size(self) != 2 || !self.all(i, isIP(i)) || ip(self[0]).family() !=
                         ip(self[1]).family()
                   infrastructureSubnets:
-                    description: Addresses that are the network's own.
+                    description: Addresses reserved for the network's infrastructure, such as the gateway.
                     items:
                       maxLength: 43
                       type: string
@@ -57,16 +59,16 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   ipam:
-                    description: How pods get their addresses.
+                    description: IP address management for pods.
                     minProperties: 1
                     properties:
                       lifecycle:
-                        description: "`ipam.lifecycle`."
+                        description: The lifecycle of assigned IP addresses.
                         enum:
                         - Persistent
                         type: string
                       mode:
-                        description: "`ipam.mode`."
+                        description: Whether pod IP addresses are assigned automatically.
                         enum:
                         - Enabled
                         - Disabled
@@ -76,7 +78,7 @@ spec:
                     - message: lifecycle Persistent is only supported when ipam.mode is Enabled
                       rule: "!has(self.lifecycle) || self.lifecycle != 'Persistent' || !has(self.mode) || self.mode == 'Enabled'"
                   joinSubnets:
-                    description: Subnets of the join switch, one a family.
+                    description: Subnets of the join switch, one per IP family.
                     items:
                       maxLength: 43
                       type: string
@@ -92,13 +94,13 @@ spec:
                         size(self) != 2 || !self.all(s, isCIDR(s)) || cidr(self[0]).ip().family() !=
                         cidr(self[1]).ip().family()
                   mtu:
-                    description: Bytes; 1400 where absent.
+                    description: MTU in bytes. Defaults to 1400.
                     format: int32
                     maximum: 65536.0
                     minimum: 576.0
                     type: integer
                   reservedSubnets:
-                    description: Addresses that are given only to pods that ask for them.
+                    description: Addresses that are assigned only to pods that request them.
                     items:
                       maxLength: 43
                       type: string
@@ -110,13 +112,13 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   role:
-                    description: Only primary networks are routed.
+                    description: The network's role. noverlay routes only primary networks.
                     enum:
                     - Primary
                     - Secondary
                     type: string
                   subnets:
-                    description: The ranges of pod addresses, one a family.
+                    description: Pod subnets, one per IP family.
                     items:
                       maxLength: 43
                       type: string
@@ -184,10 +186,10 @@ spec:
                 - message: Layer2 is immutable
                   rule: self == oldSelf
               layer3:
-                description: For Layer3.
+                description: Configuration of the Layer3 topology.
                 properties:
                   joinSubnets:
-                    description: Subnets of the join switch, one a family.
+                    description: Subnets of the join switch, one per IP family.
                     items:
                       maxLength: 43
                       type: string
@@ -203,13 +205,13 @@ spec:
                         size(self) != 2 || !self.all(s, isCIDR(s)) || cidr(self[0]).ip().family() !=
                         cidr(self[1]).ip().family()
                   mtu:
-                    description: Bytes; 1400 where absent.
+                    description: MTU in bytes. Defaults to 1400.
                     format: int32
                     maximum: 65536.0
                     minimum: 576.0
                     type: integer
                   role:
-                    description: Only primary networks are routed.
+                    description: The network's role. noverlay routes only primary networks.
                     enum:
                     - Primary
                     - Secondary
@@ -219,20 +221,20 @@ spec:
                       rule: self == oldSelf
                   subnets:
                     description: >-
-                      The whole ranges of pod addresses; more can be added to a primary network, none
-                      is taken away.
+                      The network's pod CIDRs. You can add CIDRs to a primary network, but not remove
+                      them.
                     items:
-                      description: "`layer3.subnets[]`."
+                      description: A pod CIDR that is split into node subnets.
                       properties:
                         cidr:
-                          description: The range.
+                          description: The range in CIDR notation.
                           maxLength: 43
                           type: string
                           x-kubernetes-validations:
                           - message: CIDR is invalid
                             rule: isCIDR(self)
                         hostSubnet:
-                          description: Length of a node's share; 24 (IPv4) or 64 where absent.
+                          description: Prefix length of each node's subnet. Defaults to 24 for IPv4 and 64 for IPv6.
                           format: int32
                           maximum: 127.0
                           minimum: 1.0
@@ -286,7 +288,7 @@ spec:
                 - message: Subnets from the same IP family must use the same hostSubnet value
                   rule: "[false, true].all(six, !self.subnets.exists(s, s.cidr.contains(':') == six) || self.subnets.filter(s, s.cidr.contains(':') == six).map(s, has(s.hostSubnet) ? s.hostSubnet : 0).min() == self.subnets.filter(s, s.cidr.contains(':') == six).map(s, has(s.hostSubnet) ? s.hostSubnet : 0).max())"
               topology:
-                description: The kind of network.
+                description: The network topology.
                 enum:
                 - Layer2
                 - Layer3
@@ -295,7 +297,7 @@ spec:
                 - message: Topology is immutable
                   rule: self == oldSelf
               transport:
-                description: "Refused: a UserDefinedNetwork is always an overlay."
+                description: "Rejected: a UserDefinedNetwork is always an overlay."
                 type: string
             required:
             - topology
@@ -310,15 +312,15 @@ spec:
                 ClusterUserDefinedNetwork (spec.network.transport)
               rule: "!has(self.transport)"
             - message: >-
-                encapsulation is not supported; a network without overlay is a
-                ClusterUserDefinedNetwork with spec.network.transport NoOverlay, and the default network has its
+                encapsulation is not supported; for no-overlay mode, use a
+                ClusterUserDefinedNetwork with spec.network.transport NoOverlay, or set the default network's
                 transport in the configuration file
               rule: "!has(self.encapsulation)"
           status:
-            description: What came of a network.
+            description: The observed state of the network.
             properties:
               conditions:
-                description: Among them `NetworkCreated` and `TransportAccepted`.
+                description: Conditions, including `NetworkCreated` and `TransportAccepted`.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API

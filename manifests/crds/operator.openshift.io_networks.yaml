@@ -18,16 +18,16 @@ spec:
         properties:
           spec:
             description: >-
-              The cluster's network, as its operator is asked for it; the one object is
-              called `cluster`.
+              The desired configuration of the cluster network. The only object is named
+              `cluster`.
             properties:
               additionalRoutingCapabilities:
-                description: What routes beside the network plugin.
+                description: Routing components to run in addition to the network plugin.
                 properties:
                   providers:
-                    description: Who brings them.
+                    description: The routing providers to enable.
                     items:
-                      description: "`additionalRoutingCapabilities.providers[]`."
+                      description: A routing provider.
                       enum:
                       - FRR
                       type: string
@@ -45,19 +45,19 @@ spec:
                 description: The default network.
                 properties:
                   ovnKubernetesConfig:
-                    description: OVN-Kubernetes' own settings.
+                    description: OVN-Kubernetes settings.
                     properties:
                       bgpManagedConfig:
-                        description: The fabric of networks with routing Managed.
+                        description: Configuration of the BGP fabric for networks with Managed routing.
                         properties:
                           asNumber:
-                            description: AS number of all nodes; 64512 where absent.
+                            description: AS number of all nodes. Defaults to 64512.
                             format: int64
                             maximum: 4294967295.0
                             minimum: 1.0
                             type: integer
                           bgpTopology:
-                            description: Who peers with whom.
+                            description: The peering topology of the fabric.
                             enum:
                             - FullMesh
                             type: string
@@ -65,18 +65,20 @@ spec:
                         - bgpTopology
                         type: object
                       noOverlayConfig:
-                        description: Options of transport NoOverlay.
+                        description: Options for the NoOverlay transport.
                         properties:
                           outboundSNAT:
                             description: >-
-                              Whether traffic that leaves the network bears the node's address; may change at
-                              any time.
+                              Whether traffic that leaves the network is SNATed to the node's address. Can be
+                              changed at any time.
                             enum:
                             - Enabled
                             - Disabled
                             type: string
                           routing:
-                            description: Who makes the BGP configuration.
+                            description: >-
+                              Whether noverlay (Managed) or the administrator (Unmanaged) configures BGP
+                              peering.
                             enum:
                             - Managed
                             - Unmanaged
@@ -89,14 +91,14 @@ spec:
                         - routing
                         type: object
                       routeAdvertisements:
-                        description: "`ovnKubernetesConfig.routeAdvertisements`."
+                        description: Whether route advertisements are enabled.
                         enum:
                         - ""
                         - Enabled
                         - Disabled
                         type: string
                       transport:
-                        description: "`ovnKubernetesConfig.transport`."
+                        description: How the default network's pod traffic is carried between nodes.
                         enum:
                         - NoOverlay
                         - Geneve

@@ -36,18 +36,23 @@ pub const FIELD_MANAGER: &str = "noverlay-cluster-manager";
 /// Namespace and name of the leader's Lease.
 pub const LEASE: (&str, &str) = ("noverlay-system", "noverlay-cluster-manager");
 
+const EXAMPLES: &str = "\
+Examples:
+  cluster-manager --config /etc/noverlay/noverlay.conf --identity cluster-manager-0";
+
 /// Command line.
 #[derive(Debug, clap::Parser)]
 #[command(
     name = "cluster-manager",
-    about = "noverlay's cluster-wide daemon",
+    about = "Generate FRRConfigurations from RouteAdvertisements and run the managed BGP fabric",
+    after_help = EXAMPLES,
     version
 )]
 pub struct Arguments {
-    /// Configuration file; TOML where its name ends in .toml, ovnkube.conf (gcfg) syntax otherwise.
+    /// Configuration file; TOML if the name ends in .toml, otherwise ovnkube.conf (gcfg) syntax.
     #[arg(long)]
     pub config: PathBuf,
-    /// Who this replica is in the leader's Lease.
+    /// Unique name of this replica for leader election, usually the pod name.
     #[arg(long)]
     pub identity: String,
 }
@@ -70,7 +75,7 @@ pub fn run(arguments: Arguments) -> anyhow::Result<()> {
 fn refuse_two_writers(settings: &Settings) -> anyhow::Result<()> {
     if (settings.ovn.topology, settings.ovn.networks) == (OvnTopology::Adopt, OvnNetworks::Own) {
         bail!(
-            "[ovn] networks = own with topology = adopt (also the default): OVN-Kubernetes' cluster manager writes node ids, node subnets and NetworkAttachmentDefinitions; allowed: observe"
+            "[ovn] networks = own cannot be used with topology = adopt (the default): OVN-Kubernetes' cluster manager writes node ids, node subnets and NetworkAttachmentDefinitions; set networks = observe"
         );
     }
     Ok(())
@@ -124,7 +129,7 @@ pub async fn serve(
         metrics,
     };
     let changed = followed(configuration.clone(), queue.clone());
-    daemon.spawn_source("changes of the configuration", changed);
+    daemon.spawn_source("configuration watcher", changed);
     (daemon.tell_configuration(configuration.clone())).context("cannot register metrics")?;
     daemon.tell_watches().context("cannot register metrics")?;
     let reconcilers = ClusterReconciler::new(caches, configuration, clients);
@@ -134,7 +139,7 @@ pub async fn serve(
     };
     // No write begins once the daemon is asked to stop.
     let mut reported = stopped.clone();
-    daemon.spawn_loop("end of leadership", async move {
+    daemon.spawn_loop("leadership release", async move {
         drop(reported.wait_for(|ending| *ending).await);
         leadership.close();
     });

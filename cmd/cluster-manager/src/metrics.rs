@@ -42,12 +42,12 @@ impl Networks {
             )?,
             subnets: to.gauges(
                 "noverlay_node_subnets",
-                "Subnets for nodes in the cluster subnets of a layer-3 network",
+                "Node subnets that the cluster subnets of a Layer 3 network can provide",
                 &["network", "family"],
             )?,
             given: to.gauges(
                 "noverlay_node_subnets_allocated",
-                "Those of them that nodes have",
+                "Node subnets of a Layer 3 network that are allocated to nodes",
                 &["network", "family"],
             )?,
         })
@@ -130,13 +130,13 @@ impl Metrics {
         registry.register(Box::new(ProcessCollector::for_self()))?;
         let durations = HistogramOpts::new(
             "noverlay_cluster_manager_reconcile_duration_seconds",
-            "How long reconciles took, planning and writes included",
+            "Duration of reconciles, including planning and writes",
         );
         let durations = durations.buckets(DURATIONS.into());
         Ok(Self {
             leader: to.gauge(
                 "noverlay_cluster_manager_leader",
-                "1 while this replica leads",
+                "1 if this replica is the leader",
             )?,
             reconciles: to.counters(
                 "noverlay_cluster_manager_reconciles_total",
@@ -150,36 +150,36 @@ impl Metrics {
             )?)?,
             object_writes: to.counters(
                 "noverlay_cluster_manager_object_writes_total",
-                "Writes by kind of the object and what came of them",
+                "Writes to the API server by object kind and result",
                 &["kind", "result"],
             )?,
             problems: to.gauges(
                 "noverlay_cluster_manager_problems",
-                "What is wrong with objects, by their kind and the reason",
+                "Current problems by object kind and reason",
                 &["kind", "reason"],
             )?,
             condition: to.gauges(
                 "noverlay_route_advertisements_condition",
-                "1 where the condition of a RouteAdvertisements is True, else 0",
+                "1 if the condition of a RouteAdvertisements is True, otherwise 0",
                 &["name", "condition"],
             )?,
             network_condition: to.gauges(
                 "noverlay_cluster_user_defined_network_condition",
-                "1 where the condition of a ClusterUserDefinedNetwork is True, else 0",
+                "1 if the condition of a ClusterUserDefinedNetwork is True, otherwise 0",
                 &["name", "condition"],
             )?,
             networks: Networks::new(&to)?,
             nodes_left_out: to.gauge(
                 "noverlay_excluded_nodes",
-                "Nodes that cannot take part in the managed fabric",
+                "Nodes that are excluded from the managed fabric",
             )?,
             objects_refused: to.gauge(
                 "noverlay_cluster_manager_refused_objects",
-                "Objects whose last write the API server refused or did not answer",
+                "Objects whose last write was rejected by the API server or timed out",
             )?,
             kinds_missing: to.gauges(
                 "noverlay_cluster_manager_kind_missing",
-                "1 where a kind cannot be listed and counts as empty",
+                "1 if a kind cannot be listed and is treated as empty",
                 &["kind"],
             )?,
         })

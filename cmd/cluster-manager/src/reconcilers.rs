@@ -197,7 +197,7 @@ impl ClusterReconciler {
         let missing = self.caches.missing();
         for (kind, code) in &missing {
             if self.missing.insert(*kind) {
-                tracing::warn!(kind, code, "cannot be listed, and is asked for again");
+                tracing::warn!(kind, code, "cannot list this kind, retrying");
             }
         }
         for kind in &self.missing {
@@ -271,7 +271,7 @@ impl Reconciler for ClusterReconciler {
         let waiting = self.caches.waiting();
         self.clients.readiness.set("caches", waiting.is_empty());
         if !waiting.is_empty() {
-            tracing::debug!(?waiting, "caches are not filled yet");
+            tracing::debug!(?waiting, "caches are not synced yet");
             return None;
         }
         self.configure();

@@ -97,7 +97,7 @@ impl Applier {
             self.unwatched = false;
             return Outcome::Holds;
         }
-        let why = "bfdd does not run: no session is watched by BFD, and a way that is cut is noticed by the hold time alone; everything else is applied";
+        let why = "bfdd is not running, so no session uses BFD and only the BGP hold timer detects a link failure; the rest of the configuration is applied";
         if !std::mem::replace(&mut self.unwatched, true) {
             tracing::warn!("{why}");
         }
@@ -138,7 +138,7 @@ impl Applier {
             let (why, hopeless) = match error {
                 CheckError::Unknown(lines) => (
                     format!(
-                        "FRR does not know {}; the last good configuration stays",
+                        "FRR does not recognize {}; keeping the last good configuration",
                         attributed(config, &lines)
                     ),
                     true,
@@ -167,7 +167,7 @@ impl Applier {
         let Some(text) = self.last_good() else {
             self.note()?;
             return Some(Outcome::Failed {
-                why: "frr.conf is not what was loaded last, and no copy of it is left: nothing is loaded until the objects can be".to_owned(),
+                why: "frr.conf differs from the last loaded configuration and there is no backup; nothing is loaded until the FRRConfigurations are valid".to_owned(),
                 again: None,
             });
         };
@@ -192,7 +192,7 @@ impl Applier {
                 Held::No => {}
             }
         }
-        tracing::warn!("FRR does not run the last good configuration: loading it");
+        tracing::warn!("FRR is not running the last good configuration, loading it");
         if let Err(error) = self.frr.prepare(&text).await {
             let why = Chain(&error).to_string();
             return Some(remember(&mut self.unloaded, digest, daemons, why, false));
@@ -210,7 +210,7 @@ impl Applier {
 
     async fn keep(&self, text: &str) {
         if let Err(error) = self.frr.keep(text).await {
-            tracing::warn!(error = %Chain(&error), "cannot keep a copy of what was loaded");
+            tracing::warn!(error = %Chain(&error), "cannot save a backup of the loaded configuration");
         }
     }
 
@@ -224,7 +224,7 @@ impl Applier {
                     again: sooner,
                 }),
             ) => Outcome::Failed {
-                why: format!("{why}; as to the last good one: {more}"),
+                why: format!("{why}; restoring the last good configuration: {more}"),
                 again: match (again, sooner) {
                     (Some(a), Some(b)) => Some(a.min(b)),
                     (a, b) => a.or(b),
@@ -241,7 +241,8 @@ impl Applier {
                 Ok(true) => continue,
                 // Whoever follows the sockets tells when it runs again.
                 Ok(false) => (
-                    "FRR does not run: zebra or bgpd does not listen on its vty socket".to_owned(),
+                    "FRR is not running: zebra or bgpd is not listening on its vty socket"
+                        .to_owned(),
                     None,
                 ),
                 Err(error) => (Chain(&error).to_string(), Some(PROBE)),
@@ -280,9 +281,9 @@ impl Applier {
                 self.metrics.held_since(self.frr.loaded_at());
                 return Outcome::Holds;
             }
-            Ok(()) => "somebody else wrote frr.conf while it was loaded".to_owned(),
+            Ok(()) => "another process modified frr.conf during the reload".to_owned(),
             Err(ReloadError::Refused(lines)) => format!(
-                "FRR refused {}; everything else is applied",
+                "FRR rejected {}; the rest of the configuration is applied",
                 attributed(config, &lines)
             ),
             Err(error) => Chain(&error).to_string(),
@@ -308,7 +309,7 @@ impl Applier {
         if let Err(error) = noted {
             tracing::warn!(
                 error,
-                "cannot note what was loaded; it will be loaded once more"
+                "cannot record the loaded configuration; it will be loaded again"
             );
         }
     }
@@ -343,23 +344,23 @@ impl Applier {
             }
             tracing::warn!(
                 daemons = others.join(", "),
-                "FRR runs something else than was loaded: somebody reconfigured it, putting it back"
+                "FRR's running configuration was changed externally, restoring it"
             );
             self.metrics.corrected.inc();
             return Held::No;
         }
         let silent = silent.join("; ");
         let why = if others.is_empty() {
-            format!("{silent}; the other daemons run what was loaded")
+            format!("{silent}; the other daemons are running the loaded configuration")
         } else {
             // The tool would wait for it, too.
             format!(
-                "{silent}; {} runs something else than was loaded, and is put back when every daemon answers",
+                "{silent}; the running configuration of {} has drifted and will be restored when all daemons respond",
                 others.join(", ")
             )
         };
         if self.unclear.as_ref() != Some(&why) {
-            tracing::warn!("cannot tell whether FRR runs what was loaded: {why}");
+            tracing::warn!("cannot verify FRR's running configuration: {why}");
             self.unclear = Some(why.clone());
         }
         Held::Unclear(Outcome::Failed {

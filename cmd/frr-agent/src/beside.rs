@@ -27,7 +27,7 @@ pub(crate) fn is_of_frr_k8s(metadata: &ObjectMeta) -> bool {
 /// What is to be done about it.
 pub(crate) fn words(node: &str) -> String {
     format!(
-        "FRRNodeState {node} is written by {FRR_K8S:?}: frr-k8s manages FRR on this node; remove it from the node, or this agent (and delete the FRRNodeState that it left)"
+        "FRRNodeState {node} is written by {FRR_K8S:?}: frr-k8s manages FRR on this node; remove either frr-agent or frr-k8s from the node (after removing frr-k8s, delete its FRRNodeState)"
     )
 }
 

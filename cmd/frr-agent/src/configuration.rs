@@ -83,7 +83,7 @@ impl ConfigurationReconciler {
         self.readiness.set("caches", true);
         let key = ObjectKey::new("", self.node.as_str());
         let Some(node) = self.caches.node.get(&key).map(|e| e.value) else {
-            tracing::warn!(node = %self.node, "there is no Node object of this name; the last good configuration stays");
+            tracing::warn!(node = %self.node, "the Node object does not exist; keeping the last good configuration");
             self.metrics.behind(true);
             self.reports.enqueue(Report);
             return self.last_good().await;
@@ -96,7 +96,7 @@ impl ConfigurationReconciler {
             Wanted::Refused(problems) => {
                 self.metrics.conflicts(problems.len());
                 self.metrics.behind(true);
-                let conversion = failed(&problems, "the last good configuration stays");
+                let conversion = failed(&problems, "keeping the last good configuration");
                 (conversion, self.applier.restore().await)
             }
             Wanted::Config(config, left_out) => {
@@ -106,7 +106,7 @@ impl ConfigurationReconciler {
                 let conversion = if left_out.is_empty() {
                     SUCCESS.to_owned()
                 } else {
-                    failed(&left_out, "the node's other objects are applied")
+                    failed(&left_out, "the node's other FRRConfigurations are applied")
                 };
                 (conversion, Some(outcome))
             }
@@ -141,7 +141,7 @@ impl ConfigurationReconciler {
                     beside::words(self.node.as_str())
                 );
             } else {
-                tracing::info!("frr-k8s has left this node");
+                tracing::info!("frr-k8s no longer runs on this node");
             }
         }
         aside

@@ -46,15 +46,20 @@ use crate::sessions::SessionReconciler;
 /// Field manager of everything the frr-agent writes.
 pub const FIELD_MANAGER: &str = "noverlay-frr-agent";
 
+const EXAMPLES: &str = "\
+Examples:
+  frr-agent --config /etc/noverlay/noverlay.conf --node worker-1";
+
 /// Command line.
 #[derive(Debug, clap::Parser)]
 #[command(
     name = "frr-agent",
-    about = "noverlay's applier of FRRConfigurations on one node",
+    about = "Apply FRRConfigurations to FRR on one node and report its BGP sessions",
+    after_help = EXAMPLES,
     version
 )]
 pub struct Arguments {
-    /// Configuration file; TOML where its name ends in .toml, ovnkube.conf (gcfg) syntax otherwise.
+    /// Configuration file; TOML if the name ends in .toml, otherwise ovnkube.conf (gcfg) syntax.
     #[arg(long)]
     pub config: PathBuf,
     /// Name of this node's Node object.
@@ -198,11 +203,7 @@ async fn follow_daemons(frr: Frr, metrics: Metrics, queues: Queues) {
         let now = frr.daemons();
         let are_others = now != daemons;
         if are_others {
-            tracing::info!(
-                before = daemons,
-                now,
-                "FRR's daemons are not the same as before"
-            );
+            tracing::info!(before = daemons, now, "FRR's daemons have changed");
             daemons = now;
         }
         // A new daemon is seen to run before a pass is asked for: else one that dies right after that pass would look unchanged.
@@ -211,7 +212,7 @@ async fn follow_daemons(frr: Frr, metrics: Metrics, queues: Queues) {
             let now = runs(&frr).await;
             if now != alive {
                 let [zebra, bgpd, bfdd] = now;
-                tracing::info!(zebra, bgpd, bfdd, "FRR went away or came back");
+                tracing::info!(zebra, bgpd, bfdd, "FRR stopped or started");
             }
             if are_others || now != alive {
                 queues.configuration.enqueue(Configuration);

@@ -50,7 +50,7 @@ impl Metrics {
     pub(crate) fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
         let seconds = HistogramOpts::new(
             "noverlay_frr_reload_duration_seconds",
-            "How long reloads took",
+            "Duration of FRR reloads",
         )
         .buckets(vec![0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0, 60.0]);
         let gauge = |name: &str, help: &str| register(registry, IntGauge::new(name, help));
@@ -69,24 +69,24 @@ impl Metrics {
                 registry,
                 IntCounter::new(
                     "noverlay_frr_drift_corrections_total",
-                    "Times that FRR ran something else than was loaded and was put back",
+                    "Times that FRR's running configuration drifted and was restored",
                 ),
             )?,
             last_good: gauge(
                 "noverlay_frr_last_applied_timestamp_seconds",
-                "When FRR last took a configuration whole, in seconds since 1970",
+                "Unix time at which FRR last loaded a configuration completely",
             )?,
             behind_seconds: gauge(
                 "noverlay_frr_out_of_sync_seconds",
-                "For how long FRR has not run what the objects say; 0 is good",
+                "Seconds for which FRR has been out of sync with the FRRConfigurations; 0 is healthy",
             )?,
             conflicts: gauge(
                 "noverlay_frr_merge_conflicts",
-                "Reasons why the node's objects do not merge, and objects left out; 0 is good",
+                "Merge conflicts and skipped FRRConfigurations on this node; 0 is healthy",
             )?,
             aside: gauge(
                 "noverlay_frr_managed_by_frr_k8s",
-                "1 where frr-k8s manages FRR on the node, so that nothing is written to it",
+                "1 if frr-k8s manages FRR on this node, in which case frr-agent does not configure FRR",
             )?,
             sessions: gauges("noverlay_bgp_sessions", "BGP sessions by state", &["state"])?,
             prefixes: gauges(

@@ -147,7 +147,7 @@ impl ReportReconciler {
             Ok(text) => Some(text),
             // What was shown last stays: FRR that is away is reported by the reload's result.
             Err(error) => {
-                tracing::debug!(error = %Chain(&error), "cannot show what FRR runs");
+                tracing::debug!(error = %Chain(&error), "cannot read FRR's running configuration");
                 None
             }
         };

@@ -85,7 +85,7 @@ impl SessionReconciler {
                     Seen::Gone
                 } else {
                     if !self.memory.is_puzzled() {
-                        tracing::warn!(error = %Chain(error), "cannot ask for bgpd's sessions; what is reported of them is old");
+                        tracing::warn!(error = %Chain(error), "cannot query bgpd's sessions; the reported session states are stale");
                     }
                     Seen::Unasked
                 }

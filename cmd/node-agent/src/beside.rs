@@ -203,7 +203,7 @@ impl Beside {
         for (name, view) in snapshot.here() {
             let announced = own.map(|own| own.node.underlay_ready.contains_key(name));
             if let Err(message) = self.begin(view, announced, left_behind.as_ref()) {
-                let text = format!("network {name} stays as it is: {message}");
+                let text = format!("network {name} is left unchanged: {message}");
                 self.warned.warn((), text);
                 let left = self.given_way.keeps_away(name, false, Some(&message));
                 let why = left.unwrap_or(Unbuilt {
@@ -334,7 +334,7 @@ impl Beside {
         tracing::info!(
             network = name.as_str(),
             ?step,
-            "found beside OVN-Kubernetes"
+            "detected OVN-Kubernetes' state (adopt mode)"
         );
         self.warned.clear(&());
         self.learned.begin(name, step);
@@ -356,7 +356,7 @@ impl Beside {
     async fn left_behind(&self, snapshot: &Snapshot) -> Result<LeftBehind, String> {
         let mut here = snapshot.here();
         if here.all(|(_, view)| self.has_progress(&view.share.network)) {
-            return Err("nobody has looked".to_owned());
+            return Err("the prerequisites have not been checked yet".to_owned());
         }
         LeftBehind::look(&self.north, &self.reports).await
     }
@@ -454,7 +454,7 @@ impl Beside {
             return Wish::Kept(Unbuilt {
                 reason: "Drained",
                 message: format!(
-                    "the Node is cordoned and has annotation {}: pods' packets take the tunnels",
+                    "the Node is cordoned and has annotation {}: pod traffic uses Geneve",
                     annotation::DRAIN
                 ),
             });
@@ -463,7 +463,7 @@ impl Beside {
             return Wish::Kept(Unbuilt {
                 reason: "Uninstalled",
                 message: format!(
-                    "the Node has annotation {}: nothing of noverlay is to stand on it",
+                    "the Node has annotation {}: noverlay is being uninstalled from it",
                     annotation::UNINSTALL
                 ),
             });
@@ -498,7 +498,12 @@ impl Beside {
         let step = progress.step;
         if step != before {
             let network = name.as_str();
-            tracing::info!(network, ?before, ?step, "next step beside OVN-Kubernetes");
+            tracing::info!(
+                network,
+                ?before,
+                ?step,
+                "advancing to the next step (adopt mode)"
+            );
         }
         advanced.again = advanced.again.into_iter().chain(again).min();
         let on_its_way = why(step, wanted, seen, self.sight.trouble(name)).or_else(|| {

@@ -71,13 +71,13 @@ pub enum ImportError {
     #[error("cannot read the kernel's routes")]
     Dump(#[from] dump::DumpError),
     /// A thread that reads the kernel ended badly.
-    #[error("a reading thread ended badly")]
+    #[error("a reader thread failed")]
     Thread,
     /// A plan with a broken invariant is a bug of ours; nothing is written.
-    #[error("the plan breaks an invariant, nothing is written: {0}")]
+    #[error("the plan violates an invariant, so nothing is written: {0}")]
     Unsound(Box<check::Violation>),
     /// What was written does not show in the replica.
-    #[error("the database acknowledged rows and does not show them")]
+    #[error("the database acknowledged rows but does not contain them")]
     NoProgress,
 }
 
@@ -250,7 +250,7 @@ impl Import {
             self.metrics.foreign.set(foreign);
             tracing::warn!(
                 rows = foreign,
-                "imported routes of another writer on the gateway router; they stay, and nothing is imported for their destinations"
+                "the gateway router has routes imported by another controller; keeping them and importing nothing for their destinations"
             );
         }
         for change in &changes {

@@ -69,18 +69,26 @@ use crate::world::{FactsChanged, NodeEntry, Planned, World};
 /// Field manager of everything the node-agent writes.
 pub const FIELD_MANAGER: &str = "noverlay-node-agent";
 
+const EXAMPLES: &str = "\
+Examples:
+  # Run the agent
+  node-agent --config /etc/noverlay/noverlay.conf --node worker-1
+
+  # Roll this node back to Geneve
+  node-agent --config /etc/noverlay/noverlay.conf --node worker-1 --leave";
+
 /// Command line.
 #[derive(Debug, clap::Parser)]
-#[command(name = "node-agent", about = "noverlay's daemon of each node", version)]
+#[command(name = "node-agent", about = "Program OVN and the host on one node to route pod traffic with BGP", after_help = EXAMPLES, version)]
 pub struct Arguments {
-    /// Configuration file; TOML where its name ends in .toml, ovnkube.conf (gcfg) syntax otherwise.
+    /// Configuration file; TOML if the name ends in .toml, otherwise ovnkube.conf (gcfg) syntax.
     #[arg(long)]
     pub config: PathBuf,
     /// Name of this node's Node object.
     #[arg(long)]
     pub node: String,
-    /// Beside OVN-Kubernetes: lead everything back to the tunnels and take away what was added on this node, in order; ready when
-    /// nothing is left.
+    /// Roll back to Geneve and remove noverlay's state from this node (adopt mode only). The agent reports ready when
+    /// the cleanup is complete.
     #[arg(long)]
     pub leave: bool,
 }
@@ -119,7 +127,7 @@ pub async fn serve(
     let is_beside = settings.ovn.topology == OvnTopology::Adopt;
     if leave && !is_beside {
         bail!(
-            "--leave with [ovn] topology = build: there is nothing to go back to; allowed: adopt"
+            "--leave requires [ovn] topology = adopt: in build mode there is no OVN-Kubernetes to roll back to"
         );
     }
     let mut daemon = Daemon::new(&settings, conditions(is_beside));
@@ -139,7 +147,7 @@ pub async fn serve(
     let frr = || frr_of(&sources);
     let beside =
         sight.map(|sight| Beside::new(sight, sources.north.clone(), frr(), (reports(), left)));
-    let beside = beside.transpose().context("cannot read the boot's id")?;
+    let beside = beside.transpose().context("cannot read the boot ID")?;
     let told = (nodes.clone(), tell, blocked.clone());
     let planned = spawn_plan(&mut daemon, &kube, &sources, told, beside);
     spawn_north(&mut daemon, &sources, planned.clone(), tell_blocked);

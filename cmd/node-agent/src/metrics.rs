@@ -52,21 +52,21 @@ impl ImportMetrics {
         )?;
         let mass_withdrawals = series.counter(
             "noverlay_mass_withdrawal_suppressions_total",
-            "Times that routes began to be retained because too many would go at once",
+            "Times that a mass withdrawal triggered route retention",
         )?;
         let seconds = series.histogram(
             "noverlay_import_duration_seconds",
-            "From the kernel's event to the Northbound database's answer, for passes that wrote",
+            "Time from a kernel route event to the Northbound database's reply, for reconciles that wrote",
             vec![0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 5.0],
         )?;
         Ok(Self {
             seen: series.gauge(
                 "noverlay_kernel_routes",
-                "BGP routes in the kernel's table of the network",
+                "BGP routes in the network's kernel routing table",
             )?,
             eligible: series.gauge(
                 "noverlay_eligible_destinations",
-                "Destinations that should be in the gateway router, retained ones and those over the limit among them",
+                "Destinations that should be in the gateway router, including retained ones and those over the limit",
             )?,
             programmed: series.gauge(
                 "noverlay_programmed_routes",
@@ -74,7 +74,7 @@ impl ImportMetrics {
             )?,
             retained: series.gauge(
                 "noverlay_retained_destinations",
-                "Destinations that stay although the kernel has lost them: FRR is gone or restarts, or too many went at once",
+                "Destinations retained after the kernel lost them, because FRR is down or restarting or after a mass withdrawal",
             )?,
             skipped,
             seconds,
@@ -85,17 +85,17 @@ impl ImportMetrics {
             )?,
             retries: series.counters(
                 "noverlay_import_retries_total",
-                "Import passes that failed and are tried again, by cause (database, inputs, kernel, other)",
+                "Failed import reconciles by cause (database, inputs, kernel, other)",
                 "cause",
             )?,
             suppressed: series.gauge(
                 "noverlay_mass_withdrawal_suppressed",
-                "1 while routes are retained because too many would go at once",
+                "1 while routes are retained after a mass withdrawal",
             )?,
             mass_withdrawals,
             foreign: series.gauge(
                 "noverlay_foreign_imported_routes",
-                "Imported routes of another writer on the gateway router; they stay",
+                "Routes on the gateway router that another controller imported; they are left unchanged",
             )?,
             transactions,
         })
@@ -236,11 +236,11 @@ impl NetworkMetrics {
             import: ImportMetrics::new(registry, network, transactions)?,
             routes_missing: series.gauge(
                 "noverlay_missing_node_subnets",
-                "Subnets of other nodes that kernel or gateway router do not cover",
+                "Subnets of other nodes that have no route in the kernel or in the gateway router",
             )?,
             inputs_stale: series.gauge(
                 "noverlay_import_inputs_stale",
-                "1 while routes are imported with what was last known of the own Node and the bridge, because they cannot be read now",
+                "1 while routes are imported with stale Node and bridge data because the current data cannot be read",
             )?,
         })
     }
@@ -341,7 +341,7 @@ impl Metrics {
             session_up: IntGaugeVec::new(
                 Opts::new(
                     "noverlay_ovsdb_session_up",
-                    "1 while the session with the database is in step",
+                    "1 while the database connection is synced",
                 ),
                 &["database"],
             )?,
@@ -354,22 +354,22 @@ impl Metrics {
             )?,
             netlink_lost: IntCounter::new(
                 "noverlay_netlink_overruns_total",
-                "Times that events of the kernel were lost",
+                "Times that kernel events were lost",
             )?,
             problems: ProblemGauge::new(IntGauge::new(
                 "noverlay_plan_problems",
-                "Problems of this node's plan; 0 is good",
+                "Problems in this node's plan; 0 is healthy",
             )?),
             built: BuiltGauge::new(IntGaugeVec::new(
                 Opts::new(
                     "noverlay_network_built",
-                    "1 where the network is planned on this node as it is declared; NodeRoutes tells why it is not",
+                    "1 if the network is planned on this node as declared; otherwise NodeRoutes gives the reason",
                 ),
                 &["network"],
             )?),
             claims_ignored: IntGauge::new(
                 "noverlay_ignored_node_annotations",
-                "Values in Nodes' annotations that are ignored because they cannot be right; the log names the Nodes",
+                "Invalid values in Node annotations that are ignored; the log names the Nodes",
             )?,
         };
         registry.register(Box::new(m.session_up.clone()))?;

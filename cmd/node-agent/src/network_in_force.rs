@@ -84,12 +84,12 @@ async fn stored(client: &kube::Client, key: &ObjectKey) -> Option<Settings> {
         let error = match asked {
             Ok(Ok(object)) => break object,
             Ok(Err(error)) => Chain(&error).to_string(),
-            Err(_) => format!("no answer within {CALL_DEADLINE:?}"),
+            Err(_) => format!("timed out after {CALL_DEADLINE:?}"),
         };
         if last != error {
             tracing::warn!(
                 error,
-                "cannot read NetworkAttachmentDefinition {key}, where transport and routing of the default network are kept; until then networks stay as they are"
+                "cannot read NetworkAttachmentDefinition {key}, which stores the default network's transport and routing; networks are left unchanged until it can be read"
             );
             last = error;
         }
@@ -100,7 +100,10 @@ async fn stored(client: &kube::Client, key: &ObjectKey) -> Option<Settings> {
     Settings::of_network_in_force(&what, &text)
         .inspect_err(|error| {
             let error = Chain(error).to_string();
-            tracing::warn!(error, "cannot be read: what the file says is in force");
+            tracing::warn!(
+                error,
+                "cannot be read; using the configuration file instead"
+            );
         })
         .ok()
 }

@@ -139,7 +139,7 @@ impl<F: Fn() + Send + 'static> Pathfinder<F> {
             tracing::warn!(%network, "{text}");
         }
         for network in before.keys().filter(|name| !now.narrow.contains_key(*name)) {
-            tracing::info!(%network, "no way to another node is known any more that is too narrow for the network's packets");
+            tracing::info!(%network, "the path MTU to other nodes is no longer reported as too small");
         }
         let differs = self.tell.send_if_modified(|before| {
             let differs = *before != now;
@@ -167,7 +167,7 @@ fn verdict(
         Ended::Forbidden(why) => {
             told.warn(
                 (),
-                format!("narrow ways to other nodes are not noticed: {why}"),
+                format!("cannot probe the path MTU to other nodes: {why}"),
             );
             *forbidden = Some(why);
             None
@@ -187,7 +187,7 @@ async fn visit(due: Due, metrics: PathMetrics) -> (Due, Ended) {
                 return (due, Ended::Forbidden(Chain(&error).to_string()));
             }
             Err(error) => {
-                tracing::debug!(error = %Chain(&error), node = %due.key.node, "no echo request");
+                tracing::debug!(error = %Chain(&error), node = %due.key.node, "cannot send an echo request");
                 Reply::Failed
             }
         };

@@ -75,7 +75,7 @@ pub(crate) fn start(
     daemon: &mut Daemon,
 ) -> Cache<NodeEntry> {
     daemon.spawn_source("kernel", kernel(sources.clone()));
-    daemon.spawn_source("packet filter", filter(sources.clone()));
+    daemon.spawn_source("nftables", filter(sources.clone()));
     let followed = north(sources.clone(), daemon.readiness.clone());
     daemon.spawn_source("northbound database", followed);
     if let Some(client) = sources.south.clone() {
@@ -210,14 +210,14 @@ async fn kernel(sources: Sources) {
             Ok(watcher) => watcher,
             Err(error) => {
                 if !std::mem::replace(&mut reported, true) {
-                    tracing::error!(error = %Chain(&error), "no events from the kernel; trying again each second");
+                    tracing::error!(error = %Chain(&error), "cannot subscribe to kernel events, retrying every second");
                 }
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 continue;
             }
         };
         reported = false;
-        tracing::info!(buffer = watcher.granted, "following the kernel");
+        tracing::info!(buffer = watcher.granted, "watching kernel events");
         // What happened before the subscription is read by the passes that this brings.
         facts.note();
         events.note_everything();
@@ -227,12 +227,12 @@ async fn kernel(sources: Sources) {
             let change = match watcher.changed().await {
                 Ok(change) => change,
                 Err(error) => {
-                    tracing::warn!(error = %Chain(&error), "lost the kernel's events, subscribing again");
+                    tracing::warn!(error = %Chain(&error), "lost the subscription to kernel events, subscribing again");
                     break;
                 }
             };
             if change.lost {
-                tracing::warn!("events of the kernel were lost, reading everything");
+                tracing::warn!("kernel events were lost, reading the full state again");
                 metrics.netlink_lost.inc();
             }
             for network in events.note(&change) {
@@ -316,13 +316,13 @@ async fn follow(
         let was = before.map(|(was, ..)| was);
         if synced {
             if was != Some(true) {
-                tracing::info!(database = name, "in step");
+                tracing::info!(database = name, "database is synced");
             }
             reported = None;
         } else if error.is_some() && error != reported {
             // Each reason once, however often it is tried; a look may come before the first attempt has failed.
             let error = error.as_deref().unwrap_or_default();
-            tracing::warn!(database = name, error, "not in step");
+            tracing::warn!(database = name, error, "database is not synced");
         } else if was.is_none() {
             tracing::info!(database = name, "connecting");
         }

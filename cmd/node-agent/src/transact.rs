@@ -14,7 +14,7 @@ pub enum TransactionFailed {
     #[error("the transaction failed")]
     Transact(#[from] ovsdb::TransactError),
     /// A row that should be changed was not there.
-    #[error("the transaction did not change what it should have")]
+    #[error("the transaction did not make the expected changes")]
     Count(#[from] ovsdb::notation::CountError),
 }
 

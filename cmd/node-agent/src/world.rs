@@ -235,7 +235,7 @@ impl World {
     async fn read(&self, networks: Vec<Network>, undeclared: Undeclared) -> Facts {
         let links = match tokio::task::spawn_blocking(dump::links).await {
             Ok(links) => links.map_err(|error| Chain(&error).to_string()),
-            Err(_) => Err("the reading thread ended badly".to_owned()),
+            Err(_) => Err("the reader thread failed".to_owned()),
         };
         let bridge = &self.settings.gateway.interface;
         let switch = &self.switch;
@@ -385,7 +385,7 @@ impl World {
         for name in snapshot.networks.keys() {
             match snapshot.stale.get(name) {
                 Some(why) => {
-                    let text = format!("network {name} stays as it is: {why}");
+                    let text = format!("network {name} is left unchanged: {why}");
                     told.stale.warn(name.clone(), text);
                 }
                 None => told.stale.clear(name),

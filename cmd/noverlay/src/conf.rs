@@ -19,31 +19,33 @@ use render::{Asked, forecast};
 /// What `noverlay frr` can do.
 #[derive(Debug, clap::Subcommand)]
 pub enum FrrCommand {
-    /// Print the frr.conf that a node gets from objects in files, or everything that stands against it.
+    /// Print the frr.conf that FRRConfigurations in files produce for a node, or the errors that prevent it.
+    #[command(after_help = crate::examples::RENDER)]
     Render(RenderArguments),
-    /// Tell where what FRR on a node runs differs in meaning from what objects would make it run.
+    /// Compare a node's running FRR configuration with its FRRConfigurations, ignoring formatting.
+    #[command(after_help = crate::examples::DIFF)]
     Diff(DiffArguments),
 }
 
 /// Where the objects come from and for which node.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Objects {
-    /// YAML or JSON with FRRConfigurations, Nodes and Secrets; may be given several times, `-` is standard input.
+    /// YAML or JSON file with FRRConfigurations, Nodes and Secrets; can be repeated. Use `-` for standard input.
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub files: Vec<String>,
-    /// The node.
+    /// Name of the node.
     #[arg(long, value_name = "NAME")]
     pub node: String,
-    /// Labels of the node beside kubernetes.io/hostname, where no Node object of that name is among the objects.
+    /// Node labels in addition to kubernetes.io/hostname. Used only if the input does not contain the Node.
     #[arg(long, value_name = "KEY=VALUE,...", value_delimiter = ',')]
     pub labels: Vec<String>,
-    /// YAML or JSON with Secrets.
+    /// YAML or JSON file with Secrets.
     #[arg(long, value_name = "FILE")]
     pub secrets: Option<PathBuf>,
-    /// The namespace whose FRRConfigurations FRR is configured from; objects elsewhere are without effect.
+    /// Namespace of the FRRConfigurations. Objects in other namespaces are ignored.
     #[arg(long, default_value = "frr-k8s-system")]
     pub namespace: String,
-    /// Nodes whose bgpd does not accept connections (started with -p 0); `*` is every node.
+    /// Nodes whose bgpd does not accept connections (started with -p 0); use `*` for all nodes.
     #[arg(long, value_name = "NODE,...", value_delimiter = ',')]
     pub not_listening: Vec<String>,
 }
@@ -65,7 +67,7 @@ pub struct DiffArguments {
     /// What goes in; without files the cluster's own objects.
     #[command(flatten)]
     pub objects: Objects,
-    /// A frr.conf, or a saved running configuration, to compare with; by default what FRR on the node runs.
+    /// An frr.conf or saved running configuration to compare with. Defaults to the node's running configuration.
     #[arg(long, value_name = "FILE")]
     pub against: Option<String>,
 }
@@ -100,7 +102,7 @@ fn labels(given: &[String]) -> anyhow::Result<Labels> {
     for text in given {
         let pair = text.split_once('=').filter(|(key, _)| !key.is_empty());
         let (key, value) = pair.with_context(|| {
-            format!("--labels {text:?} is not a label; allowed is KEY=VALUE, several with commas between them")
+            format!("--labels {text:?} is not a label; use KEY=VALUE, separated by commas")
         })?;
         if let Some(other) = out.insert(key.to_owned(), value.to_owned())
             && other != value
@@ -132,7 +134,7 @@ pub(crate) fn render(arguments: &RenderArguments) -> anyhow::Result<Outcome> {
         Some(text) => {
             let hidden = model::frr::without_passwords(text);
             if hidden != *text {
-                err.push_str("note: passwords are not shown; --show-passwords prints them\n");
+                err.push_str("note: passwords are hidden; use --show-passwords to print them\n");
             }
             hidden
         }

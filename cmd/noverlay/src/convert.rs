@@ -18,7 +18,7 @@ const CONVERTED: [&str; 3] = [
 /// Arguments of `noverlay convert`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ConvertArguments {
-    /// YAML or JSON; may be given several times, `-` is standard input.
+    /// YAML or JSON file to convert; can be repeated. Use `-` for standard input.
     #[arg(short = 'f', long = "file", value_name = "FILE", required = true)]
     pub files: Vec<String>,
 }
@@ -63,7 +63,7 @@ impl Run {
     /// A document in its current form, if there is one: an object, or a list as kubectl prints it.
     fn take(&mut self, place: &str, mut document: Value) -> anyhow::Result<Option<Value>> {
         let Some(kind) = document.get("kind").and_then(Value::as_str) else {
-            bail!("{place} is no object: it has no kind");
+            bail!("{place} is not a Kubernetes object: it has no kind");
         };
         // Items of a typed list bear no kind of their own.
         let of = kind
@@ -112,7 +112,7 @@ fn current(mut object: Value) -> Converted {
         && let Some(metadata) = map.remove("Metadata")
     {
         map.entry("metadata").or_insert(metadata);
-        notes.push("Metadata is metadata".to_owned());
+        notes.push("renamed Metadata to metadata".to_owned());
     }
     let kind = object
         .get("kind")
@@ -148,7 +148,7 @@ fn advertisement(mut object: Value, notes: &mut Vec<String>) -> Value {
             .filter(|(key, _)| on(key))
             .map(|(_, kind)| Value::from(*kind));
         spec.insert("advertisements".to_owned(), list.collect());
-        notes.push("spec.advertisements is a list of PodNetwork and EgressIP".to_owned());
+        notes.push("converted spec.advertisements to a list of PodNetwork and EgressIP".to_owned());
     }
     if let Some(old) = spec.remove("networkSelector") {
         let selector = json!([{
@@ -156,16 +156,18 @@ fn advertisement(mut object: Value, notes: &mut Vec<String>) -> Value {
             "clusterUserDefinedNetworkSelector": {"networkSelector": old},
         }]);
         spec.entry("networkSelectors").or_insert(selector);
-        notes.push("spec.networkSelector is an entry of spec.networkSelectors, for ClusterUserDefinedNetworks".to_owned());
+        notes.push("moved spec.networkSelector to a ClusterUserDefinedNetworks entry of spec.networkSelectors".to_owned());
     } else if !spec.contains_key("networkSelectors") {
         let default = json!([{"networkSelectionType": "DefaultNetwork"}]);
         spec.insert("networkSelectors".to_owned(), default);
-        notes.push("without a network selector the default network is meant: spec.networkSelectors DefaultNetwork".to_owned());
+        notes.push("added DefaultNetwork to spec.networkSelectors, because the object had no network selector".to_owned());
     }
     for key in ["nodeSelector", "frrConfigurationSelector"] {
         if !spec.contains_key(key) {
             spec.insert(key.to_owned(), json!({}));
-            notes.push(format!("spec.{key} is required; empty selects everything"));
+            notes.push(format!(
+                "added the required spec.{key}; an empty selector selects everything"
+            ));
         }
     }
     let pods = spec.get("advertisements").and_then(Value::as_array);
@@ -174,8 +176,7 @@ fn advertisement(mut object: Value, notes: &mut Vec<String>) -> Value {
     if pods && !spec.get("nodeSelector").is_some_and(is_empty) {
         spec.insert("nodeSelector".to_owned(), json!({}));
         notes.push(
-            "spec.nodeSelector is empty: pod networks are advertised from every node, or from none"
-                .to_owned(),
+            "cleared spec.nodeSelector: pod networks must be advertised from all nodes".to_owned(),
         );
     }
     object
@@ -188,7 +189,7 @@ fn network(mut object: Value, notes: &mut Vec<String>) -> Value {
         .and_then(|metadata| metadata.remove("namespace"))
         .is_some()
     {
-        notes.push("metadata.namespace is gone: the object is the cluster's".to_owned());
+        notes.push("removed metadata.namespace: the object is cluster-scoped".to_owned());
     }
     let Some(spec) = spec(&mut object) else {
         return object;
@@ -205,16 +206,16 @@ fn network(mut object: Value, notes: &mut Vec<String>) -> Value {
             "noOverlay".to_owned(),
             json!({"outboundSNAT": "Enabled", "routing": "Unmanaged"}),
         );
-        notes.push("spec.encapsulation.mode None is spec.network.transport NoOverlay; outboundSNAT Enabled and routing Unmanaged are what the older form meant".to_owned());
+        notes.push("converted spec.encapsulation.mode None to spec.network.transport NoOverlay, with the outboundSNAT Enabled and routing Unmanaged that it implied".to_owned());
         let vrf = old
             .get("targetVRF")
             .and_then(Value::as_str)
             .unwrap_or("default");
-        notes.push(format!("the VRF is said by the RouteAdvertisements that selects the network: spec.targetVRF {vrf}"));
+        notes.push(format!(
+            "set the VRF in the RouteAdvertisements that selects the network: spec.targetVRF {vrf}"
+        ));
     } else {
-        notes.push(
-            "spec.encapsulation.mode Geneve is left out: it is what a network has".to_owned(),
-        );
+        notes.push("removed spec.encapsulation.mode Geneve: it is the default".to_owned());
     }
     object
 }
@@ -228,7 +229,7 @@ fn namespaced(mut object: Value, notes: &mut Vec<String>) -> Option<Value> {
         let spec = spec(&mut object)?;
         if spec.remove("transport").is_some() {
             notes.push(
-                "spec.transport is gone: a UserDefinedNetwork is always an overlay".to_owned(),
+                "removed spec.transport: a UserDefinedNetwork is always an overlay".to_owned(),
             );
         }
         return Some(object);
@@ -242,10 +243,10 @@ fn namespaced(mut object: Value, notes: &mut Vec<String>) -> Option<Value> {
     if is_default {
         let text = if none {
             format!(
-                "the default network has no object: in the configuration file [default] transport = no-overlay with [no-overlay] outbound-snat and routing, and a RouteAdvertisements with networkSelectionType DefaultNetwork and targetVRF {vrf}"
+                "the default network is not configured by an object: in the configuration file, set [default] transport = no-overlay and [no-overlay] outbound-snat and routing, then create a RouteAdvertisements with networkSelectionType DefaultNetwork and targetVRF {vrf}"
             )
         } else {
-            "the default network has no object: in the configuration file [default] transport = geneve".to_owned()
+            "the default network is not configured by an object: in the configuration file, set [default] transport = geneve".to_owned()
         };
         notes.push(text);
     } else if none {

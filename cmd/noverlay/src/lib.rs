@@ -5,6 +5,7 @@
 
 mod conf;
 mod convert;
+mod examples;
 mod pages;
 mod plan;
 mod status;
@@ -29,11 +30,12 @@ pub use uninstall::UninstallArguments;
 #[derive(Debug, clap::Parser)]
 #[command(
     name = "noverlay",
-    about = "What is true of no-overlay networks",
+    about = "Inspect and troubleshoot BGP routing and no-overlay networks",
+    after_help = examples::MAIN,
     version
 )]
 pub struct Arguments {
-    /// Kubeconfig; by default $KUBECONFIG, ~/.kube/config, or the pod's own.
+    /// Path to the kubeconfig file. Defaults to $KUBECONFIG, ~/.kube/config, or the in-cluster configuration.
     #[arg(long, global = true)]
     pub kubeconfig: Option<PathBuf>,
     /// What to do.
@@ -44,36 +46,43 @@ pub struct Arguments {
 /// Commands.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Networks, RouteAdvertisements, the managed fabric, and of each node sessions and routes of the default network.
+    /// Show networks, RouteAdvertisements, the managed fabric, and each node's BGP sessions and default network routes.
+    #[command(after_help = examples::STATUS)]
     Status {
-        /// How to print it.
+        /// Output format.
         #[arg(short, long, value_enum, default_value_t = Format::Table)]
         output: Format,
         /// Namespace of the FRRConfigurations.
         #[arg(long, default_value = "frr-k8s-system")]
         frr_namespace: String,
-        /// The cluster-manager's configuration file; TOML where its name ends in .toml, ovnkube.conf (gcfg) syntax otherwise.
-        /// No object says what it declares of the default network's transport where that one is not managed.
+        /// The cluster-manager's configuration file; TOML if the name ends in .toml, otherwise ovnkube.conf (gcfg) syntax.
+        /// Needed to show the default network's transport if its routing is not managed.
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
-    /// What FRR on a node gets from FRRConfigurations.
-    #[command(subcommand)]
+    /// Render or compare a node's FRR configuration.
+    #[command(subcommand, after_help = examples::FRR)]
     Frr(FrrCommand),
-    /// What the cluster-manager would write, and what a change would do, before it is applied.
+    /// Preview what the cluster-manager would write, without changing the cluster.
+    #[command(after_help = examples::PLAN)]
     Plan(PlanArguments),
-    /// Objects in older forms of the design documents, in the current one.
+    /// Convert objects written for earlier API drafts to the current API.
+    #[command(after_help = examples::CONVERT)]
     Convert(ConvertArguments),
-    /// Beside OVN-Kubernetes: have node-agents remove all that they added to their nodes, and wait until they have.
+    /// Roll nodes back to Geneve, remove noverlay's state from them, and wait for completion (adopt mode only).
+    #[command(after_help = examples::UNINSTALL)]
     UninstallNode(UninstallArguments),
-    /// Completion of this command for a shell, to be sourced or put where the shell looks for it.
+    /// Print a shell completion script.
+    #[command(after_help = examples::COMPLETION)]
     Completion {
-        /// Of which shell.
+        /// The shell to generate the script for.
         shell: clap_complete::Shell,
     },
-    /// The pages of the manual (section 1), one file for each command.
+    /// Write man pages (section 1), one file per command.
+    #[command(after_help = examples::MAN)]
     Man {
-        /// Where to write them; the folder is made where it is missing.
+        /// Output directory; created if it does not exist.
+        #[arg(value_name = "DIRECTORY")]
         folder: PathBuf,
     },
 }
@@ -81,11 +90,11 @@ pub enum Command {
 /// Forms of output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
-    /// For people.
+    /// Human-readable tables.
     Table,
     /// One JSON object.
     Json,
-    /// The same as YAML.
+    /// One YAML document.
     Yaml,
 }
 

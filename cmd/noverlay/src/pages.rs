@@ -23,5 +23,5 @@ pub(crate) fn completion(shell: Shell) -> String {
 pub(crate) fn manual(folder: &Path) -> anyhow::Result<()> {
     std::fs::create_dir_all(folder)
         .and_then(|()| clap_mangen::generate_to(Arguments::command(), folder))
-        .with_context(|| format!("cannot write pages of the manual into {}", folder.display()))
+        .with_context(|| format!("cannot write man pages to {}", folder.display()))
 }

@@ -24,23 +24,23 @@ use crate::conf::{Outcome, cluster};
 /// Arguments of `noverlay plan`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct PlanArguments {
-    /// YAML or JSON with the cluster's objects; may be given several times, `-` is standard input. Without it they are read
-    /// from the cluster.
+    /// YAML or JSON file with the cluster's objects; can be repeated. Use `-` for standard input. By default,
+    /// the objects are read from the cluster.
     #[arg(long = "world", value_name = "FILE")]
     pub world: Vec<String>,
-    /// The cluster-manager's configuration file; TOML where its name ends in .toml, ovnkube.conf (gcfg) syntax otherwise.
+    /// The cluster-manager's configuration file; TOML if the name ends in .toml, otherwise ovnkube.conf (gcfg) syntax.
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// YAML or JSON with objects to apply on top; may be given several times, `-` is standard input.
+    /// YAML or JSON file with objects to add or change in the preview; can be repeated. Use `-` for standard input.
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub change: Vec<String>,
-    /// An object to delete, `KIND/NAME` or `KIND/NAMESPACE/NAME`; may be given several times.
+    /// An object to delete in the preview, as `KIND/NAME` or `KIND/NAMESPACE/NAME`; can be repeated.
     #[arg(long, value_name = "OBJECT")]
     pub delete: Vec<String>,
-    /// How to print it.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t = PlanFormat::Text)]
     pub output: PlanFormat,
-    /// Print how each object differs, too.
+    /// Also print a diff of each object.
     #[arg(long)]
     pub diff: bool,
 }
@@ -48,9 +48,9 @@ pub struct PlanArguments {
 /// Forms of output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum PlanFormat {
-    /// What would be written, conditions, and differences of each node's frr.conf.
+    /// Planned writes, conditions, and the changes to each node's frr.conf.
     Text,
-    /// Everything that would be there in the end, as YAML.
+    /// All resulting objects, as YAML.
     Yaml,
 }
 
@@ -135,9 +135,9 @@ fn settle(in_force: &InForce, objects: &mut Objects) -> anyhow::Result<Plans> {
 
 /// Deletes an object as a person would: one with a finalizer waits for whoever put that there.
 fn delete(objects: &mut Objects, object: &str) -> anyhow::Result<()> {
-    let (kind, name) = object.split_once('/').with_context(|| {
-        format!("--delete {object:?}: allowed is KIND/NAME or KIND/NAMESPACE/NAME")
-    })?;
+    let (kind, name) = object
+        .split_once('/')
+        .with_context(|| format!("--delete {object:?}: use KIND/NAME or KIND/NAMESPACE/NAME"))?;
     let Some(found) = objects.get_mut(kind, name) else {
         bail!("--delete {object:?}: there is no {kind} {name}");
     };
@@ -306,7 +306,7 @@ fn text(diff: bool, before: &Objects, after: &Objects, wrong: &[String], nodes: 
         }
     }
     if !wrong.is_empty() {
-        put(&mut out, "\nnot as it is asked for:\n");
+        put(&mut out, "\nproblems:\n");
     }
     for line in wrong {
         put(&mut out, &format!("  {line}\n"));

@@ -120,7 +120,7 @@ where
 {
     let params = ListParams::default();
     let answer = tokio::time::timeout(kube_edge::client::CALL_DEADLINE, api.list(&params)).await;
-    let answer = answer.with_context(|| format!("cannot list {what}: no answer"))?;
+    let answer = answer.with_context(|| format!("cannot list {what}: timed out"))?;
     Ok(answer.with_context(|| format!("cannot list {what}"))?.items)
 }
 
@@ -182,10 +182,11 @@ pub(crate) async fn definitions(client: &kube::Client) -> Vec<String> {
 
 fn told(lacking: &Lacking) -> Vec<String> {
     let missing = lacking.missing.iter();
-    let missing = missing.map(|what| format!("custom resource definitions lack {what}"));
-    let unknown = lacking.unknown.iter().map(|(version, error)| {
-        format!("which fields custom resource definitions of {version} have is not known: {error}")
-    });
+    let missing = missing.map(|what| format!("the installed CRDs lack {what}"));
+    let unknown = lacking
+        .unknown
+        .iter()
+        .map(|(version, error)| format!("cannot check the fields of the {version} CRDs: {error}"));
     missing.chain(unknown).collect()
 }
 
@@ -243,10 +244,9 @@ fn node_line(
         malformed(&node.node_id),
         malformed(&node.subnets),
     ];
-    let no_pods = node_agents
-        .pods
-        .is_empty()
-        .then(|| "no node-agent runs as a pod: whether it still runs is not known".to_owned());
+    let no_pods = node_agents.pods.is_empty().then(|| {
+        "no node-agent pod found: cannot check whether the agent is still running".to_owned()
+    });
     let subnets = node.subnets.known().and_then(|map| map.get(&default));
     NodeLine {
         node_id: node.node_id.known().copied(),
@@ -290,12 +290,12 @@ fn not_ready(node: &KubeNode) -> Option<String> {
     let conditions = node.status.as_ref().and_then(|s| s.conditions.as_ref());
     let mut conditions = conditions.into_iter().flatten();
     let Some(ready) = conditions.find(|c| c.type_ == "Ready") else {
-        return Some("it has no condition Ready: whether it is there is not known".to_owned());
+        return Some("the Node has no Ready condition: its state is unknown".to_owned());
     };
     (ready.status != "True").then(|| {
         let why = ready.message.as_deref().unwrap_or_default();
         format!(
-            "condition Ready is {} ({why}): what is reported of it may be old",
+            "condition Ready is {} ({why}): the node's status may be stale",
             ready.status
         )
     })
@@ -329,9 +329,9 @@ impl<'a> Agents<'a> {
         }
         let pods: Vec<String> = own.iter().map(|p| p.name_any()).collect();
         Some(match pods.as_slice() {
-            [] => format!("no {} runs on it: its report may be old", self.app),
+            [] => format!("no {} runs on the node: its status may be stale", self.app),
             pods => format!(
-                "its {} (pod {}) is not ready: its report may be old",
+                "its {} (pod {}) is not ready: its status may be stale",
                 self.app,
                 pods.join(", ")
             ),

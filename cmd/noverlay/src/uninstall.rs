@@ -24,13 +24,13 @@ const PAUSE: Duration = Duration::from_secs(2);
 /// Which nodes.
 #[derive(Debug, clap::Args)]
 pub struct UninstallArguments {
-    /// Names of Nodes. Each keeps two ip rules while others announce their pods to it.
+    /// Nodes to uninstall from. Each keeps two ip rules while other nodes still advertise their pod subnets to it.
     #[arg(required_unless_present = "all", conflicts_with = "all")]
     pub nodes: Vec<String>,
-    /// All Nodes.
+    /// Uninstall from all nodes.
     #[arg(long)]
     pub all: bool,
-    /// How long to wait for the agents; they go on after it.
+    /// How long to wait for the node-agents. They continue the cleanup after the timeout.
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     pub timeout: u32,
 }
@@ -48,7 +48,7 @@ pub(crate) async fn uninstall(
         .iter()
         .find(|name| !existing.contains_key(*name))
     {
-        bail!("there is no Node {name:?}; nothing was changed");
+        bail!("Node {name:?} does not exist; nothing was changed");
     }
     let is_meant = |name: &&String| arguments.all || arguments.nodes.contains(name);
     let mut open: BTreeSet<String> = existing.keys().filter(is_meant).cloned().collect();
@@ -81,7 +81,7 @@ pub(crate) async fn uninstall(
     for name in &open {
         let why = reported(&Api::all(client.clone()), name).await;
         let why = why.as_deref().unwrap_or(
-            "its NodeRoutes says nothing; does a node-agent with [ovn] topology = adopt run there?",
+            "its NodeRoutes reports no reason; check that a node-agent with [ovn] topology = adopt runs on the node",
         );
         print(&format!(
             "{name}: not done after {} s: {why}\n",
@@ -94,11 +94,11 @@ pub(crate) async fn uninstall(
 /// What is known of a node that has no annotation of an agent now.
 fn ended(had_agent: bool, exists: bool) -> &'static str {
     match (had_agent, exists) {
-        (true, true) => "nothing is left",
+        (true, true) => "cleanup is complete",
         (false, true) => {
-            "no node-agent reports there: it has left before, or has not run since the Node was made"
+            "no node-agent reports on this node: it was already uninstalled, or has never run there"
         }
-        (_, false) => "the Node was deleted meanwhile; what is left on the host is not known",
+        (_, false) => "the Node was deleted during the cleanup; the state of the host is unknown",
     }
 }
 

@@ -48,7 +48,7 @@ fn the_clusters_objects_are_compared_with_what_the_node_reports_to_run() {
     let ran = diff(&api, "noverlay-view", &[]);
     assert_eq!(ran.status, Some(2), "{}", ran.err);
     assert!(
-        ran.err.contains("there is no FRRNodeState n1"),
+        ran.err.contains("FRRNodeState n1 does not exist"),
         "{}",
         ran.err
     );
@@ -331,8 +331,8 @@ fn status_shows_what_the_installed_definitions_lack() {
     api.kubectl(&["patch", "crd", crd, "--type=json", "-p", &patch]);
     api.kubectl(&["delete", "crd", "egressips.k8s.ovn.org"]);
     is(&[
-        "custom resource definitions lack k8s.ovn.org/v1 EgressIP",
-        "custom resource definitions lack field spec.bgp.bfdProfiles of frrk8s.metallb.io/v1beta1 FRRConfiguration",
+        "the installed CRDs lack k8s.ovn.org/v1 EgressIP",
+        "the installed CRDs lack field spec.bgp.bfdProfiles of frrk8s.metallb.io/v1beta1 FRRConfiguration",
     ]);
     let ran = status(&api, &["-o", "json"]);
     let report: serde_json::Value = serde_json::from_str(&ran.out).unwrap();
@@ -340,8 +340,8 @@ fn status_shows_what_the_installed_definitions_lack() {
     // A kind without which the cluster cannot be read: what is lacking is told all the same.
     api.kubectl(&["delete", "crd", "bgpsessionstates.frrk8s.metallb.io"]);
     let lines = [
-        "custom resource definitions lack k8s.ovn.org/v1 EgressIP",
-        "custom resource definitions lack frrk8s.metallb.io/v1beta1 BGPSessionState",
+        "the installed CRDs lack k8s.ovn.org/v1 EgressIP",
+        "the installed CRDs lack frrk8s.metallb.io/v1beta1 BGPSessionState",
         "error: cannot list bgpsessionstates: ",
     ];
     until("it is told with the error", 20, || {

@@ -119,10 +119,13 @@ fn items_of_a_typed_list_bear_the_kind_of_the_list() {
 #[test]
 fn what_is_no_object_is_named() {
     for (text, needle) in [
-        ("a: b", "document 1 is no object: it has no kind"),
+        (
+            "a: b",
+            "document 1 is not a Kubernetes object: it has no kind",
+        ),
         (
             "kind: List\nitems: [{a: b}]",
-            "document 1, item 0 is no object: it has no kind",
+            "document 1, item 0 is not a Kubernetes object: it has no kind",
         ),
     ] {
         let ran = noverlay(&["convert", "-f", "-"], text);

@@ -102,7 +102,7 @@ fn beside_ovn_kubernetes_a_network_of_the_tunnels_is_left_out_in_words() {
     let config = "[default]\ntransport = \"geneve\"\ncluster-subnets = \"10.240.0.0/16/24\"\n[ovn]\ntopology = \"adopt\"\n";
     let ran = plan_of(config, &world, &[], "");
     assert_eq!(ran.status, Some(1), "{}{}", ran.out, ran.err);
-    let said = "RouteAdvertisements amber-pods: Complete is False, LeftOut: node elm: network cluster_udn_amber: its pods' packets take OVN-Kubernetes' tunnels";
+    let said = "RouteAdvertisements amber-pods: Complete is False, LeftOut: node elm: network cluster_udn_amber: it uses Geneve here";
     assert!(ran.out.contains(said), "{}", ran.out);
     assert!(!ran.out.contains("network 10.61.3.0/24"), "{}", ran.out);
 }
@@ -129,8 +129,8 @@ fn what_the_default_network_runs_with_stays_and_is_told() {
     let world = "{apiVersion: k8s.cni.cncf.io/v1, kind: NetworkAttachmentDefinition, metadata: {name: default, namespace: ovn-kubernetes, annotations: {noverlay.io/configuration-in-force: \"[default]\\ntransport = 'no-overlay'\\n[no-overlay]\\noutbound-snat = 'enabled'\\nrouting = 'managed'\\n[bgp-managed]\\ntopology = 'full-mesh'\\nas-number = 64777\\n\"}}}\n---\n{apiVersion: v1, kind: Node, metadata: {name: oak, labels: {kubernetes.io/hostname: oak}}, status: {addresses: [{type: InternalIP, address: 192.0.2.1}]}}";
     let ran = plan_of(&geneve, world, &[], "");
     assert_eq!(ran.status, Some(1), "{}{}", ran.out, ran.err);
-    let told = "the configuration says [default] transport = geneve, the default network runs with [default] transport = no-overlay with [no-overlay] routing = managed: that stays in force";
-    for words in ["not as it is asked for:\n", told, "router bgp 64777"] {
+    let told = "the configuration specifies [default] transport = geneve, but the default network runs with [default] transport = no-overlay with [no-overlay] routing = managed, which stays in effect";
+    for words in ["problems:\n", told, "router bgp 64777"] {
         assert!(ran.out.contains(words), "{words:?} not in\n{}", ran.out);
     }
     let ran = plan_of(&geneve, world, &["-o", "yaml"], "");
@@ -149,7 +149,7 @@ fn what_the_default_network_runs_with_stays_and_is_told() {
     let ran = plan_of(&geneve, &broken, &[], "");
     assert_eq!(ran.status, Some(1), "{}{}", ran.out, ran.err);
     let unread = "annotation noverlay.io/configuration-in-force of NetworkAttachmentDefinition ovn-kubernetes/default";
-    for words in [unread, "; what the file says is in force"] {
+    for words in [unread, "; using the configuration file instead"] {
         assert!(ran.out.contains(words), "{words:?} not in\n{}", ran.out);
     }
     assert!(!ran.out.contains("router bgp"), "{}", ran.out);
@@ -239,7 +239,7 @@ fn what_cannot_be_read_is_named_with_status_2() {
         (["-f", "-"], "{{", "standard input"),
         (["-f", "-"], "{kind: Node}", "a Node without metadata.name"),
         (["--delete", "Node/nobody"], "", "there is no Node nobody"),
-        (["--delete", "nobody"], "", "allowed is KIND/NAME"),
+        (["--delete", "nobody"], "", "use KIND/NAME"),
     ] {
         let ran = plan(&world, &more, change);
         assert_eq!((ran.status, ran.out.as_str()), (Some(2), ""), "{more:?}");

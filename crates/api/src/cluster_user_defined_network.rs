@@ -14,7 +14,7 @@ use crate::user_defined_network::{
     Cidr, DualStackCidrs, Ipam, Layer2, Layer3, NetworkStatus, opaque, ruled,
 };
 
-/// A network of the namespaces that it selects.
+/// A user-defined network shared by the namespaces that it selects.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "k8s.ovn.org",
@@ -37,16 +37,16 @@ use crate::user_defined_network::{
         .message("encapsulation is not supported; for mode None use spec.network.transport NoOverlay with spec.network.noOverlay (outboundSNAT and routing), for mode Geneve leave it out")
 )]
 pub struct ClusterUserDefinedNetworkSpec {
-    /// The namespaces whose pods are in it.
+    /// Selects the namespaces whose pods use this network.
     pub namespace_selector: LabelSelector,
-    /// Names of Uplinks; kept as they are, not supported.
+    /// Names of Uplinks. Stored, but not supported by noverlay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub uplinks: Option<Vec<UplinkName>>,
-    /// The network.
+    /// The network's configuration.
     pub network: Network,
-    /// Refused: the name of `transport` in an early draft.
+    /// Rejected. Use `spec.network.transport` instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "opaque")]
     pub encapsulation: Option<serde_json::Map<String, serde_json::Value>>,
@@ -77,7 +77,7 @@ pub struct ClusterUserDefinedNetworkSpec {
     validation = Rule::new("!has(self.noOverlay) || (has(self.transport) && self.transport == 'NoOverlay')")
         .message("spec.noOverlay is forbidden when transport type is not 'NoOverlay'"),
     validation = Rule::new("!has(self.noOverlay) || !has(self.noOverlayOptions)")
-        .message("noOverlay and noOverlayOptions are two spellings of one field, only one of them can be used"),
+        .message("noOverlay and noOverlayOptions are aliases; set only one of them"),
     validation = Rule::new("!has(self.transport) || self.transport != 'EVPN' || (self.topology == 'Layer2' && has(self.layer2) && self.layer2.role == 'Primary') || (self.topology == 'Layer3' && has(self.layer3) && self.layer3.role == 'Primary')")
         .message("transport 'EVPN' is only supported for Layer2 or Layer3 primary networks"),
     validation = Rule::new("!has(self.transport) || self.transport != 'EVPN' || has(self.evpn)")
@@ -92,30 +92,30 @@ pub struct ClusterUserDefinedNetworkSpec {
         .message("spec.evpn.macVRF field is forbidden for Layer3 topology when transport is 'EVPN'")
 )]
 pub struct Network {
-    /// The kind of network.
+    /// The network topology.
     #[x_kube(validation = Rule::new("self == oldSelf").message("Topology is immutable"))]
     pub topology: Topology,
-    /// For Layer3.
+    /// Configuration of the Layer3 topology.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layer3: Option<Layer3>,
-    /// For Layer2.
+    /// Configuration of the Layer2 topology.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self == oldSelf").message("Layer2 is immutable"))]
     pub layer2: Option<Layer2>,
-    /// For Localnet; kept as it is, not supported.
+    /// Configuration of the Localnet topology. Stored, but not supported by noverlay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self == oldSelf").message("Localnet is immutable"))]
     pub localnet: Option<Localnet>,
     /// How pods of different nodes reach each other; Geneve where absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transport: Option<Transport>,
-    /// Options of transport NoOverlay.
+    /// Options for the NoOverlay transport.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_overlay: Option<NoOverlay>,
-    /// The same in the spelling of the design document; one of both.
+    /// Alias of `noOverlay`, as spelled in OKEP-5259. Set only one of them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_overlay_options: Option<NoOverlay>,
-    /// Options of transport EVPN; kept as they are, not supported.
+    /// Options for the EVPN transport. Stored, but not supported by noverlay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evpn: Option<Evpn>,
 }
@@ -131,7 +131,7 @@ pub enum Topology {
     Localnet,
 }
 
-/// `transport`.
+/// How pod traffic is carried between nodes.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
     /// The Geneve overlay.
@@ -147,10 +147,10 @@ pub enum Transport {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct NoOverlay {
-    /// Whether traffic that leaves the network bears the node's address.
+    /// Whether traffic that leaves the network is SNATed to the node's address.
     #[serde(rename = "outboundSNAT")]
     pub outbound_snat: Switch,
-    /// Who makes the BGP configuration.
+    /// Whether noverlay (Managed) or the administrator (Unmanaged) configures BGP peering.
     pub routing: Routing,
 }
 
@@ -194,28 +194,28 @@ ruled!(
         .message("MTU should be greater than or equal to 1280 when an IPv6 subnet is used")
 )]
 pub struct Localnet {
-    /// Always Secondary.
+    /// The network's role. Must be Secondary.
     pub role: LocalnetRole,
-    /// The bridge mapping.
+    /// Name of the physical network in the OVN bridge mappings.
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = Rule::new("self.matches('^[^,:]+$')").message("physicalNetworkName cannot contain `,` or `:` characters"))]
     pub physical_network_name: String,
-    /// The ranges of pod addresses, one a family.
+    /// Pod subnets, one per IP family.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subnets: Option<DualStackCidrs>,
-    /// What pods do not get of them.
+    /// Parts of the subnets that are not assigned to pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 25))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub exclude_subnets: Option<Vec<Cidr>>,
-    /// How pods get their addresses.
+    /// IP address management for pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ipam: Option<Ipam>,
-    /// Bytes.
+    /// MTU in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 576, max = 65_536))]
     pub mtu: Option<i32>,
-    /// The VLAN of its packets.
+    /// VLAN configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vlan: Option<Vlan>,
 }
@@ -234,9 +234,9 @@ pub enum LocalnetRole {
         .message("vlan access config is required when vlan mode is 'Access', and forbidden otherwise")
 )]
 pub struct Vlan {
-    /// The mode of the port.
+    /// The VLAN mode of the port.
     pub mode: VlanMode,
-    /// For Access.
+    /// Configuration of the Access mode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<AccessVlan>,
 }
@@ -251,12 +251,12 @@ pub enum VlanMode {
 /// `localnet.vlan.access`.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
 pub struct AccessVlan {
-    /// The VLAN.
+    /// The VLAN ID.
     #[schemars(range(min = 1, max = 4094))]
     pub id: i32,
 }
 
-/// `evpn`.
+/// EVPN configuration.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[x_kube(
     validation = Rule::new("has(self.macVRF) || has(self.ipVRF)")
@@ -268,10 +268,10 @@ pub struct Evpn {
     /// Name of the VTEP.
     #[schemars(length(min = 1))]
     pub vtep: String,
-    /// The layer-2 VNI.
+    /// The MAC-VRF (Layer 2 VNI).
     #[serde(rename = "macVRF", default, skip_serializing_if = "Option::is_none")]
     pub mac_vrf: Option<EvpnVrf>,
-    /// The layer-3 VNI.
+    /// The IP-VRF (Layer 3 VNI).
     #[serde(rename = "ipVRF", default, skip_serializing_if = "Option::is_none")]
     pub ip_vrf: Option<EvpnVrf>,
 }
@@ -280,10 +280,10 @@ pub struct Evpn {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct EvpnVrf {
-    /// Its VXLAN network identifier.
+    /// The VXLAN network identifier.
     #[schemars(range(min = 1, max = 16_777_215))]
     pub vni: i32,
-    /// Its route target, where it is not made from AS number and VNI.
+    /// The route target. Defaults to one derived from the AS number and VNI.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub route_target: Option<RouteTarget>,
 }

@@ -100,7 +100,7 @@ fn annotated_transport(
         |network: &m::UserNetwork| matches!(network.transport, m::UserTransport::NoOverlay { .. });
     if network.is_some_and(is_theirs) {
         return Err(format!(
-            "annotation {key} stands beside spec.network.transport NoOverlay, which is OVN-Kubernetes' to follow; allowed: one of both"
+            "annotation {key} conflicts with spec.network.transport NoOverlay, which OVN-Kubernetes implements itself; set only one of them"
         ));
     }
     if network.is_none_or(|network| network.topology != Topology::Layer3 || !network.primary) {
@@ -203,7 +203,7 @@ fn of_layer3(layer3: &Layer3, transport: m::UserTransport) -> Result<m::UserNetw
         let host_len = host_len.filter(|len| *len > cidr.bits() && *len <= longest);
         let host_len = host_len.ok_or_else(|| {
             let said = subnet.host_subnet.map_or_else(
-                || format!("absent, which is {default}"),
+                || format!("unset (default {default})"),
                 |len| len.to_string(),
             );
             format!(

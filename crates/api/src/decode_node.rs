@@ -73,7 +73,7 @@ pub fn decode_node(object: &KubeNode) -> Node {
             addresses_of(serde_json::from_str::<Vec<String>>(text).ok()?.into_iter())
         }),
         chassis: fact(annotation::CHASSIS_ID).read("a name without spaces and commas", name_of),
-        encap_ips: fact(annotation::ENCAP_IPS).read("a JSON list of one address or more", ips_of),
+        encap_ips: fact(annotation::ENCAP_IPS).read("a JSON list of one or more addresses", ips_of),
         host_mtu: fact(annotation::HOST_MTU).read("a number of bytes", |t| t.parse().ok()),
         salvaged,
         ready: conditions

@@ -32,12 +32,12 @@ pub fn decode_secret(secret: &Secret) -> Result<String, String> {
     }
     if text.chars().any(char::is_control) {
         return Err(format!(
-            "has a key {KEY} with a control character (a line break, a tab, ...); none is allowed"
+            "has a key {KEY} that contains a control character, such as a line break or a tab"
         ));
     }
     if text.len() > LONGEST_PASSWORD {
         return Err(format!(
-            "has a key {KEY} of {} bytes; FRR takes at most {LONGEST_PASSWORD}",
+            "has a key {KEY} of {} bytes; FRR accepts at most {LONGEST_PASSWORD}",
             text.len()
         ));
     }
@@ -78,13 +78,13 @@ mod tests {
             (
                 r#"{"type":"kubernetes.io/basic-auth","stringData":{"password":"x\n neighbor 10.0.0.66 remote-as 1"}}"#,
                 Err(
-                    "has a key password with a control character (a line break, a tab, ...); none is allowed",
+                    "has a key password that contains a control character, such as a line break or a tab",
                 ),
             ),
             (
                 r#"{"type":"kubernetes.io/basic-auth","data":{"password":"cwo="}}"#,
                 Err(
-                    "has a key password with a control character (a line break, a tab, ...); none is allowed",
+                    "has a key password that contains a control character, such as a line break or a tab",
                 ),
             ),
         ];
@@ -107,7 +107,7 @@ mod tests {
         assert!(of(&"x".repeat(80)).is_ok());
         assert!(of(&"\u{e9}".repeat(40)).is_ok());
         for (password, bytes) in [("x".repeat(81), 81), ("\u{e9}".repeat(41), 82)] {
-            let wanted = format!("has a key password of {bytes} bytes; FRR takes at most 80");
+            let wanted = format!("has a key password of {bytes} bytes; FRR accepts at most 80");
             assert_eq!(of(&password), Err(wanted));
         }
     }

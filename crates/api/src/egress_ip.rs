@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
-/// Addresses that pods have outside of the cluster.
+/// Source addresses for traffic from selected pods to external networks.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "k8s.ovn.org",
@@ -21,32 +21,32 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct EgressIPSpec {
-    /// The addresses that are asked for.
+    /// The requested egress IP addresses.
     #[serde(rename = "egressIPs")]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub egress_ips: Vec<String>,
-    /// The namespaces of the pods.
+    /// Selects the namespaces of the pods.
     pub namespace_selector: LabelSelector,
-    /// The pods; all where it is empty.
+    /// Selects the pods. An empty selector selects all pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_selector: Option<LabelSelector>,
 }
 
-/// Which node has which address. Not a status subresource: OVN-Kubernetes writes it with the object.
+/// Assignments of egress IPs to nodes. This is not a status subresource: OVN-Kubernetes writes it with the object.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 pub struct EgressIPStatus {
-    /// One an address.
+    /// One entry per assigned address.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub items: Vec<EgressIPStatusItem>,
 }
 
-/// `status.items[]`.
+/// The assignment of one egress IP to a node.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 pub struct EgressIPStatusItem {
     /// Name of the node.
     pub node: String,
-    /// The address.
+    /// The assigned egress IP address.
     #[serde(rename = "egressIP")]
     pub egress_ip: String,
 }

@@ -11,7 +11,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// A part of the FRR configuration of the nodes it selects.
+/// Part of the FRR configuration of the selected nodes.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[kube(
     group = "frrk8s.metallb.io",
@@ -24,18 +24,18 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 )]
 #[serde(rename_all = "camelCase")]
 pub struct FRRConfigurationSpec {
-    /// BGP.
+    /// BGP configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bgp: Option<Bgp>,
-    /// Text for FRR, put behind everything else.
+    /// Raw FRR configuration, appended to the generated configuration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raw: Option<RawConfig>,
-    /// The nodes; empty means all.
+    /// Selects the nodes. An empty selector selects all nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_selector: Option<LabelSelector>,
 }
 
-/// Never written by anybody.
+/// Unused.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 pub struct FRRConfigurationStatus {}
 
@@ -43,11 +43,11 @@ pub struct FRRConfigurationStatus {}
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Bgp {
-    /// One a VRF.
+    /// BGP routers, one per VRF.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 50))]
     pub routers: Option<Vec<Router>>,
-    /// BFD profiles that the neighbors name.
+    /// BFD profiles that neighbors can refer to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bfd_profiles: Option<Vec<BfdProfile>>,
 }
@@ -56,10 +56,10 @@ pub struct Bgp {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct RawConfig {
-    /// Ascending; ties are broken by the object's name.
+    /// Raw configurations are appended in ascending order of priority, then by object name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<i64>,
-    /// The text.
+    /// Text in frr.conf syntax.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raw_config: Option<String>,
 }
@@ -71,13 +71,13 @@ pub struct Router {
     /// AS number.
     #[schemars(range(min = 0, max = 4_294_967_295_i64))]
     pub asn: i64,
-    /// Router id.
+    /// BGP router ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// VRF; empty is the default one.
+    /// The router's VRF. Empty means the default VRF.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vrf: Option<String>,
-    /// Neighbors.
+    /// The router's BGP neighbors.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub neighbors: Option<Vec<Neighbor>>,
     /// Prefixes to originate.
@@ -86,7 +86,7 @@ pub struct Router {
     /// VRFs whose routes are imported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub imports: Option<Vec<Import>>,
-    /// EVPN; kept as it is, not supported.
+    /// EVPN configuration. Stored, but not supported by noverlay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "opaque")]
     pub evpn: Option<serde_json::Map<String, serde_json::Value>>,
@@ -96,7 +96,7 @@ fn opaque(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "object", "x-kubernetes-preserve-unknown-fields": true})
 }
 
-/// An import of routes.
+/// A VRF to import routes from.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 pub struct Import {
     /// `default` or the name of a VRF.
@@ -108,7 +108,7 @@ pub struct Import {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Neighbor {
-    /// AS number; exactly one of it and dynamicASN.
+    /// The neighbor's AS number. Set exactly one of asn and dynamicASN.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 4_294_967_295_i64))]
     pub asn: Option<i64>,
@@ -119,7 +119,7 @@ pub struct Neighbor {
         skip_serializing_if = "Option::is_none"
     )]
     pub dynamic_asn: Option<DynamicAsn>,
-    /// AS number to show to this neighbor.
+    /// The local AS number to present to this neighbor.
     #[serde(rename = "localASN", default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 4_294_967_295_i64))]
     pub local_asn: Option<i64>,
@@ -130,56 +130,56 @@ pub struct Neighbor {
         skip_serializing_if = "Option::is_none"
     )]
     pub source_address: Option<String>,
-    /// Address; exactly one of it and interface.
+    /// The neighbor's IP address. Set exactly one of address and interface.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
     /// Interface of an unnumbered neighbor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub interface: Option<String>,
-    /// TCP port, 179 where absent.
+    /// TCP port. Defaults to 179.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 16_384))]
     pub port: Option<i32>,
     /// Password in clear text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
-    /// Secret that holds the password.
+    /// The Secret that contains the password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     pub password_secret: Option<SecretReference>,
-    /// Hold time.
+    /// BGP hold time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold_time: Option<String>,
-    /// Keepalive time.
+    /// BGP keepalive interval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keepalive_time: Option<String>,
-    /// Time between attempts to connect.
+    /// Time between connection attempts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(
         validation = Rule::new("duration(self).getSeconds() >= 1 && duration(self).getSeconds() <= 65535").message("connect time should be between 1 seconds to 65535"),
         validation = Rule::new("duration(self).getMilliseconds() % 1000 == 0").message("connect time should contain a whole number of seconds")
     )]
     pub connect_time: Option<String>,
-    /// The neighbor is more than one hop away.
+    /// Whether the eBGP neighbor is more than one hop away.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ebgp_multi_hop: Option<bool>,
-    /// Name of a BFD profile of this object.
+    /// Name of a BFD profile defined in this object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bfd_profile: Option<String>,
-    /// BGP graceful restart.
+    /// Enables BGP graceful restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enable_graceful_restart: Option<bool>,
-    /// What is advertised.
+    /// Routes to advertise to this neighbor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_advertise: Option<ToAdvertise>,
-    /// What is received.
+    /// Routes to accept from this neighbor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_receive: Option<ToReceive>,
-    /// Without effect.
+    /// Has no effect.
     #[serde(rename = "disableMP", default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "false_by_default")]
     pub disable_mp: Option<bool>,
-    /// Both address families over one session.
+    /// Carries both IP families over one session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "false_by_default")]
     pub dual_stack_address_family: Option<bool>,
@@ -197,7 +197,7 @@ fn address_families(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "array", "maxItems": 2, "default": ["unicast"], "items": {"type": "string", "enum": ["unicast", "evpn"]}})
 }
 
-/// AS of a neighbor by relation.
+/// Accepts the neighbor's AS number by relation: the same as the local one (internal) or different (external).
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
 pub enum DynamicAsn {
@@ -210,7 +210,7 @@ pub enum DynamicAsn {
 /// A Secret by name.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 pub struct SecretReference {
-    /// Name.
+    /// Name of the Secret.
     #[serde(default, skip_serializing_if = "is_default")]
     pub name: String,
     /// Ignored: the daemon's namespace is used.
@@ -222,10 +222,10 @@ pub struct SecretReference {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ToAdvertise {
-    /// Which prefixes.
+    /// The prefixes to advertise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allowed: Option<AllowedOut>,
-    /// Next hops to announce.
+    /// Next hops to advertise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_hop: Option<NextHop>,
     /// Local preference by prefix.
@@ -254,11 +254,11 @@ fn mode(_: &mut SchemaGenerator) -> Schema {
 /// Prefixes that may be advertised.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 pub struct AllowedOut {
-    /// All of this object's, or those listed.
+    /// Whether to advertise all prefixes of this object's router, or only the listed ones.
     #[serde(default)]
     #[schemars(schema_with = "mode")]
     pub mode: AllowMode,
-    /// The list.
+    /// The prefixes to advertise in filtered mode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefixes: Option<Vec<String>>,
 }
@@ -266,11 +266,11 @@ pub struct AllowedOut {
 /// Next hops.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 pub struct NextHop {
-    /// For IPv4 routes.
+    /// Next hop for IPv4 routes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "ipv4"))]
     pub ipv4: Option<String>,
-    /// For IPv6 routes.
+    /// Next hop for IPv6 routes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "ipv6"))]
     pub ipv6: Option<String>,
@@ -280,11 +280,11 @@ pub struct NextHop {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct LocalPrefPrefixes {
-    /// Prefixes.
+    /// The prefixes that get this local preference.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1), extend("format" = "cidr"))]
     pub prefixes: Option<Vec<String>>,
-    /// The preference.
+    /// The local preference.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local_pref: Option<i32>,
 }
@@ -292,7 +292,7 @@ pub struct LocalPrefPrefixes {
 /// A community and its prefixes.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 pub struct CommunityPrefixes {
-    /// Prefixes.
+    /// The prefixes that get this community.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1), extend("format" = "cidr"))]
     pub prefixes: Option<Vec<String>>,
@@ -304,7 +304,7 @@ pub struct CommunityPrefixes {
 /// `toReceive`.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 pub struct ToReceive {
-    /// Which prefixes.
+    /// The prefixes to accept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allowed: Option<AllowedIn>,
 }
@@ -312,37 +312,37 @@ pub struct ToReceive {
 /// Prefixes that may be received.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 pub struct AllowedIn {
-    /// All, or those listed.
+    /// Whether to accept all prefixes, or only the listed ones.
     #[serde(default)]
     #[schemars(schema_with = "mode")]
     pub mode: AllowMode,
-    /// The list.
+    /// The prefixes to accept in filtered mode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefixes: Option<Vec<PrefixSelector>>,
 }
 
-/// A prefix with bounds of the length.
+/// A prefix with optional bounds on the prefix length.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 pub struct PrefixSelector {
-    /// The prefix.
+    /// The prefix in CIDR notation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "cidr"))]
     pub prefix: Option<String>,
-    /// At most this long.
+    /// Maximum prefix length to match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 128))]
     pub le: Option<i32>,
-    /// At least this long.
+    /// Minimum prefix length to match.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 128))]
     pub ge: Option<i32>,
 }
 
-/// A BFD profile; times in milliseconds.
+/// A BFD profile. Intervals are in milliseconds.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct BfdProfile {
-    /// Name.
+    /// Name of the profile.
     pub name: String,
     /// Receive interval.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -352,7 +352,7 @@ pub struct BfdProfile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 10, max = 60_000))]
     pub transmit_interval: Option<i32>,
-    /// Packets that may be lost.
+    /// Number of missed packets after which the session is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 2, max = 255))]
     pub detect_multiplier: Option<i32>,
@@ -360,13 +360,13 @@ pub struct BfdProfile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 10, max = 60_000))]
     pub echo_interval: Option<i32>,
-    /// Echo mode.
+    /// Enables echo mode.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub echo_mode: Option<bool>,
-    /// Passive mode.
+    /// Waits for the peer to start the session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub passive_mode: Option<bool>,
-    /// For multihop sessions only.
+    /// Minimum TTL of incoming packets. For multihop sessions only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 254))]
     pub minimum_ttl: Option<i32>,

@@ -12,7 +12,7 @@ pub const LABEL_PEER: &str = "frrk8s.metallb.io/peer";
 /// Label that names the VRF.
 pub const LABEL_VRF: &str = "frrk8s.metallb.io/vrf";
 
-/// Nothing is asked for: the object is a report.
+/// Empty: this object only reports status.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[kube(
     group = "frrk8s.metallb.io",
@@ -24,22 +24,22 @@ pub const LABEL_VRF: &str = "frrk8s.metallb.io/vrf";
 )]
 pub struct FRRNodeStateSpec {}
 
-/// What FRR on the node runs.
+/// The state of FRR on the node.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct FRRNodeStateStatus {
-    /// The running configuration, passwords taken out.
+    /// The running configuration, with passwords redacted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running_config: Option<String>,
-    /// `success`, or `failed: ` and why objects do not make one configuration.
+    /// `success`, or `failed: ` and the reason why the FRRConfigurations cannot be merged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_conversion_result: Option<String>,
-    /// `success`, or what the reload tool said.
+    /// `success`, or the error from the last reload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_reload_result: Option<String>,
 }
 
-/// Nothing is asked for: the object is a report.
+/// Empty: this object only reports status.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[kube(
     group = "frrk8s.metallb.io",
@@ -57,7 +57,7 @@ pub struct FRRNodeStateStatus {
 )]
 pub struct BGPSessionStateSpec {}
 
-/// One session.
+/// The state of one BGP session.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct BGPSessionStateStatus {
@@ -67,13 +67,13 @@ pub struct BGPSessionStateStatus {
     /// Up, Down or N/A.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bfd_status: Option<String>,
-    /// The node.
+    /// Name of the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
-    /// The peer.
+    /// The BGP peer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<String>,
-    /// The VRF; empty is the default one.
+    /// The session's VRF. Empty means the default VRF.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vrf: Option<String>,
 }

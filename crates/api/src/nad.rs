@@ -160,7 +160,7 @@ fn transit_subnets(network: &UserNetwork) -> Vec<String> {
 pub(crate) fn described(config: &str) -> Result<UserNetwork, Undescribed> {
     let wrong = |why: String| Undescribed::Config(format!("spec.config: {why}"));
     let config: Map<String, Value> =
-        serde_json::from_str(config).map_err(|err| wrong(format!("no JSON object: {err}")))?;
+        serde_json::from_str(config).map_err(|err| wrong(format!("not a JSON object: {err}")))?;
     let text = |key: &str| config.get(key).and_then(Value::as_str);
     let said = |key: &str| {
         config
@@ -191,10 +191,9 @@ pub(crate) fn described(config: &str) -> Result<UserNetwork, Undescribed> {
     Ok(UserNetwork {
         topology,
         primary: text("role") == Some("primary"),
-        subnets: subnets.ok_or_else(|| refused("subnets", "subnets with commas between them"))?,
+        subnets: subnets.ok_or_else(|| refused("subnets", "comma-separated subnets"))?,
         refused: Vec::new(),
-        join_subnets: join
-            .ok_or_else(|| refused("joinSubnet", "subnets with commas between them"))?,
+        join_subnets: join.ok_or_else(|| refused("joinSubnet", "comma-separated subnets"))?,
         mtu: match number {
             None => None,
             Some(None) => return Err(refused("mtu", "a number of bytes")),

@@ -7,7 +7,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Nothing is asked for: the object is a report.
+/// Empty: this object only reports status.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[kube(
     group = "noverlay.io",
@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 )]
 pub struct NodeRoutesSpec {}
 
-/// The report.
+/// The routes of each network on this node.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeRoutesStatus {
@@ -50,30 +50,31 @@ pub const PATHS_CARRY_MTU: &str = "PathsCarryMtu";
 pub struct NetworkRoutes {
     /// Name of the network.
     pub name: String,
-    /// Subnets of other nodes that have to be reachable.
+    /// Number of subnets of other nodes that must be reachable.
     pub expected: i32,
-    /// How many of them a kernel route covers.
+    /// Number of expected subnets that have a kernel route.
     pub in_kernel: i32,
-    /// How many of them a row of the gateway router covers.
+    /// Number of expected subnets that have a route in the OVN gateway router.
     pub in_ovn: i32,
-    /// Rows of the gateway router that were imported for destinations inside the network. Others are in metrics only.
+    /// Number of routes imported into the gateway router for destinations inside the network. Other destinations appear only in
+    /// metrics.
     pub imported: i32,
-    /// How many destinations inside the network are retained: the kernel has lost them because FRR is gone or
-    /// restarts, or because too many would go at once.
+    /// Number of destinations inside the network that are retained after the kernel lost them, because FRR is down or restarting
+    /// or after a mass withdrawal.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub retained: i32,
-    /// Hash of other nodes' subnets and of what kernel and gateway router do with each.
+    /// Hash of the other nodes' subnets and their routes in the kernel and the gateway router.
     pub digest: String,
-    /// The first ten that are missing: node, subnet, and where it stops.
+    /// The first ten subnets that lack a route: the node, the subnet, and where the route is missing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
-    /// Destinations inside the network that are not imported, counted by reason. Others are in metrics only.
+    /// Destinations inside the network that are not imported, counted by reason. Other destinations appear only in metrics.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped: Vec<SkippedRoutes>,
-    /// `WithinLimits`: False while the network has more routes than it may. `WithdrawalsProcessed`: False while routes are
-    /// retained because too many would go at once. `Built`: False while the node does not build the network as it is declared.
-    /// `PathsCarryMtu`: False while packets as large as pods may send do not pass to other nodes, Unknown where that cannot be
-    /// tried. Each absent where it never was False or Unknown.
+    /// `WithinLimits` is False while the network exceeds its route limit. `WithdrawalsProcessed` is False while routes are
+    /// retained after a mass withdrawal. `Built` is False while the network is not built on this node as declared.
+    /// `PathsCarryMtu` is False while the path MTU to another node is too small, and Unknown if it cannot be probed. A condition
+    /// is absent until it first becomes False or Unknown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -91,11 +92,11 @@ fn is_zero(number: &i32) -> bool {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct SkippedRoutes {
-    /// Why.
+    /// Why the routes are not imported.
     pub reason: String,
-    /// How many.
+    /// Number of routes skipped for this reason.
     pub count: i32,
-    /// The first three.
+    /// The first three skipped destinations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub examples: Vec<String>,
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster_user_defined_network::{Routing, Switch};
 
-/// The cluster's network, as its operator is asked for it; the one object is called `cluster`.
+/// The desired configuration of the cluster network. The only object is named `cluster`.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[kube(
     group = "operator.openshift.io",
@@ -28,7 +28,7 @@ use crate::cluster_user_defined_network::{Routing, Switch};
         .message("transport can only be set to Geneve after installation")
 )]
 pub struct NetworkSpec {
-    /// What routes beside the network plugin.
+    /// Routing components to run in addition to the network plugin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub additional_routing_capabilities: Option<RoutingCapabilities>,
     /// The default network.
@@ -102,7 +102,7 @@ pub fn settings_of(object: &Network) -> Result<String, String> {
 /// `additionalRoutingCapabilities`.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 pub struct RoutingCapabilities {
-    /// Who brings them.
+    /// The routing providers to enable.
     #[schemars(length(min = 1, max = 1))]
     #[x_kube(
         merge_strategy = ListMerge::Atomic,
@@ -111,7 +111,7 @@ pub struct RoutingCapabilities {
     pub providers: Vec<RoutingProvider>,
 }
 
-/// `additionalRoutingCapabilities.providers[]`.
+/// A routing provider.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RoutingProvider {
     /// FRR under frr-k8s.
@@ -124,7 +124,7 @@ pub enum RoutingProvider {
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
 pub struct DefaultNetwork {
-    /// OVN-Kubernetes' own settings.
+    /// OVN-Kubernetes settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ovn_kubernetes_config: Option<OvnKubernetesConfig>,
 }
@@ -151,15 +151,15 @@ pub struct OvnKubernetesConfig {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self == oldSelf").message("transport can only be set at installation time"))]
     pub transport: Option<Transport>,
-    /// Options of transport NoOverlay.
+    /// Options for the NoOverlay transport.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_overlay_config: Option<NoOverlayConfig>,
-    /// The fabric of networks with routing Managed.
+    /// Configuration of the BGP fabric for networks with Managed routing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bgp_managed_config: Option<BgpManagedConfig>,
 }
 
-/// `ovnKubernetesConfig.routeAdvertisements`.
+/// Whether route advertisements are enabled.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RouteAdvertisementsEnablement {
     /// No opinion: they are not.
@@ -171,7 +171,7 @@ pub enum RouteAdvertisementsEnablement {
     Disabled,
 }
 
-/// `ovnKubernetesConfig.transport`.
+/// How the default network's pod traffic is carried between nodes.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
     /// The physical network, by BGP.
@@ -184,10 +184,10 @@ pub enum Transport {
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct NoOverlayConfig {
-    /// Whether traffic that leaves the network bears the node's address; may change at any time.
+    /// Whether traffic that leaves the network is SNATed to the node's address. Can be changed at any time.
     #[serde(rename = "outboundSNAT")]
     pub outbound_snat: Switch,
-    /// Who makes the BGP configuration.
+    /// Whether noverlay (Managed) or the administrator (Unmanaged) configures BGP peering.
     #[x_kube(validation = Rule::new("self == oldSelf").message("routing is immutable once set"))]
     pub routing: Routing,
 }
@@ -196,11 +196,11 @@ pub struct NoOverlayConfig {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct BgpManagedConfig {
-    /// AS number of all nodes; 64512 where absent.
+    /// AS number of all nodes. Defaults to 64512.
     #[serde(rename = "asNumber", default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 4_294_967_295_i64))]
     pub as_number: Option<i64>,
-    /// Who peers with whom.
+    /// The peering topology of the fabric.
     #[serde(rename = "bgpTopology")]
     pub bgp_topology: BgpTopology,
 }

@@ -7,7 +7,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Asks that routes of networks are advertised by BGP.
+/// Advertises the routes of the selected networks over BGP.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "k8s.ovn.org",
@@ -26,21 +26,22 @@ use serde::{Deserialize, Serialize};
     validation = Rule::new("!self.networkSelectors.exists(i, !(i.networkSelectionType in ['DefaultNetwork', 'ClusterUserDefinedNetworks', 'ClusterUserDefinedNetwork']))")
         .message("Only DefaultNetwork or ClusterUserDefinedNetworks can be selected"),
     validation = Rule::new("!(self.networkSelectors.exists(i, i.networkSelectionType == 'ClusterUserDefinedNetworks') && self.networkSelectors.exists(i, i.networkSelectionType == 'ClusterUserDefinedNetwork'))")
-        .message("ClusterUserDefinedNetworks and ClusterUserDefinedNetwork are two spellings of one type, only one of them can be used")
+        .message("ClusterUserDefinedNetworks and ClusterUserDefinedNetwork are aliases; use only one of them")
 )]
 pub struct RouteAdvertisementsSpec {
-    /// The VRF to advertise in: absent, empty or `default` is the default VRF, `auto` each network's own, else a VRF's name.
+    /// The VRF to advertise in. Unset, empty or `default` means the default VRF, and `auto` means each network's own VRF. Any
+    /// other value is the name of a VRF.
     #[serde(rename = "targetVRF", default, skip_serializing_if = "Option::is_none")]
     pub target_vrf: Option<String>,
     /// The networks to advertise.
     #[schemars(length(min = 1, max = 5))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["networkSelectionType".into()]))]
     pub network_selectors: Vec<NetworkSelector>,
-    /// The nodes to advertise from; must be empty where pod networks are advertised.
+    /// The nodes to advertise from. Must be empty if PodNetwork is advertised.
     pub node_selector: LabelSelector,
     /// The FRRConfigurations whose routers and neighbors are used.
     pub frr_configuration_selector: LabelSelector,
-    /// What is advertised.
+    /// The types of routes to advertise.
     #[schemars(length(min = 1, max = 2))]
     #[x_kube(
         merge_strategy = ListMerge::Atomic,
@@ -49,7 +50,7 @@ pub struct RouteAdvertisementsSpec {
     pub advertisements: Vec<Advertisement>,
 }
 
-/// What can be advertised.
+/// A type of route to advertise.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Advertisement {
     /// The pod subnets.
@@ -59,7 +60,7 @@ pub enum Advertisement {
     EgressIp,
 }
 
-/// One kind of networks.
+/// Selects networks of one type.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -73,18 +74,18 @@ pub enum Advertisement {
         .message("Inconsistent selector: both networkSelectionType NetworkAttachmentDefinitions and networkAttachmentDefinitionSelector have to be set or neither")
 )]
 pub struct NetworkSelector {
-    /// The kind.
+    /// The type of network to select.
     pub network_selection_type: NetworkSelectionType,
-    /// For ClusterUserDefinedNetworks.
+    /// Selects ClusterUserDefinedNetworks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster_user_defined_network_selector: Option<ClusterUserDefinedNetworkSelector>,
-    /// For PrimaryUserDefinedNetworks (not supported by RouteAdvertisements).
+    /// Selects primary UserDefinedNetworks. Not supported by RouteAdvertisements.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub primary_user_defined_network_selector: Option<PrimaryUserDefinedNetworkSelector>,
-    /// For SecondaryUserDefinedNetworks (not supported by RouteAdvertisements).
+    /// Selects secondary UserDefinedNetworks. Not supported by RouteAdvertisements.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secondary_user_defined_network_selector: Option<NamespacedNetworkSelector>,
-    /// For NetworkAttachmentDefinitions (not supported by RouteAdvertisements).
+    /// Selects NetworkAttachmentDefinitions. Not supported by RouteAdvertisements.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub network_attachment_definition_selector: Option<NamespacedNetworkSelector>,
 }
@@ -111,7 +112,7 @@ pub enum NetworkSelectionType {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterUserDefinedNetworkSelector {
-    /// By their labels.
+    /// Selects networks by label.
     pub network_selector: LabelSelector,
 }
 
@@ -119,7 +120,7 @@ pub struct ClusterUserDefinedNetworkSelector {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct PrimaryUserDefinedNetworkSelector {
-    /// By the labels of their namespaces.
+    /// Selects namespaces by label.
     pub namespace_selector: LabelSelector,
 }
 
@@ -127,20 +128,20 @@ pub struct PrimaryUserDefinedNetworkSelector {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct NamespacedNetworkSelector {
-    /// By the labels of their namespaces.
+    /// Selects namespaces by label.
     pub namespace_selector: LabelSelector,
-    /// By their labels.
+    /// Selects networks by label.
     pub network_selector: LabelSelector,
 }
 
-/// What came of it.
+/// The observed state of the RouteAdvertisements.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct RouteAdvertisementsStatus {
-    /// One line for people.
+    /// A one-line, human-readable summary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<String>,
-    /// `Accepted` and `Complete`.
+    /// Conditions, including `Accepted` and `Complete`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

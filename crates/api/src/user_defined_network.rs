@@ -10,7 +10,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-/// A network of one namespace.
+/// A user-defined network for one namespace.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "k8s.ovn.org",
@@ -31,23 +31,23 @@ use serde::{Deserialize, Serialize};
     validation = Rule::new("!has(self.transport)")
         .message("transport is not supported by UserDefinedNetwork, only by ClusterUserDefinedNetwork (spec.network.transport)"),
     validation = Rule::new("!has(self.encapsulation)")
-        .message("encapsulation is not supported; a network without overlay is a ClusterUserDefinedNetwork with spec.network.transport NoOverlay, and the default network has its transport in the configuration file")
+        .message("encapsulation is not supported; for no-overlay mode, use a ClusterUserDefinedNetwork with spec.network.transport NoOverlay, or set the default network's transport in the configuration file")
 )]
 pub struct UserDefinedNetworkSpec {
-    /// The kind of network.
+    /// The network topology.
     #[x_kube(validation = Rule::new("self == oldSelf").message("Topology is immutable"))]
     pub topology: NamespacedTopology,
-    /// For Layer3.
+    /// Configuration of the Layer3 topology.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layer3: Option<Layer3>,
-    /// For Layer2.
+    /// Configuration of the Layer2 topology.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self == oldSelf").message("Layer2 is immutable"))]
     pub layer2: Option<Layer2>,
-    /// Refused: a UserDefinedNetwork is always an overlay.
+    /// Rejected: a UserDefinedNetwork is always an overlay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transport: Option<String>,
-    /// Refused: the name of `transport` in an early draft.
+    /// Rejected. For no-overlay mode, use a ClusterUserDefinedNetwork with `spec.network.transport`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "opaque")]
     pub encapsulation: Option<serde_json::Map<String, serde_json::Value>>,
@@ -62,10 +62,10 @@ pub enum NamespacedTopology {
     Layer3,
 }
 
-/// What came of a network.
+/// The observed state of the network.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 pub struct NetworkStatus {
-    /// Among them `NetworkCreated` and `TransportAccepted`.
+    /// Conditions, including `NetworkCreated` and `TransportAccepted`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -112,23 +112,23 @@ pub enum Role {
         .message("Subnets from the same IP family must use the same hostSubnet value")
 )]
 pub struct Layer3 {
-    /// Only primary networks are routed.
+    /// The network's role. noverlay routes only primary networks.
     #[x_kube(validation = Rule::new("self == oldSelf").message("role is immutable"))]
     pub role: Role,
-    /// Bytes; 1400 where absent.
+    /// MTU in bytes. Defaults to 1400.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 576, max = 65_536))]
     pub mtu: Option<i32>,
-    /// The whole ranges of pod addresses; more can be added to a primary network, none is taken away.
+    /// The network's pod CIDRs. You can add CIDRs to a primary network, but not remove them.
     #[schemars(length(min = 1, max = 400))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub subnets: Vec<Layer3Subnet>,
-    /// Subnets of the join switch, one a family.
+    /// Subnets of the join switch, one per IP family.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub join_subnets: Option<DualStackCidrs>,
 }
 
-/// `layer3.subnets[]`.
+/// A pod CIDR that is split into node subnets.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -138,9 +138,9 @@ pub struct Layer3 {
         .message("HostSubnet must < 32 for ipv4 CIDR")
 )]
 pub struct Layer3Subnet {
-    /// The range.
+    /// The range in CIDR notation.
     pub cidr: Cidr,
-    /// Length of a node's share; 24 (IPv4) or 64 where absent.
+    /// Prefix length of each node's subnet. Defaults to 24 for IPv4 and 64 for IPv6.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 127))]
     pub host_subnet: Option<i32>,
@@ -188,36 +188,36 @@ pub struct Layer3Subnet {
         .message("infrastructureSubnets and reservedSubnets must not overlap")
 )]
 pub struct Layer2 {
-    /// Only primary networks are routed.
+    /// The network's role. noverlay routes only primary networks.
     pub role: Role,
-    /// Bytes; 1400 where absent.
+    /// MTU in bytes. Defaults to 1400.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 576, max = 65_536))]
     pub mtu: Option<i32>,
-    /// The ranges of pod addresses, one a family.
+    /// Pod subnets, one per IP family.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subnets: Option<DualStackCidrs>,
-    /// Addresses that are given only to pods that ask for them.
+    /// Addresses that are assigned only to pods that request them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 25))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub reserved_subnets: Option<Vec<Cidr>>,
-    /// Addresses that are the network's own.
+    /// Addresses reserved for the network's infrastructure, such as the gateway.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 4))]
     #[x_kube(merge_strategy = ListMerge::Atomic)]
     pub infrastructure_subnets: Option<Vec<Cidr>>,
-    /// The gateway's addresses, one a family.
+    /// Default gateway addresses, one per IP family.
     #[serde(
         rename = "defaultGatewayIPs",
         default,
         skip_serializing_if = "Option::is_none"
     )]
     pub default_gateway_ips: Option<DualStackIps>,
-    /// Subnets of the join switch, one a family.
+    /// Subnets of the join switch, one per IP family.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub join_subnets: Option<DualStackCidrs>,
-    /// How pods get their addresses.
+    /// IP address management for pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ipam: Option<Ipam>,
 }
@@ -238,7 +238,7 @@ pub struct Ipam {
     pub lifecycle: Option<IpamLifecycle>,
 }
 
-/// `ipam.mode`.
+/// Whether pod IP addresses are assigned automatically.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IpamMode {
     /// They do.
@@ -247,7 +247,7 @@ pub enum IpamMode {
     Disabled,
 }
 
-/// `ipam.lifecycle`.
+/// The lifecycle of assigned IP addresses.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IpamLifecycle {
     /// As long as the virtual machine lives.

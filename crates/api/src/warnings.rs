@@ -34,9 +34,7 @@ fn dropped(subject: &str, path: &str, given: &Value, kept: &Value, out: &mut Vec
                     None => out.push(Problem::new(
                         subject,
                         "UnknownField",
-                        format!(
-                            "{path}: there is no such field; the API server drops it without a word"
-                        ),
+                        format!("{path}: unknown field; the API server drops it silently"),
                     )),
                 }
             }
@@ -91,7 +89,7 @@ fn spelled(subject: &str, path: &str, text: &str, out: &mut Vec<Problem>) {
             subject,
             "PrefixSpelling",
             format!(
-                "{path} is {text}: frr-k8s compares prefixes by their text, so that it never matches {prefix}; write {prefix} everywhere"
+                "{path} is {text}: frr-k8s compares prefixes as text, so it never matches {prefix}; write {prefix} everywhere"
             ),
         ));
     }

@@ -64,7 +64,7 @@ const DIFFERENCES: [(&str, &str); 34] = [
         "theirs has no message",
     ),
     (
-        "routeadvertisements spec: ours alone refuses with \"ClusterUserDefinedNetworks and ClusterUserDefinedNetwork are two spellings of one type, only one of them can be used\"",
+        "routeadvertisements spec: ours alone refuses with \"ClusterUserDefinedNetworks and ClusterUserDefinedNetwork are aliases; use only one of them\"",
         "the spelling of the design documents",
     ),
     (
@@ -112,7 +112,7 @@ const DIFFERENCES: [(&str, &str); 34] = [
         "the design documents' name of noOverlay",
     ),
     (
-        "clusteruserdefinednetworks spec.network: ours alone refuses with \"noOverlay and noOverlayOptions are two spellings of one field, only one of them can be used\"",
+        "clusteruserdefinednetworks spec.network: ours alone refuses with \"noOverlay and noOverlayOptions are aliases; set only one of them\"",
         "the design documents' name of noOverlay",
     ),
     (
@@ -140,7 +140,7 @@ const DIFFERENCES: [(&str, &str); 34] = [
         "as a rule of the field itself it would not see that the field comes or goes",
     ),
     (
-        "userdefinednetworks spec: ours alone refuses with \"encapsulation is not supported; a network without overlay is a ClusterUserDefinedNetwork with spec.network.transport NoOverlay, and the default network has its transport in the configuration file\"",
+        "userdefinednetworks spec: ours alone refuses with \"encapsulation is not supported; for no-overlay mode, use a ClusterUserDefinedNetwork with spec.network.transport NoOverlay, or set the default network's transport in the configuration file\"",
         "of older design documents",
     ),
     (

@@ -172,7 +172,7 @@ impl File {
             tracing::warn!("the configuration file changed: {refused}");
         }
         if followed.refused.is_empty() {
-            tracing::info!("the configuration file changed and is in force");
+            tracing::info!("the configuration file changed and was applied");
         }
         telemetry::set_level(&followed.settings.logging.level);
         sender.send_replace(Arc::new(followed));

@@ -44,7 +44,7 @@ pub async fn probe(client: Client, needs: &'static [Need]) -> usize {
                     tracing::warn!(
                         kind = need.kind,
                         error,
-                        "cannot ask for the installed fields of this kind, trying again"
+                        "cannot read the installed schema of this kind, retrying"
                     );
                     reported = true;
                 }
@@ -53,7 +53,7 @@ pub async fn probe(client: Client, needs: &'static [Need]) -> usize {
             tokio::time::sleep(backoff.pause()).await;
         };
         for what in &missing {
-            tracing::warn!("the cluster's custom resource definitions lack {what}");
+            tracing::warn!("the installed CRDs lack {what}");
         }
         count += missing.len();
     }
@@ -83,7 +83,7 @@ pub async fn lacking(client: &Client) -> Lacking {
         let client = client.clone();
         calls.spawn(async move {
             let answer = tokio::time::timeout(DEADLINE, document(&client, version)).await;
-            let answer = answer.unwrap_or_else(|_| Err("no answer".to_owned()));
+            let answer = answer.unwrap_or_else(|_| Err("timed out".to_owned()));
             (version, answer)
         });
     }
@@ -98,7 +98,7 @@ fn lacking_of(answers: &BTreeMap<&'static str, Answer>) -> Lacking {
         let known = match answers.get(need.version) {
             Some(Ok(document)) => of_version(document.as_ref(), need),
             Some(Err(error)) => Err(error.clone()),
-            None => Err("no answer".to_owned()),
+            None => Err("timed out".to_owned()),
         };
         match known {
             Ok(missing) => all
@@ -121,7 +121,7 @@ async fn document(client: &Client, version: &str) -> Answer {
     let request = http::Request::get(format!("/openapi/v3/apis/{version}")).body(Vec::new());
     let request = request.map_err(|error| error.to_string())?;
     match client.request_text(request).await {
-        Ok(text) if text.len() > LARGEST => Err(format!("an answer of {} bytes", text.len())),
+        Ok(text) if text.len() > LARGEST => Err(format!("a response of {} bytes", text.len())),
         Ok(text) => serde_json::from_str(&text)
             .map(Some)
             .map_err(|error| error.to_string()),
@@ -134,7 +134,7 @@ fn of_version(document: Option<&Value>, need: &Need) -> Result<Vec<String>, Stri
     let Some(document) = document else {
         return Ok(vec![whole(need)]);
     };
-    missing(document, need).ok_or_else(|| "the answer is no OpenAPI document".to_owned())
+    missing(document, need).ok_or_else(|| "the response is not an OpenAPI document".to_owned())
 }
 
 /// What an OpenAPI document lacks of a need: the kind, or fields; `None`: it is no such document.

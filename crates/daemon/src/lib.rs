@@ -126,14 +126,11 @@ impl Daemon {
     ) -> Result<(), prometheus::Error> {
         let refused = prometheus::IntGauge::new(
             "noverlay_configuration_refused",
-            "Statements of the configuration file that are not in force",
+            "Settings in the configuration file that are not in effect",
         )?;
         self.registry.register(Box::new(refused.clone()))?;
         let tell = move |count| refused.set(i64::try_from(count).unwrap_or(i64::MAX));
-        self.spawn_source(
-            "configuration's refusals",
-            configuration.count_refused(tell),
-        );
+        self.spawn_source("rejected settings", configuration.count_refused(tell));
         Ok(())
     }
 
@@ -145,7 +142,7 @@ impl Daemon {
         let broken = || f64::from(u32::try_from(kube_edge::broken_watches()).unwrap_or(u32::MAX));
         let gauge = prometheus::PullingGauge::new(
             "noverlay_api_watches_broken",
-            "Watches of the API server that are broken: what it holds is not followed",
+            "Broken API server watches; changes to their objects are not seen",
             Box::new(broken),
         )?;
         self.registry.register(Box::new(gauge))

@@ -173,7 +173,7 @@ impl Reviews {
         match why {
             Some(why) => drop(said.warn(
                 (),
-                format!("cannot ask the API server who may read metrics: {why}"),
+                format!("cannot check access to metrics with the API server: {why}"),
             )),
             None => said.clear(&()),
         }
@@ -205,7 +205,7 @@ impl Authorizer for Reviews {
                     return verdict;
                 }
                 Ok(Err(why)) => why,
-                Err(_) => format!("no answer in {} s", DEADLINE.as_secs()),
+                Err(_) => format!("timed out after {} s", DEADLINE.as_secs()),
             };
             self.say(Some(why));
             if was_allowed {

@@ -24,7 +24,7 @@ const AGAIN: Duration = Duration::from_millis(200);
 #[derive(Debug, thiserror::Error)]
 pub enum Taken {
     /// Another one is there.
-    #[error("another {name} runs on this host already{}", shown(*process))]
+    #[error("another {name} is already running on this host{}", shown(*process))]
     Another {
         /// The daemon.
         name: &'static str,
@@ -32,7 +32,7 @@ pub enum Taken {
         process: Option<i32>,
     },
     /// The socket cannot be had for another reason.
-    #[error("cannot tell whether another {name} runs on this host")]
+    #[error("cannot check whether another {name} is running on this host")]
     Unknown {
         /// The daemon.
         name: &'static str,
@@ -81,7 +81,7 @@ pub(crate) async fn claim(name: &'static str) -> Result<Option<UnixListener>, Ta
                 return Ok(Some(socket));
             }
             tracing::warn!(
-                "somebody else holds the abstract socket noverlay/{name}: not known whether another {name} runs on this host"
+                "an unrelated process holds the abstract socket noverlay/{name}; cannot check whether another {name} is running on this host"
             );
             return Ok(None);
         };
@@ -129,7 +129,7 @@ mod tests {
         let own = std::process::id();
         assert_eq!(
             refused,
-            format!("another test-of-two runs on this host already (process {own})")
+            format!("another test-of-two is already running on this host (process {own})")
         );
         let other = claim("test-of-another").await;
         assert!(other.unwrap().is_some(), "another name");
@@ -147,7 +147,10 @@ mod tests {
         let is_full = (0..100_000).any(|_| holder("test-of-many") == Holder::Ours(None));
         assert!(is_full, "it never was asked too often");
         let refused = claim("test-of-many").await.unwrap_err().to_string();
-        assert_eq!(refused, "another test-of-many runs on this host already");
+        assert_eq!(
+            refused,
+            "another test-of-many is already running on this host"
+        );
     }
 
     #[tokio::test(start_paused = true)]

@@ -19,7 +19,7 @@ const LAST_PASS: Duration = Duration::from_millis(1500);
 #[derive(Debug, thiserror::Error)]
 pub enum TaskError {
     /// Signals cannot be listened to.
-    #[error("cannot listen to signals")]
+    #[error("cannot install signal handlers")]
     Signals(#[source] std::io::Error),
     /// The server of metrics and probes.
     #[error("metrics server")]
@@ -33,7 +33,7 @@ pub enum TaskError {
         why: String,
     },
     /// A task returned although nobody had asked it to.
-    #[error("task {task:?} ended by itself")]
+    #[error("task {task:?} exited unexpectedly")]
     Ended {
         /// Its name.
         task: &'static str,
@@ -147,7 +147,7 @@ pub fn end_on_panic() {
     let before = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         before(panic);
-        tracing::error!(%panic, "ending because of a panic; what was written keeps forwarding");
+        tracing::error!(%panic, "exiting after a panic; the programmed datapath keeps forwarding");
         std::process::exit(1);
     }));
 }
@@ -193,7 +193,7 @@ mod tests {
         tasks.spawn_loop("bridge", until(stopped));
         tasks.spawn_source("north", async {});
         let error = tasks.run(pending(), &stop).await.unwrap_err().to_string();
-        assert_eq!(error, "task \"north\" ended by itself");
+        assert_eq!(error, "task \"north\" exited unexpectedly");
     }
 
     #[tokio::test]

@@ -20,7 +20,7 @@ pub(crate) const CORE: [&str; 2] = ["zebra", "bgpd"];
 
 /// Why the file could not be written; the old one stands.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot write {file}; the last good one stays")]
+#[error("cannot write {file}; keeping the last good file")]
 pub struct FileError {
     /// The file.
     pub file: String,
@@ -165,7 +165,7 @@ fn read(file: &Path) -> std::io::Result<String> {
         .custom_flags(flags.bits())
         .open(file)?;
     if !input.metadata()?.is_file() {
-        return Err(std::io::Error::other("it is no file"));
+        return Err(std::io::Error::other("not a regular file"));
     }
     let mut text = String::new();
     input.read_to_string(&mut text)?;
@@ -176,7 +176,7 @@ fn read(file: &Path) -> std::io::Result<String> {
 /// daemons, who could put links there: the name is one that nobody can foresee, and the file is new (`O_EXCL`).
 fn write_beside(file: &Path, text: &str) -> Result<Next, FileError> {
     let write = || -> std::io::Result<NamedTempFile> {
-        let wrong = || std::io::Error::other("it has no folder");
+        let wrong = || std::io::Error::other("the path has no parent directory");
         let folder = file.parent().ok_or_else(wrong)?;
         let name = file.file_name().ok_or_else(wrong)?.to_string_lossy();
         let front = format!(".{name}.");

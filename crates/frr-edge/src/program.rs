@@ -23,7 +23,7 @@ pub enum ProgramError {
         source: std::io::Error,
     },
     /// It did not end in time and was killed with all that it had started.
-    #[error("{program} did not end within {deadline:?}")]
+    #[error("{program} timed out after {deadline:?}")]
     Deadline {
         /// What was started.
         program: String,
@@ -31,7 +31,7 @@ pub enum ProgramError {
         deadline: Duration,
     },
     /// A signal ended it: somebody else's, such as the kernel's for want of memory.
-    #[error("{program} was ended by signal {signal}")]
+    #[error("{program} was terminated by signal {signal}")]
     Killed {
         /// What was started.
         program: String,
@@ -142,7 +142,7 @@ mod tests {
         )
         .await
         .unwrap_err();
-        assert!(error.to_string().contains("did not end within 500ms"));
+        assert!(error.to_string().contains("timed out after 500ms"));
         let pid = std::fs::read_to_string(&file).unwrap();
         let stat = format!("/proc/{}/stat", pid.trim());
         for _ in 0..100 {
@@ -190,6 +190,6 @@ mod tests {
         )
         .await
         .unwrap_err();
-        assert_eq!(error.to_string(), "sh was ended by signal 9");
+        assert_eq!(error.to_string(), "sh was terminated by signal 9");
     }
 }

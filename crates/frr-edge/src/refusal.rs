@@ -59,7 +59,7 @@ pub fn decode(text: &str) -> Vec<Refusal> {
         } else if let Some((front, _)) = line.split_once("\" we failed to remove this command") {
             let refused = front.split('"').next_back().unwrap_or(front);
             let refused = refused.rsplit(" -- ").next().unwrap_or(refused);
-            Some((refused.trim(), "FRR keeps it"))
+            Some((refused.trim(), "FRR did not remove it"))
         } else {
             if let Some(why) = line.strip_prefix("% ") {
                 reason = why;
@@ -91,7 +91,7 @@ pub(crate) fn last_words(text: &str) -> Vec<Refusal> {
     vec![Refusal {
         line: String::new(),
         why: if why.is_empty() {
-            "the reload tool failed without a word".to_owned()
+            "the reload tool failed without output".to_owned()
         } else {
             why
         },
@@ -144,7 +144,7 @@ mod tests {
                     "neighbor 9.9.9.9 password <retracted>",
                     "Specify remote-as or peer-group commands first"
                 ),
-                mk("no foo", "FRR keeps it"),
+                mk("no foo", "FRR did not remove it"),
             ]
         );
     }
@@ -170,7 +170,7 @@ mod tests {
         assert!(decode("a\nb\n").is_empty());
         let words = last_words("x INFO: y\n\na\nb\n");
         assert_eq!(words, [mk("", "a / b")]);
-        assert!(last_words("")[0].why.contains("without a word"));
+        assert!(last_words("")[0].why.contains("without output"));
     }
 
     #[test]

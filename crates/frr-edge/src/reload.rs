@@ -35,7 +35,7 @@ pub enum CheckError {
     #[error(transparent)]
     Program(#[from] ProgramError),
     /// FRR does not know these lines; nothing was changed.
-    #[error("FRR does not know {}; the last good configuration stays", refusal::list(.0))]
+    #[error("FRR does not recognize {}; keeping the last good configuration", refusal::list(.0))]
     Unknown(Vec<Refusal>),
 }
 
@@ -46,7 +46,7 @@ pub enum ReloadError {
     #[error(transparent)]
     Program(#[from] ProgramError),
     /// FRR refused these lines; the rest has been applied.
-    #[error("FRR refused {}", refusal::list(.0))]
+    #[error("FRR rejected {}", refusal::list(.0))]
     Refused(Vec<Refusal>),
 }
 
@@ -200,7 +200,7 @@ mod tests {
             .reload()
             .await
             .unwrap_err();
-        assert_eq!(error.to_string(), "FRR refused `foo`: No");
+        assert_eq!(error.to_string(), "FRR rejected `foo`: No");
     }
 
     #[tokio::test]

@@ -38,7 +38,7 @@ pub fn says_gone(error: &std::io::Error) -> bool {
 #[derive(Debug, thiserror::Error)]
 pub enum VtyError {
     /// It does not run ([`says_gone`]), or the socket cannot be used.
-    #[error("cannot ask {daemon}")]
+    #[error("cannot query {daemon}")]
     Io {
         /// zebra, bgpd, ...
         daemon: String,
@@ -46,13 +46,13 @@ pub enum VtyError {
         source: std::io::Error,
     },
     /// No answer in time.
-    #[error("{daemon} does not answer")]
+    #[error("{daemon} is not responding")]
     Deadline {
         /// zebra, bgpd, ...
         daemon: String,
     },
     /// It refused the command.
-    #[error("{daemon} refused {command:?} with status {status}")]
+    #[error("{daemon} rejected {command:?} with status {status}")]
     Refused {
         /// zebra, bgpd, ...
         daemon: String,
@@ -140,7 +140,7 @@ async fn exchange(stream: &mut UnixStream, command: &str) -> std::io::Result<(St
             return Ok((String::from_utf8_lossy(text).into_owned(), *status));
         }
         if answer.len() > LARGEST {
-            return Err(std::io::Error::other("the answer is too large"));
+            return Err(std::io::Error::other("the response is too large"));
         }
     }
 }
@@ -210,7 +210,7 @@ mod tests {
         let socket = folder.path().join("bgpd.vty");
         std::os::unix::fs::symlink(&socket, &socket).unwrap();
         let error = frr.runs("bgpd").await.unwrap_err();
-        assert_eq!(error.to_string(), "cannot ask bgpd");
+        assert_eq!(error.to_string(), "cannot query bgpd");
         assert!(matches!(
             frr.ask("bgpd", "x").await,
             Err(VtyError::Io { source, .. }) if !says_gone(&source)

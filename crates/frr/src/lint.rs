@@ -70,7 +70,7 @@ fn is_self(neighbor: &NeighborConfig, own_addresses: &BTreeSet<IpAddr>) -> bool 
 
 fn self_neighbor(config: &NodeConfig, router: &RouterConfig, neighbor: &NeighborConfig) -> Problem {
     let text = format!(
-        "the address is node {}'s own; FRR refuses a neighbor that is itself",
+        "the address belongs to node {} itself; FRR rejects a local address as a neighbor",
         config.node
     );
     problem(router, neighbor, "SelfNeighbor", &text)

@@ -80,7 +80,7 @@ fn unite_profiles(objects: &[&FrrConfiguration], problems: &mut Vec<Problem>) ->
                 problems.push(Problem::new(
                     subject(&object.key),
                     "BfdProfileConflict",
-                    format!("bfdProfiles[{name}] is there twice in {}", object.key),
+                    format!("bfdProfiles[{name}] is defined twice in {}", object.key),
                 ));
                 continue;
             }
@@ -90,7 +90,7 @@ fn unite_profiles(objects: &[&FrrConfiguration], problems: &mut Vec<Problem>) ->
                     subject(&object.key),
                     "BfdProfileConflict",
                     format!(
-                        "bfdProfiles[{name}] has other values in {} ({}) than in {first} ({})",
+                        "bfdProfiles[{name}] has different values in {} ({}) and in {first} ({})",
                         object.key,
                         profile_text(profile),
                         profile_text(seen)
@@ -162,7 +162,7 @@ fn unite_router<'a>(
                 &format!("routers[vrf {}].asn", vrf_name(vrf)),
                 (&object.key, &router.asn.to_string()),
                 (&first_object.key, &first.asn.to_string()),
-                "one VRF of a node has one AS number",
+                "a VRF can have only one AS number on a node",
             ));
         }
         if let Some(own) = router.id.as_deref().filter(|text| !text.is_empty()) {
@@ -173,7 +173,7 @@ fn unite_router<'a>(
                     &format!("routers[vrf {}].id", vrf_name(vrf)),
                     (&object.key, own),
                     (other, text),
-                    "one VRF of a node has one router id",
+                    "a VRF can have only one router id on a node",
                 ));
             }
         }

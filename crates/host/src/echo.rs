@@ -85,7 +85,7 @@ pub async fn ask(
     let request = Request::new(to, kind, size).ok_or_else(|| {
         failed(Error::new(
             ErrorKind::InvalidInput,
-            format!("no IP packet of {size} bytes"),
+            format!("{size} bytes is not a valid IP packet size"),
         ))
     })?;
     // Of all types that wait for a datagram socket it is the one that takes any.

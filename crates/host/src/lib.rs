@@ -27,7 +27,7 @@ pub enum FlowError {
     #[error("cannot run ovs-ofctl")]
     Run(#[source] std::io::Error),
     /// It did not end in time.
-    #[error("ovs-ofctl {verb} of {bridge} did not end within {DEADLINE:?}")]
+    #[error("ovs-ofctl {verb} on {bridge} timed out after {DEADLINE:?}")]
     Deadline {
         /// replace-flows, ...
         verb: &'static str,
@@ -35,7 +35,7 @@ pub enum FlowError {
         bridge: String,
     },
     /// It ended with an error.
-    #[error("ovs-ofctl {verb} of {bridge} failed: {said}")]
+    #[error("ovs-ofctl {verb} on {bridge} failed: {said}")]
     Failed {
         /// replace-flows, ...
         verb: &'static str,

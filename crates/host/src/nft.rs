@@ -28,7 +28,7 @@ pub enum NftError {
     #[error("cannot run nft")]
     Run(#[source] std::io::Error),
     /// It did not end in time.
-    #[error("nft did not end within {DEADLINE:?}")]
+    #[error("nft timed out after {DEADLINE:?}")]
     Deadline,
     /// It ended with an error.
     #[error("nft failed: {0}")]

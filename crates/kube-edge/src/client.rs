@@ -31,7 +31,9 @@ pub enum ClientError {
         source: kube::config::KubeconfigError,
     },
     /// Neither in a cluster nor reported where one is.
-    #[error("no cluster: not in a pod and no kubeconfig ([kubernetes] kubeconfig)")]
+    #[error(
+        "cannot find a cluster: not running in a pod, and no kubeconfig is set ([kubernetes] kubeconfig)"
+    )]
     Infer(#[source] kube::config::InferConfigError),
     /// The client cannot be built.
     #[error("cannot build the API client")]

@@ -29,7 +29,7 @@ impl Queue {
     /// Has one event published on the object of a kind that has no Rust type, some time; `kind` is its `apiVersion` and `kind`.
     pub fn publish_on(&self, kind: (&str, &str), key: &ObjectKey, uid: &str, event: &Event) {
         if self.0.try_send(encoded(kind, key, uid, event)).is_err() {
-            tracing::warn!(%key, reason = event.reason, "too many events wait to be published: one is lost");
+            tracing::warn!(%key, reason = event.reason, "the event queue is full, dropping an event");
         }
     }
 
@@ -127,7 +127,7 @@ impl Publisher {
             Ok(Err(error)) => {
                 tracing::warn!(%error, reason = event.reason, "cannot publish an event")
             }
-            Err(_) => tracing::warn!(reason = event.reason, "cannot publish an event: no answer"),
+            Err(_) => tracing::warn!(reason = event.reason, "cannot publish an event: timed out"),
         }
     }
 }

@@ -50,7 +50,7 @@ impl<S> Gated<S> {
         if self.leadership.leads() {
             return Ok(());
         }
-        let why = "another replica leads";
+        let why = "another replica is the leader";
         Err(io::Error::new(io::ErrorKind::PermissionDenied, why))
     }
 }

@@ -87,13 +87,13 @@ impl Elector {
                 Ok(Ok(Attempt::Changed)) => {
                     tracing::info!(
                         lease = self.name,
-                        "the lease was written meanwhile: reading it again"
+                        "the lease was modified concurrently, reading it again"
                     );
                 }
                 Ok(Err(error)) => {
                     tracing::warn!(%error, lease = self.name, "cannot renew the lease")
                 }
-                Err(_) => tracing::warn!(lease = self.name, "cannot renew the lease: no answer"),
+                Err(_) => tracing::warn!(lease = self.name, "cannot renew the lease: timed out"),
             }
             // Once without a pause, so that a new holder is seen early.
             again = changed && !again;
@@ -218,8 +218,8 @@ impl Elector {
         };
         match tokio::time::timeout(Duration::from_secs(1), free).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::warn!(%error, "cannot give the lease back"),
-            Err(_) => tracing::warn!("cannot give the lease back: no answer"),
+            Ok(Err(error)) => tracing::warn!(%error, "cannot release the lease"),
+            Err(_) => tracing::warn!("cannot release the lease: timed out"),
         }
     }
 }

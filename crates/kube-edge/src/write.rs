@@ -33,7 +33,7 @@ pub enum WriteError {
         source: Box<kube::Error>,
     },
     /// No answer within the deadline.
-    #[error("cannot {verb} {kind} {key}: no answer within {CALL_DEADLINE:?}")]
+    #[error("cannot {verb} {kind} {key}: timed out after {CALL_DEADLINE:?}")]
     Deadline {
         /// apply, delete, ...
         verb: &'static str,
@@ -43,7 +43,7 @@ pub enum WriteError {
         key: ObjectKey,
     },
     /// This process does not lead, or is about to end: nothing was sent.
-    #[error("cannot {verb} {kind} {key}: another replica leads")]
+    #[error("cannot {verb} {kind} {key}: another replica is the leader")]
     NotLeading {
         /// apply, delete, ...
         verb: &'static str,
@@ -66,8 +66,8 @@ impl WriteError {
                     crate::cache::telling(source.as_ref())
                 }
             }
-            Self::Deadline { .. } => format!("no answer within {CALL_DEADLINE:?}"),
-            Self::NotLeading { .. } => "another replica leads".to_owned(),
+            Self::Deadline { .. } => format!("timed out after {CALL_DEADLINE:?}"),
+            Self::NotLeading { .. } => "another replica is the leader".to_owned(),
         }
     }
 

@@ -309,7 +309,7 @@ impl FromStr for ClusterSubnet {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let wrong = || AddressError {
             text: text.to_owned(),
-            wanted: "a cluster subnet such as 10.128.0.0/14/23 (the last number longer than the second and at most 30, or 64 for IPv6)",
+            wanted: "a cluster subnet such as 10.128.0.0/14/23 (the host prefix length must be greater than the subnet's, and at most 30, or 64 for IPv6)",
         };
         let parts: Vec<&str> = text.split('/').collect();
         let (cidr, host_len) = match parts.as_slice() {

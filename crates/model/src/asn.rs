@@ -13,9 +13,7 @@ pub struct Asn(u32);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum AsnError {
     /// One of the reserved numbers.
-    #[error(
-        "AS number {number} is reserved{why}; allowed is 1 to 4294967294 without 23456 and 65535"
-    )]
+    #[error("AS number {number} is reserved{why}; allowed: 1 to 4294967294 except 23456 and 65535")]
     Reserved {
         /// The number.
         number: u32,
@@ -23,9 +21,7 @@ pub enum AsnError {
         why: &'static str,
     },
     /// Not a 32-bit number.
-    #[error(
-        "AS number {number} is out of range; allowed is 1 to 4294967294 without 23456 and 65535"
-    )]
+    #[error("AS number {number} is out of range; allowed: 1 to 4294967294 except 23456 and 65535")]
     Range {
         /// The number.
         number: i64,

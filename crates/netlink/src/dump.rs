@@ -53,7 +53,7 @@ pub enum DumpError {
         why: String,
     },
     /// The table changed under the dump five times in a row.
-    #[error("the dump of {what} was interrupted again and again")]
+    #[error("the dump of {what} was interrupted repeatedly")]
     Interrupted {
         /// What was asked for.
         what: &'static str,
@@ -123,7 +123,7 @@ impl Dumper {
             for part in message::messages(&buffer) {
                 let broken = |why: String| DumpError::Message { what, why };
                 let (kind, flags, payload) =
-                    part.ok_or_else(|| broken("it is cut off".to_owned()))?;
+                    part.ok_or_else(|| broken("it is truncated".to_owned()))?;
                 interrupted |= flags & INTERRUPTED != 0;
                 match kind {
                     DONE | ERROR => {
@@ -166,7 +166,7 @@ pub(crate) fn change(kind: u16, payload: &[u8]) -> Result<(), std::io::Error> {
             0 => Ok(()),
             code => Err(std::io::Error::from_raw_os_error(code.saturating_abs())),
         },
-        _ => Err(std::io::Error::other("the kernel's answer is no answer")),
+        _ => Err(std::io::Error::other("the kernel's reply is invalid")),
     }
 }
 

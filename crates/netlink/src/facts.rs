@@ -74,7 +74,7 @@ fn text(value: &[u8]) -> String {
 pub(crate) fn link(payload: &[u8]) -> Result<LinkFact, &'static str> {
     let (&[_, _, _, _, i, j, k, l, f, g, h, m, ..], rest) = payload
         .split_first_chunk::<16>()
-        .ok_or("a link message too short")?;
+        .ok_or("truncated link message")?;
     let mut fact = LinkFact {
         index: u32::from_ne_bytes([i, j, k, l]),
         name: String::new(),
@@ -92,9 +92,9 @@ pub(crate) fn link(payload: &[u8]) -> Result<LinkFact, &'static str> {
         match kind {
             IFLA_IFNAME => fact.name = text(value),
             IFLA_ADDRESS => fact.mac = <[u8; 6]>::try_from(value).ok().map(Mac),
-            IFLA_MTU => fact.mtu = number(value).ok_or("an MTU cut off")?,
+            IFLA_MTU => fact.mtu = number(value).ok_or("truncated MTU")?,
             IFLA_MASTER => {
-                let master = number(value).ok_or("a master cut off")?;
+                let master = number(value).ok_or("truncated master index")?;
                 fact.master = (master != 0).then_some(master);
             }
             IFLA_LINKINFO => fact.vrf_table = vrf_table(value)?,
@@ -132,7 +132,7 @@ fn vrf_table(info: &[u8]) -> Result<Option<TableId>, &'static str> {
     };
     for attribute in attributes(data) {
         if let (IFLA_VRF_TABLE, value) = attribute? {
-            return number(value).map(Some).ok_or("a table of a VRF cut off");
+            return number(value).map(Some).ok_or("truncated VRF table");
         }
     }
     Ok(None)
@@ -155,7 +155,7 @@ pub(crate) struct Address {
 pub(crate) fn link_address(payload: &[u8]) -> Result<Address, &'static str> {
     let (&[_, len, _, _, i, j, k, l], rest) = payload
         .split_first_chunk::<8>()
-        .ok_or("an address message too short")?;
+        .ok_or("truncated address message")?;
     let mut ip: Option<IpAddr> = None;
     let mut flags = 0;
     for attribute in attributes(rest) {
@@ -163,7 +163,7 @@ pub(crate) fn link_address(payload: &[u8]) -> Result<Address, &'static str> {
         match attribute? {
             (IFA_LOCAL, value) => ip = address(value).or(ip),
             (IFA_ADDRESS, value) => ip = ip.or_else(|| address(value)),
-            (IFA_FLAGS, value) => flags = number(value).ok_or("flags cut off")?,
+            (IFA_FLAGS, value) => flags = number(value).ok_or("truncated flags")?,
             _ => {}
         }
     }
@@ -203,7 +203,7 @@ pub(crate) struct Neighbor {
 pub(crate) fn neighbor(payload: &[u8]) -> Result<Option<Neighbor>, &'static str> {
     let (&[_, _, _, _, i, j, k, l, s, t, flags, _], rest) = payload
         .split_first_chunk::<12>()
-        .ok_or("a neighbor message too short")?;
+        .ok_or("truncated neighbor message")?;
     let is_permanent = u16::from_ne_bytes([s, t]) & PERMANENT != 0 && flags & PROXY == 0;
     let (mut ip, mut mac, mut protocol) = (None, None, 0);
     for attribute in attributes(rest) {
@@ -243,7 +243,7 @@ pub(crate) struct Rule {
 pub(crate) fn rule(wanted: u8, payload: &[u8]) -> Result<Option<Rule>, &'static str> {
     let (&[family, to_len, _, _, table, _, _, action, ..], rest) = payload
         .split_first_chunk::<12>()
-        .ok_or("a rule message too short")?;
+        .ok_or("truncated rule message")?;
     if family != wanted {
         return Ok(None);
     }
@@ -253,8 +253,8 @@ pub(crate) fn rule(wanted: u8, payload: &[u8]) -> Result<Option<Rule>, &'static 
         match attribute? {
             (FRA_DST, value) => to = address(value),
             (FRA_IIFNAME, value) => from_host = text(value) == "lo",
-            (FRA_PRIORITY, value) => preference = number(value).ok_or("a preference cut off")?,
-            (FRA_TABLE, value) => table = number(value).ok_or("a table number cut off")?,
+            (FRA_PRIORITY, value) => preference = number(value).ok_or("truncated preference")?,
+            (FRA_TABLE, value) => table = number(value).ok_or("truncated table number")?,
             (FRA_PROTOCOL, value) => protocol = value.first().copied().unwrap_or(0),
             (FRA_FWMARK, value) => mark = number(value).filter(|mark| *mark != 0),
             _ => {}
@@ -313,7 +313,7 @@ pub(crate) fn found_rule(wanted: u8, payload: &[u8]) -> Result<Option<FoundRule>
         rest,
     ) = payload
         .split_first_chunk::<12>()
-        .ok_or("a rule message too short")?;
+        .ok_or("truncated rule message")?;
     if family != wanted {
         return Ok(None);
     }
@@ -326,8 +326,8 @@ pub(crate) fn found_rule(wanted: u8, payload: &[u8]) -> Result<Option<FoundRule>
             (FRA_DST, value) => to = address(value),
             (FRA_SRC, value) => from = address(value),
             (FRA_IIFNAME, value) => device = Some(text(value)),
-            (FRA_PRIORITY, value) => preference = number(value).ok_or("a preference cut off")?,
-            (FRA_TABLE, value) => table = number(value).ok_or("a table number cut off")?,
+            (FRA_PRIORITY, value) => preference = number(value).ok_or("truncated preference")?,
+            (FRA_TABLE, value) => table = number(value).ok_or("truncated table number")?,
             (FRA_PROTOCOL, value) => protocol = value.first().copied().unwrap_or(0),
             // The kernel says all ones where nothing is suppressed.
             (FRA_SUPPRESS_PREFIXLEN, value) => {
@@ -388,7 +388,7 @@ pub(crate) struct TableRoute {
 pub(crate) fn table_route(payload: &[u8]) -> Result<TableRoute, &'static str> {
     let (&[family, to_len, _, _, table, protocol, _, kind, ..], rest) = payload
         .split_first_chunk::<12>()
-        .ok_or("a route message too short")?;
+        .ok_or("truncated route message")?;
     let mut to = match family {
         AF_INET => Some(IpAddr::V4(Ipv4Addr::UNSPECIFIED)),
         AF_INET6 => Some(IpAddr::V6(Ipv6Addr::UNSPECIFIED)),
@@ -415,8 +415,8 @@ pub(crate) fn table_route(payload: &[u8]) -> Result<TableRoute, &'static str> {
             (RTA_DST, value) => to = address(value),
             (RTA_GATEWAY, value) => route.via = address(value),
             (RTA_OIF, value) => route.link = number(value),
-            (RTA_TABLE, value) => route.table = number(value).ok_or("a table number cut off")?,
-            (RTA_PRIORITY, value) => route.metric = number(value).ok_or("a metric cut off")?,
+            (RTA_TABLE, value) => route.table = number(value).ok_or("truncated table number")?,
+            (RTA_PRIORITY, value) => route.metric = number(value).ok_or("truncated metric")?,
             (RTA_PREFSRC, value) => route.source = address(value),
             (RTA_METRICS, value) => route.mtu = mtu(value)?,
             _ => {}

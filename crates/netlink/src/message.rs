@@ -66,7 +66,7 @@ pub(crate) fn attributes(
         let kind = u16::from_ne_bytes([c, d]) & 0x3fff;
         let Some(value) = rest.get(4..length) else {
             rest = &[];
-            return Some(Err("an attribute cut off"));
+            return Some(Err("truncated attribute"));
         };
         rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
         Some(Ok((kind, value)))
@@ -122,7 +122,7 @@ pub(crate) struct Decoded {
 pub(crate) fn decode_route(payload: &[u8]) -> Result<Option<Decoded>, &'static str> {
     let (head, rest) = payload
         .split_first_chunk::<12>()
-        .ok_or("a route message too short")?;
+        .ok_or("truncated route message")?;
     let [family, length, _, tos, table, protocol, _, kind, flags @ ..] = *head;
     let dead = u32::from_ne_bytes(flags) & u32::from(DEAD) != 0;
     let unspecified = match family {
@@ -136,20 +136,20 @@ pub(crate) fn decode_route(payload: &[u8]) -> Result<Option<Decoded>, &'static s
     for attribute in attributes(rest) {
         let (kind, value) = attribute?;
         match kind {
-            RTA_TABLE => table = number(value).ok_or("a table number cut off")?,
-            RTA_PRIORITY => metric = number(value).ok_or("a priority cut off")?,
-            RTA_DST => destination = address(value).ok_or("a destination cut off")?,
-            RTA_GATEWAY => gateway = Some(address(value).ok_or("a gateway cut off")?),
-            RTA_VIA => gateway = Some(via(value).ok_or("a gateway cut off")?),
-            RTA_OIF => oif = number(value).ok_or("an interface index cut off")?,
-            RTA_NH_ID => nexthop_id = Some(number(value).ok_or("a nexthop id cut off")?),
+            RTA_TABLE => table = number(value).ok_or("truncated table number")?,
+            RTA_PRIORITY => metric = number(value).ok_or("truncated priority")?,
+            RTA_DST => destination = address(value).ok_or("truncated destination")?,
+            RTA_GATEWAY => gateway = Some(address(value).ok_or("truncated gateway")?),
+            RTA_VIA => gateway = Some(via(value).ok_or("truncated gateway")?),
+            RTA_OIF => oif = number(value).ok_or("truncated interface index")?,
+            RTA_NH_ID => nexthop_id = Some(number(value).ok_or("truncated nexthop id")?),
             RTA_MULTIPATH => encapsulated |= multipath(value, &mut paths)?,
             RTA_ENCAP_TYPE => encapsulated = true,
             _ => {}
         }
     }
     if destination.is_ipv4() != unspecified.is_ipv4() {
-        return Err("a destination of another family");
+        return Err("destination of the wrong address family");
     }
     if paths.is_empty() && !dead && (gateway.is_some() || oif != 0) {
         paths.push(RoutePath { gateway, oif });
@@ -161,7 +161,7 @@ pub(crate) fn decode_route(payload: &[u8]) -> Result<Option<Decoded>, &'static s
         nexthop_id: nexthop_id.filter(|_| paths.is_empty() && !dead),
         route: KernelRoute {
             table,
-            prefix: Prefix::new(destination, length).map_err(|_| "a prefix too long")?,
+            prefix: Prefix::new(destination, length).map_err(|_| "prefix length out of range")?,
             metric,
             kind: match kind {
                 RTN_UNICAST if encapsulated => RouteKind::Encapsulated,
@@ -181,7 +181,7 @@ fn multipath(mut rest: &[u8], paths: &mut Vec<RoutePath>) -> Result<bool, &'stat
     let mut encapsulated = false;
     while let Some((&[a, b, flags, _, w, x, y, z], _)) = rest.split_first_chunk::<8>() {
         let length = usize::from(u16::from_ne_bytes([a, b]));
-        let inside = rest.get(8..length).ok_or("a path cut off")?;
+        let inside = rest.get(8..length).ok_or("truncated multipath entry")?;
         rest = rest.get(length.next_multiple_of(4)..).unwrap_or_default();
         if flags & DEAD != 0 {
             continue;
@@ -190,9 +190,9 @@ fn multipath(mut rest: &[u8], paths: &mut Vec<RoutePath>) -> Result<bool, &'stat
         for attribute in attributes(inside) {
             match attribute? {
                 (RTA_GATEWAY, value) => {
-                    gateway = Some(address(value).ok_or("a gateway cut off")?);
+                    gateway = Some(address(value).ok_or("truncated gateway")?);
                 }
-                (RTA_VIA, value) => gateway = Some(via(value).ok_or("a gateway cut off")?),
+                (RTA_VIA, value) => gateway = Some(via(value).ok_or("truncated gateway")?),
                 (RTA_ENCAP_TYPE, _) => encapsulated = true,
                 _ => {}
             }
@@ -214,7 +214,7 @@ pub(crate) struct Nexthop {
 /// Parses `RTM_NEWNEXTHOP`: nhmsg of 8 bytes, then NHA_ID 1, NHA_GROUP 2, NHA_BLACKHOLE 4, NHA_OIF 5, NHA_GATEWAY 6,
 /// NHA_ENCAP_TYPE 7.
 pub(crate) fn decode_nexthop(payload: &[u8]) -> Result<(u32, Nexthop), &'static str> {
-    let rest = payload.get(8..).ok_or("a nexthop message too short")?;
+    let rest = payload.get(8..).ok_or("truncated nexthop message")?;
     let (mut id, mut oif, mut gateway, mut blackhole) = (None, 0, None, false);
     let mut out = Nexthop::default();
     for attribute in attributes(rest) {

@@ -152,7 +152,7 @@ async fn rules_go(
         }
     }
     for (preference, payload) in &held.odd {
-        let entry = format!("rule {preference} that nobody wants");
+        let entry = format!("stale rule {preference}");
         remove(NEW_RULE + 1, payload, entry, steered).await?;
     }
     Ok(())
@@ -171,7 +171,7 @@ async fn routes_go(
         }
     }
     for payload in &held.odd_routes {
-        let entry = "route that nobody wants".to_owned();
+        let entry = "stale route".to_owned();
         remove(DEL_ROUTE, payload, entry, steered).await?;
     }
     Ok(())

@@ -60,10 +60,10 @@ pub enum WriteError<K = KernelKey> {
         source: std::io::Error,
     },
     /// The reading thread ended badly.
-    #[error("the reading thread ended badly")]
+    #[error("the reader thread failed")]
     Thread,
     /// An answer was lost, or there is more to do than can be done in this time.
-    #[error("the kernel was not as wanted after {DEADLINE:?}")]
+    #[error("the kernel did not reach the desired state within {DEADLINE:?}")]
     Deadline,
 }
 

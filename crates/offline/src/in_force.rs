@@ -27,7 +27,7 @@ pub fn in_force(file: File<'_>, objects: &Objects, before: Option<&InForce>) -> 
     let mut unread = Vec::new();
     let mut read = |kept: Result<Option<Settings>, String>| {
         kept.unwrap_or_else(|error| {
-            unread.push(format!("{error}; what the file says is in force"));
+            unread.push(format!("{error}; using the configuration file instead"));
             None
         })
     };

@@ -118,7 +118,7 @@ fn settled(
         }
     }
     Err(format!(
-        "after {PASSES} passes there is still something to write"
+        "the plan did not converge after {PASSES} reconciles"
     ))
 }
 

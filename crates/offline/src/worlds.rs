@@ -66,7 +66,7 @@ fn reserved(settings: &Settings) -> Vec<(String, Prefix)> {
             &gateway.masquerade_subnets,
         ),
         of(
-            "a range of Services ([kubernetes] service-cidrs)",
+            "a Service CIDR ([kubernetes] service-cidrs)",
             &settings.service_cidrs,
         ),
     ]

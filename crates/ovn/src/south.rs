@@ -133,19 +133,19 @@ fn possible<'a>(
         let host = &chassis.hostname;
         if chassis.encap_ips.is_empty() {
             refused.push(format!(
-                "no tunnels to node {host}: none ends there; allowed: one address or more"
+                "no tunnels to node {host}: it has no encapsulation IP; at least one is required"
             ));
             continue;
         }
         let used = chassis.encap_ips.iter().find_map(|ip| {
             let by = taken.get(ip)?;
             Some(format!(
-                "no tunnels to node {host}: {ip} ends those to chassis {by} too; allowed: an address of its own"
+                "no tunnels to node {host}: {ip} is also the encapsulation IP of chassis {by}; each node needs a unique address"
             ))
         });
         if others.contains(name) {
             refused.push(format!(
-                "no tunnels to node {host}: there is a chassis {name} that noverlay has not made: this node's own, or another writer's; allowed: a system-id of its own, and no other writer of remote chassis"
+                "no tunnels to node {host}: chassis {name} exists but noverlay did not create it (it is this node's, or another controller's); each node needs a unique system-id, and no other controller may write remote chassis"
             ));
         } else if let Some(used) = used {
             refused.push(used);

@@ -253,7 +253,7 @@ fn fill(bytes: &mut [u8]) {
 
 fn fill_from(bytes: &mut [u8], source: impl FnOnce(&mut [u8]) -> bool) {
     if !source(bytes) {
-        eprintln!("error: the system gives no randomness, and uuids must not repeat");
+        eprintln!("error: cannot get random numbers from the system to generate UUIDs");
         std::process::abort();
     }
 }
@@ -284,6 +284,6 @@ mod tests {
             .unwrap();
         assert!(!ended.status.success());
         let said = String::from_utf8_lossy(&ended.stderr).into_owned();
-        assert!(said.contains("no randomness"), "{said}");
+        assert!(said.contains("cannot get random numbers"), "{said}");
     }
 }

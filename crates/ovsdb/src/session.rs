@@ -73,7 +73,7 @@ pub enum SessionError {
     #[error("message not understood")]
     Message(#[source] serde_json::Error),
     /// Neither data nor an echo for two probe intervals.
-    #[error("server is silent for {0:?}")]
+    #[error("server has not responded for {0:?}")]
     Silent(Duration),
 }
 

@@ -226,7 +226,7 @@ pub fn plan_of_gone(ra: &str) -> Plan {
 }
 
 pub(super) fn gone() -> Refusal {
-    pending("the RouteAdvertisements is gone")
+    pending("the RouteAdvertisements was deleted")
 }
 
 fn draft<'a>(
@@ -405,7 +405,7 @@ fn reported(
     };
     let noted: Vec<String> = notes.iter().map(|(_, text)| cut(text)).collect();
     if !noted.is_empty() {
-        accepted.push_str(&format!("; beside them: {}", shortened(&noted)));
+        accepted.push_str(&format!("; warnings: {}", shortened(&noted)));
     }
     let left_out = list
         .into_iter()

@@ -149,12 +149,12 @@ impl<'a> Maker<'a> {
         }
         if let Some((id, elder)) = self.ids.taken.get(&cudn.name) {
             let text = format!(
-                "network id {id} of its NetworkAttachmentDefinitions is that of ClusterUserDefinedNetwork {elder}, which is older"
+                "network id {id} in its NetworkAttachmentDefinitions is already used by the older ClusterUserDefinedNetwork {elder}"
             );
             return self.plan.failed(&cudn.name, SYNC_ERROR, text);
         }
         let Some(id) = self.ids.given.get(&cudn.name).copied() else {
-            let text = "no network id is left: 4095 networks have one".to_owned();
+            let text = "no network id is left: all 4095 are in use".to_owned();
             return self.plan.failed(&cudn.name, SYNC_ERROR, text);
         };
         self.plan.finalizers.insert(cudn.name.clone(), true);
@@ -212,7 +212,7 @@ impl<'a> Maker<'a> {
             }
             if existing.is_some_and(|e| e.deleting) {
                 wrong.push(format!(
-                    "NetworkAttachmentDefinition [{key}] is being deleted; it is made again once it is gone"
+                    "NetworkAttachmentDefinition [{key}] is being deleted; it will be re-created afterwards"
                 ));
                 continue;
             }
@@ -233,7 +233,7 @@ impl<'a> Maker<'a> {
         let name = &key.namespace;
         if network.primary && !namespace.labels.contains_key(PRIMARY_LABEL) {
             return Some(format!(
-                "namespace {name} lacks label {PRIMARY_LABEL}, which it must have had from the start to have a primary network of its own"
+                "namespace {name} lacks label {PRIMARY_LABEL}; to use a primary user-defined network, create the namespace with this label"
             ));
         }
         if self.world.attachments.contains_key(key) {

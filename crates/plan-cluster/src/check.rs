@@ -38,7 +38,8 @@ impl<'a> Target<'a> {
 }
 
 /// What is wrong with a node whose own configuration is, whatever we add to it.
-const DOES_NOT_LOAD: &str = "its FRR configuration does not load, whatever is added to it";
+const DOES_NOT_LOAD: &str =
+    "its FRR configuration does not load, even without the generated objects";
 /// What is wrong with a node that would lose its configuration by what we add.
 const WOULD_NOT_LOAD: &str = "its FRR configuration would not load";
 

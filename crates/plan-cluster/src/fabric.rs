@@ -197,7 +197,7 @@ fn single_reflector(roles: &Roles, members: &BTreeSet<NodeName>) -> Option<Probl
     };
     let (key, value) = roles::REQUESTED_LABEL;
     let text = format!(
-        "node {only} is the only route reflector of the managed BGP fabric: while it is away, nodes lose the routes to one another; label a second node {key}={value}"
+        "node {only} is the only route reflector of the managed BGP fabric: if it goes down, nodes lose their routes to each other; label a second node {key}={value}"
     );
     (members.len() > 1).then(|| Problem::new(format!("Node/{only}"), "SingleRouteReflector", text))
 }

@@ -210,7 +210,7 @@ impl<'a> Ids<'a> {
                     format!("Node/{}", node.name),
                     "DuplicateNodeId",
                     format!(
-                        "node {}: node id {id} is also node {other}'s; take annotation {} from one of them, it then gets an id of its own",
+                        "node {}: node id {id} is also used by node {other}; remove annotation {} from one of them to allocate a new id",
                         node.name,
                         model::node::annotation::NODE_ID
                     ),
@@ -219,7 +219,7 @@ impl<'a> Ids<'a> {
             Fact::Malformed(why) => Err(problem(node, why)),
             Fact::Absent => {
                 let id = free_id(&self.used, &self.joins)
-                    .ok_or_else(|| problem(node, "no node id is left: join subnets have no more addresses, or all from 2 to 32767 are used"))?;
+                    .ok_or_else(|| problem(node, "no node id is left: the join subnets are exhausted, or all ids from 2 to 32767 are in use"))?;
                 self.used.insert(id);
                 Ok(Some(id))
             }
@@ -373,7 +373,7 @@ impl<'a> Pool<'a> {
             });
             if let Some((holder, prefix)) = wide {
                 text.push_str(&format!(
-                    "; node {holder} has {prefix}, which is more than one node's share"
+                    "; node {holder} has {prefix}, which is larger than a node subnet"
                 ));
             }
             text

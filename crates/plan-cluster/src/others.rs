@@ -63,7 +63,7 @@ pub fn advertises(world: &World, default: &ObjectKey) -> Option<(ObjectKey, Prob
     let (key, names) = networks.into_values().next()?;
     let names = Vec::from_iter(names).join(", ");
     let text = format!(
-        "annotation {ROUTE_ADVERTISEMENTS} names RouteAdvertisements {names}: OVN-Kubernetes advertises networks itself, and noverlay writes no FRRConfigurations and RouteAdvertisements, and takes out of its own only pods that their node takes no packets for any more; allowed: enable-route-advertisements=false of OVN-Kubernetes, and no such annotation, which stays when that is switched off"
+        "annotation {ROUTE_ADVERTISEMENTS} names RouteAdvertisements {names}: OVN-Kubernetes advertises networks itself, so noverlay writes no FRRConfigurations or RouteAdvertisements, except to withdraw subnets of nodes that are no longer ready for underlay traffic; set enable-route-advertisements=false in OVN-Kubernetes, then remove the annotation manually"
     );
     let subject = format!("NetworkAttachmentDefinition/{key}");
     Some((key.clone(), Problem::new(subject, ADVERTISED, text)))

@@ -74,7 +74,7 @@ impl Ranges {
                     format!("Network/{}", network.name),
                     "HostPrefixRefused",
                     format!(
-                        "[default] cluster-subnets {wanted}: host length /{} is refused, because the subnets of {count} nodes in it are /{len}; /{len} stays in force (allowed: {}/{len}, or another cluster subnet beside it)",
+                        "[default] cluster-subnets {wanted}: host prefix length /{} is rejected, because {count} nodes already have /{len} subnets in it; /{len} stays in effect (use {}/{len}, or add another cluster subnet)",
                         wanted.host_len, wanted.cidr
                     ),
                 ));

@@ -256,13 +256,13 @@ pub fn condition(state: &State, existing: Option<Condition>) -> Option<Condition
         State::Up => said(
             true,
             "Established",
-            "both ends of every reported session between nodes of the fabric say that it is established".to_owned(),
+            "all reported sessions between fabric nodes are established at both ends".to_owned(),
         ),
         State::Unclear(pairs) => said(
             false,
             REPORTS_MISSING,
             format!(
-                "of {} pairs of nodes it is not known whether they have a BGP session: {}; one end does not report, contradicts the other, or is on a node that is not Ready",
+                "the BGP session state of {} pairs of nodes is unknown: {}; one end does not report, contradicts the other, or is on a node that is not Ready",
                 pairs.len(),
                 named(pairs)
             ),
@@ -271,7 +271,7 @@ pub fn condition(state: &State, existing: Option<Condition>) -> Option<Condition
             false,
             REASON_DOWN,
             format!(
-                "{} pairs of nodes have no BGP session although both ends have tried for more than {} s: {}; likely bgpd does not listen on these nodes (started with -p 0, as frr-k8s does by default), or port 179 is closed between them",
+                "{} pairs of nodes have no BGP session although both ends have tried for more than {} s: {}; check that bgpd listens on these nodes (frr-k8s starts it with -p 0 by default) and that port 179 is open between them",
                 pairs.len(),
                 PATIENCE.as_secs(),
                 named(pairs)

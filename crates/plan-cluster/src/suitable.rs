@@ -41,7 +41,7 @@ pub(crate) fn default_subnets(world: &World) -> Option<String> {
     all.find_map(|(what, other)| {
         let subnet = network.prefixes().find(|subnet| subnet.overlaps(&other))?;
         Some(format!(
-            "[default] cluster-subnets {subnet} overlaps {other}, {what}: packets to one are taken for packets to the other; allowed: a range that the cluster does not use"
+            "[default] cluster-subnets {subnet} overlaps {other}, {what}, so traffic can be misrouted; allowed: a range that the cluster does not use"
         ))
     })
 }
@@ -55,7 +55,7 @@ fn joins(world: &World, network: &UserNetwork) -> Option<String> {
         .flat_map(|subnet| joins.iter().map(move |join| (subnet.cidr, join)));
     if let Some((subnet, join)) = pairs.find(|(subnet, join)| subnet.overlaps(join)) {
         return Some(format!(
-            "spec.network subnets {subnet} overlaps {join}, its join subnet; allowed: a range that joinSubnets has not"
+            "spec.network subnets {subnet} overlaps {join}, its join subnet; allowed: a range outside joinSubnets"
         ));
     }
     let ids = world.nodes.values().filter_map(|n| n.node_id.known());
@@ -64,7 +64,7 @@ fn joins(world: &World, network: &UserNetwork) -> Option<String> {
         .iter()
         .find(|join| join.nth(u128::from(most) + 1).is_none())?;
     Some(format!(
-        "spec.network joinSubnets {small} is too small for node id {most}, which needs address {} of it",
+        "spec.network joinSubnets {small} is too small for node id {most}, which needs the address at offset {}",
         u128::from(most) + 1
     ))
 }
@@ -83,7 +83,7 @@ fn taken(world: &World, prefix: &Prefix) -> Option<(String, Prefix)> {
         let subnets = listed.map(|address| address.subnet());
         subnets
             .chain(internal)
-            .map(move |p| (format!("where node {name} has an address"), p))
+            .map(move |p| (format!("which contains an address of node {name}"), p))
     });
     let mut all = default.chain(reserved).chain(nodes);
     all.find(|(_, other)| other.overlaps(prefix))
@@ -100,12 +100,12 @@ pub(crate) fn mtu(world: &World, network: &UserNetwork) -> Option<String> {
     let (carries, node) = known.min()?;
     let (overhead, why) = match network.transport {
         UserTransport::NoOverlay { .. } => (0, ""),
-        UserTransport::Unset | UserTransport::Geneve => (GENEVE, ", of which Geneve takes 100"),
+        UserTransport::Unset | UserTransport::Geneve => (GENEVE, ", of which Geneve uses 100"),
     };
     let most = carries.saturating_sub(overhead);
     (asked > most).then(|| {
         format!(
-            "spec.network mtu {asked} is more than node {node} carries: its uplink has {carries} bytes{why}; allowed: at most {most}"
+            "spec.network mtu {asked} is too large for node {node}: its uplink MTU is {carries} bytes{why}; allowed: at most {most}"
         )
     })
 }
@@ -134,9 +134,12 @@ mod tests {
             ("100.64.9.0/24/28", Some("100.64.0.0/16, the join subnets")),
             (
                 "172.30.0.128/25/28",
-                Some("172.30.0.0/24, where node n1 has an address"),
+                Some("172.30.0.0/24, which contains an address of node n1"),
             ),
-            ("172.30.0.0/30/31", Some("172.30.0.0/24, where node n1")),
+            (
+                "172.30.0.0/30/31",
+                Some("172.30.0.0/24, which contains an address of node n1"),
+            ),
         ] {
             let mut network = mk_cudn("new", 2).network.unwrap();
             let mut parts = subnet.rsplitn(2, '/');

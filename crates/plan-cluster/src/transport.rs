@@ -157,7 +157,7 @@ pub fn beside(
         (Err(why), _) => of(
             false,
             "NoOverlayAnnotationInvalid",
-            &format!("{why}; the network goes by the tunnels"),
+            &format!("{why}; the network uses Geneve"),
         ),
         (Ok(_), None) => condition(world, cudn, plans)?,
     };
@@ -184,7 +184,7 @@ fn routed(
         .collect();
     if names.is_empty() && !unreadable.is_empty() {
         let text = format!(
-            "No RouteAdvertisements CR that can be read is advertising the pod networks; what is advertised stays. Those that cannot be read: {}",
+            "No valid RouteAdvertisements CR is advertising the pod networks; existing advertisements are kept. Invalid CRs: {}",
             unreadable.join("; ")
         );
         return of(false, "NoOverlayRouteAdvertisementsNotAccepted", &text);
@@ -212,7 +212,7 @@ fn routed(
     };
     if !accepted.iter().any(serves) {
         let text = format!(
-            "RouteAdvertisements CR {} is accepted, but leaves network {network} out; its condition Complete says why.",
+            "RouteAdvertisements CR {} is accepted, but skips network {network}; see its Complete condition for the reason.",
             accepted.join(", ")
         );
         return of(false, "NoOverlayRouteAdvertisementsLeavesOut", &text);

@@ -48,7 +48,7 @@ impl Feature {
             Self::EgressIp => "EgressIP",
             Self::EgressService => "EgressService",
             Self::ExternalGateway => "an external gateway",
-            Self::NetworkConnect => "a connection of networks",
+            Self::NetworkConnect => "connecting networks",
             Self::Multicast => "multicast (annotation k8s.ovn.org/multicast-enabled)",
         }
     }

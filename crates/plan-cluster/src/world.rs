@@ -340,16 +340,16 @@ fn unfit(node: &Node, seen: &Seen<'_>) -> Option<String> {
     }
     let mut addresses = node.internal_ips.iter();
     if let Some((ip, other)) = addresses.find_map(|ip| seen.addresses.get(ip).map(|n| (ip, n))) {
-        return Some(format!("its InternalIP {ip} is also node {other}'s"));
+        return Some(format!("its InternalIP {ip} is also used by node {other}"));
     }
     let Some(hostname) = node.hostname_label() else {
         return Some(format!(
-            "it has no label {HOSTNAME_LABEL}, by which its FRRConfiguration would select it"
+            "it has no label {HOSTNAME_LABEL}, which its FRRConfiguration needs to select it"
         ));
     };
     if let Some(other) = seen.hostnames.get(hostname).filter(|n| **n != &node.name) {
         return Some(format!(
-            "its label {HOSTNAME_LABEL} = {hostname:?} is also node {other}'s, so that it loads what is meant for that one"
+            "its label {HOSTNAME_LABEL} = {hostname:?} is also used by node {other}, so it would load that node's FRRConfiguration"
         ));
     }
     if let Fact::Malformed(why) = &node.subnets {
@@ -367,9 +367,9 @@ fn misplaced(own: &[Prefix], ranges: &Ranges, seen: &PrefixMap<&NodeName>) -> Op
         let mut around = ranges.list.iter();
         return Some(
             match around.find(|range| range.cidr.contains(bad) || bad.contains(&range.cidr)) {
-                None => format!("its subnet {bad} lies outside of the cluster subnets"),
+                None => format!("its subnet {bad} is outside the cluster subnets"),
                 Some(range) => format!(
-                    "its subnet {bad} is not one node's share of cluster subnet {}; allowed: a /{}",
+                    "its subnet {bad} has the wrong size for a node subnet of cluster subnet {}; allowed: a /{}",
                     range.cidr, range.host_len
                 ),
             },

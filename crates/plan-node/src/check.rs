@@ -37,7 +37,7 @@ pub enum Violation {
         target: RowKey,
     },
     /// A row without our owner marker, which nobody could delete again.
-    #[error("{row}: it does not bear its owner")]
+    #[error("{row}: it has no owner marker")]
     NoOwner {
         /// The row.
         row: RowKey,
@@ -69,7 +69,7 @@ pub enum Violation {
         other: Owner,
     },
     /// A network id of two networks: their marks, masquerade addresses and devices would be the same.
-    #[error("network id {id} is network {other}'s too; allowed: one network")]
+    #[error("network id {id} is also used by network {other}; it must be unique")]
     SameId {
         /// The id.
         id: u16,
@@ -77,7 +77,7 @@ pub enum Violation {
         other: NetworkName,
     },
     /// A tunnel key of two networks: other nodes take packets of one for the other's.
-    #[error("tunnel key {key} is network {other}'s too; allowed: one network")]
+    #[error("tunnel key {key} is also used by network {other}; it must be unique")]
     SameKey {
         /// The key.
         key: u32,
@@ -86,7 +86,7 @@ pub enum Violation {
     },
     /// A subnet of two networks that share a routing table: routes to one are routes to the other.
     #[error(
-        "subnet {subnet} is network {other}'s too, in the same routing table; allowed: one network, or a VRF for each"
+        "subnet {subnet} is also used by network {other} in the same routing table; use distinct subnets, or a separate VRF for each network"
     )]
     SameSubnet {
         /// The node's subnet.
@@ -96,7 +96,7 @@ pub enum Violation {
     },
     /// A subnet of two networks behind one uplink: what arrives for it reaches the other one.
     #[error(
-        "subnet {subnet} is network {other}'s too: what arrives over the uplink for it goes to that one; allowed: subnets of their own, or another uplink"
+        "subnet {subnet} is also used by network {other}, which receives the uplink's traffic for it; use distinct subnets, or another uplink"
     )]
     SameSubnetOnUplink {
         /// The node's subnet.
@@ -105,7 +105,7 @@ pub enum Violation {
         other: NetworkName,
     },
     /// A translated subnet that its own exemption set does not hold: pods would not see each other's addresses.
-    #[error("{row}: exemption set {set} does not hold {subnet}")]
+    #[error("{row}: exemption set {set} does not contain {subnet}")]
     NotExempt {
         /// The NAT row.
         row: RowKey,

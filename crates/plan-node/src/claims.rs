@@ -111,7 +111,7 @@ pub fn evaluate(
                     node,
                     SUBNETS_TOO_MANY,
                     format!(
-                        "{} subnets of network {of}; allowed: {MOST} at most; those after them are ignored",
+                        "{} subnets of network {of}; allowed: at most {MOST}; the rest are ignored",
                         subnets.len()
                     ),
                 );
@@ -136,7 +136,7 @@ pub fn evaluate(
         }
         if of_others.too_many > 0 {
             let text = format!(
-                "{} subnets of other networks are too many; allowed: {MOST_OF_OTHERS} in all, {MOST_WIDE} of them shorter than /22 (IPv4) or /60 (IPv6); they are ignored",
+                "{} subnets of other networks are too many; allowed: {MOST_OF_OTHERS} in total, {MOST_WIDE} of them shorter than /22 (IPv4) or /60 (IPv6); they are ignored",
                 of_others.too_many
             );
             claims.refuse(node, SUBNETS_TOO_MANY, text);
@@ -207,7 +207,7 @@ impl Claims {
                 format!("Node/{node}"),
                 SUBNET_COVERS,
                 format!(
-                    "annotation k8s.ovn.org/node-subnets: subnet {subnet} covers {first} of node {of_first} and {second} of node {of_second}; allowed: one node's share of the network; it is ignored"
+                    "annotation k8s.ovn.org/node-subnets: subnet {subnet} covers {first} of node {of_first} and {second} of node {of_second}; allowed: a single node's subnet; it is ignored"
                 ),
             ));
             false
@@ -237,6 +237,6 @@ fn foreign(subnet: &Prefix, pods: &[Prefix], join: &[Prefix]) -> Refused {
         return Some((SUBNET_TOO_SHORT, why));
     }
     let ours = pods.iter().chain(join).find(|ours| ours.overlaps(subnet))?;
-    let why = format!("overlaps {ours} of the default network; allowed: subnets beside it");
+    let why = format!("overlaps {ours} of the default network; allowed: subnets outside it");
     Some((SUBNET_OVERLAPS, why))
 }

@@ -273,7 +273,7 @@ impl Declared {
         let subject = format!("NetworkAttachmentDefinition/{}", choice.object.key);
         if let Some((what, of)) = taken.holder(choice.network) {
             let text = format!(
-                "network {name}: {what}, as of network {of}; allowed: what no other network has"
+                "network {name}: {what}, which conflicts with network {of}; it must be unique"
             );
             let problem = Problem::new(subject, NETWORK_TAKEN, text);
             self.troubles.insert(name.clone(), Trouble::Waits(problem));

@@ -333,7 +333,7 @@ impl Memory {
                 Fact::Malformed(why) => {
                     if node.name != self.config.node {
                         let subject = format!("Node/{}", node.name);
-                        let text = format!("{why}; what it said before holds");
+                        let text = format!("{why}; the previous value stays in effect");
                         self.unreadable
                             .push(Problem::new(subject, SUBNETS_MALFORMED, text));
                     }

@@ -75,7 +75,7 @@ impl HostMtus {
                     format!("Node/{}", node.name),
                     MTU_CAME_LATER,
                     format!(
-                        "annotation noverlay.io/host-mtu: {mtu} came after this node-agent started and is smaller than {ruling}, which it works with; it is ignored until the node-agent restarts; allowed: {ruling} and more, or [default] mtu on all nodes"
+                        "annotation noverlay.io/host-mtu: {mtu} appeared after this node-agent started and is smaller than the {ruling} in use; it is ignored until the node-agent restarts; raise it to at least {ruling}, or set [default] mtu on all nodes"
                     ),
                 )
             })

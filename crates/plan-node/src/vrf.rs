@@ -36,11 +36,11 @@ pub enum NoVrf {
     #[error("there is no device {0} yet")]
     NoPort(String),
     /// The kernel does not make the device: it has no VRFs, or refuses this one.
-    #[error("VRF device {0} cannot be made: {1}")]
+    #[error("cannot create VRF device {0}: {1}")]
     Refused(String, String),
     /// A device has the name, as its own or as an alternative one.
     #[error(
-        "{0} is a device that is no VRF, or an alternative name of another device; allowed: a VRF device of that name, or none"
+        "{0} is not a VRF device, or is an alternative name of another device; remove or rename it"
     )]
     NameTaken(String),
 }

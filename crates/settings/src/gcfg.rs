@@ -25,7 +25,7 @@ pub(crate) fn parse(text: &str) -> Result<Table, String> {
             let name = name.trim();
             let after = after.trim();
             if name.is_empty() || !(after.is_empty() || after.starts_with(['#', ';'])) {
-                return fail("a section header is [name] and nothing else");
+                return fail("a section header must have the form [name]");
             }
             out.entry(name)
                 .or_insert_with(|| Value::Table(Table::new()));
@@ -37,7 +37,7 @@ pub(crate) fn parse(text: &str) -> Result<Table, String> {
             .and_then(|name| out.get_mut(name))
             .and_then(Value::as_table_mut)
         else {
-            return fail("a key stands before the first [section]");
+            return fail("a key appears before the first [section]");
         };
         let (key, value) = key_and_value(line).map_err(|m| format!("line {number}: {m}"))?;
         insert(table, key, value);

@@ -44,9 +44,8 @@ impl Settings {
             Daemon::FrrAgent => {}
         }
         let others = taken.differences(&new, daemon);
-        let refused = others.map(|what| {
-            format!("{what} is another one in the file: taken over at the next start only")
-        });
+        let refused = others
+            .map(|what| format!("{what} changed in the file; restart the daemon to apply it"));
         let refused = refused.collect();
         Kept {
             settings: taken,
@@ -67,7 +66,7 @@ impl Settings {
             };
         }
         let refused = format!(
-            "the configuration says {}, the default network runs with {}: that stays in force; to change it, every node has to be changed at once",
+            "the configuration specifies {}, but the default network runs with {}, which stays in effect; changing it requires reconfiguring all nodes at the same time",
             transport_words(new),
             transport_words(old)
         );

@@ -59,7 +59,7 @@ impl File<'_> {
             (Some(Ok(over)), _) => over,
             (Some(Err(why)), _) => return self.kept(last, format!("Network cluster: {why}")),
             (None, Some(_)) => {
-                let why = "Network cluster is not there any more: what it said last stays in force";
+                let why = "Network cluster was deleted; its last settings stay in effect";
                 return self.kept(last, why.to_owned());
             }
             (None, None) => {
@@ -170,7 +170,7 @@ mod tests {
             assert_eq!(again.as_ref(), Some(&said.settings), "over a restart");
             let wrong = OBJECT.replace("64900", "23456");
             for (object, word) in [
-                (None, "not there any more"),
+                (None, "was deleted"),
                 (Some(Err("no topology".to_owned())), "no topology"),
                 (Some(Ok(wrong)), "23456"),
             ] {

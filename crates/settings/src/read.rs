@@ -65,7 +65,7 @@ pub fn parse_over(
         .map_err(|err: toml::de::Error| syntax(name, &err.to_string()))?;
     for (section, keys) in over {
         let toml::Value::Table(keys) = keys else {
-            return Err(syntax(name, &format!("{section} is no section")));
+            return Err(syntax(name, &format!("{section} is not a section")));
         };
         let section = table
             .entry(section)
@@ -360,8 +360,7 @@ impl Keys<'_> {
     ) -> Result<Option<String>, SettingsError> {
         for (at, subnet) in clusters.iter().enumerate() {
             let fail = |what: &str, other: &dyn std::fmt::Display| {
-                let why =
-                    format!("overlaps the {what} {other}; allowed: ranges that share no address");
+                let why = format!("overlaps the {what} {other}; the ranges must not overlap");
                 Err(self
                     .0
                     .wrong("default", "cluster-subnets", &subnet.to_string(), &why))
@@ -400,7 +399,7 @@ impl Keys<'_> {
                     Family::V6 => "v6-transit-subnet",
                 };
                 let why = format!(
-                    "overlaps {other}, which [gateway] or [default] cluster-subnets have; allowed: a subnet that shares no address with them"
+                    "overlaps {other} from [gateway] or [default] cluster-subnets; the ranges must not overlap"
                 );
                 let wrong = self
                     .0
@@ -408,7 +407,7 @@ impl Keys<'_> {
                 if transport == Transport::Geneve {
                     return Err(wrong);
                 }
-                let text = format!("{wrong}; networks of users with an overlay would need it");
+                let text = format!("{wrong}; user-defined networks that use Geneve need it");
                 return Ok(Some(text));
             }
         }
@@ -454,7 +453,7 @@ fn served(
             } else {
                 "tls-cert"
             };
-            let text = "tls-cert and tls-key go together: two files, or neither";
+            let text = "tls-cert and tls-key must be set together";
             return Err(r.wrong(SECTION, missing, "", text));
         }
     };

@@ -164,7 +164,7 @@ impl<'a> Reader<'a> {
                 .collect();
             let Some(keys) = value.as_table() else {
                 out.push(format!(
-                    "{}: key {section} stands outside of any section and is ignored",
+                    "{}: key {section} is outside of any section and is ignored",
                     self.file
                 ));
                 continue;

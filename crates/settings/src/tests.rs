@@ -260,7 +260,7 @@ fn a_wrong_value_names_file_section_key_value_and_what_is_allowed() {
         ),
         (
             "[ovnsouth]\naddress = \"tcp:10.0.0.1:6642,tcp:10.0.0.2:6642\"\n".to_owned(),
-            vec!["[ovnsouth] address", "the one database of this node"],
+            vec!["[ovnsouth] address", "of this node's database"],
         ),
         (
             "[clustermanager]\nv4-transit-subnet = \"100.64.0.0/16\"\n".to_owned(),

@@ -105,7 +105,7 @@ pub enum ServeError {
     #[error(transparent)]
     Certificate(#[from] CertificateError),
     /// The server ended.
-    #[error("metrics server ended")]
+    #[error("metrics server stopped")]
     Serve(#[source] std::io::Error),
 }
 
@@ -165,16 +165,16 @@ async fn authorize(
         Verdict::Allowed => return next.run(request).await,
         Verdict::Unauthenticated => {
             let challenge = [(WWW_AUTHENTICATE, "Bearer")];
-            let text = "a bearer token that the API server knows is needed\n";
+            let text = "a valid bearer token is required\n";
             return (StatusCode::UNAUTHORIZED, challenge, text).into_response();
         }
         Verdict::Forbidden => (
             StatusCode::FORBIDDEN,
-            "the account may not get the URL /metrics\n",
+            "the user is not authorized to get /metrics\n",
         ),
         Verdict::Unavailable => (
             StatusCode::SERVICE_UNAVAILABLE,
-            "the API server, which knows accounts, does not answer\n",
+            "cannot authenticate the request: the API server is not responding\n",
         ),
     };
     (status, text).into_response()

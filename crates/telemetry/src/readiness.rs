@@ -38,7 +38,7 @@ impl Readiness {
     pub(crate) fn gather(&self) -> Vec<MetricFamily> {
         let options = Opts::new(
             "noverlay_ready",
-            "1 where a condition of /readyz is true, 0 where the daemon is not ready for want of it",
+            "1 if a /readyz condition is met, 0 if it keeps the daemon from being ready",
         );
         let Ok(gauges) = IntGaugeVec::new(options, &["condition"]) else {
             return Vec::new();

@@ -72,7 +72,7 @@ pub struct CertificateFiles {
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
     /// One of its own cannot be made.
-    #[error("cannot make a certificate for metrics")]
+    #[error("cannot generate a certificate for metrics")]
     Made(#[source] rcgen::Error),
     /// A file cannot be read.
     #[error("cannot read {}", path.display())]

@@ -27,10 +27,10 @@ spec:
         description: Auto-generated derived type for NodeRoutesSpec via `CustomResource`
         properties:
           spec:
-            description: "Nothing is asked for: the object is a report."
+            description: "Empty: this object only reports status."
             type: object
           status:
-            description: The report.
+            description: The routes of each network on this node.
             properties:
               networks:
                 default: []
@@ -40,10 +40,10 @@ spec:
                   properties:
                     conditions:
                       description: |-
-                        `WithinLimits`: False while the network has more routes than it may. `WithdrawalsProcessed`: False while routes are
-                        retained because too many would go at once. `Built`: False while the node does not build the network as it is declared.
-                        `PathsCarryMtu`: False while packets as large as pods may send do not pass to other nodes, Unknown where that cannot be
-                        tried. Each absent where it never was False or Unknown.
+                        `WithinLimits` is False while the network exceeds its route limit. `WithdrawalsProcessed` is False while routes are
+                        retained after a mass withdrawal. `Built` is False while the network is not built on this node as declared.
+                        `PathsCarryMtu` is False while the path MTU to another node is too small, and Unknown if it cannot be probed. A condition
+                        is absent until it first becomes False or Unknown.
                       items:
                         description: >-
                           Condition contains details for one aspect of the current state of this API
@@ -94,28 +94,30 @@ spec:
                       - type
                       x-kubernetes-list-type: map
                     digest:
-                      description: Hash of other nodes' subnets and of what kernel and gateway router do with each.
+                      description: >-
+                        Hash of the other nodes' subnets and their routes in the kernel and the gateway
+                        router.
                       type: string
                     expected:
-                      description: Subnets of other nodes that have to be reachable.
+                      description: Number of subnets of other nodes that must be reachable.
                       format: int32
                       type: integer
                     imported:
-                      description: >-
-                        Rows of the gateway router that were imported for destinations inside the
-                        network. Others are in metrics only.
+                      description: |-
+                        Number of routes imported into the gateway router for destinations inside the network. Other destinations appear only in
+                        metrics.
                       format: int32
                       type: integer
                     inKernel:
-                      description: How many of them a kernel route covers.
+                      description: Number of expected subnets that have a kernel route.
                       format: int32
                       type: integer
                     inOvn:
-                      description: How many of them a row of the gateway router covers.
+                      description: Number of expected subnets that have a route in the OVN gateway router.
                       format: int32
                       type: integer
                     missing:
-                      description: "The first ten that are missing: node, subnet, and where it stops."
+                      description: "The first ten subnets that lack a route: the node, the subnet, and where the route is missing."
                       items:
                         type: string
                       type: array
@@ -124,28 +126,28 @@ spec:
                       type: string
                     retained:
                       description: |-
-                        How many destinations inside the network are retained: the kernel has lost them because FRR is gone or
-                        restarts, or because too many would go at once.
+                        Number of destinations inside the network that are retained after the kernel lost them, because FRR is down or restarting
+                        or after a mass withdrawal.
                       format: int32
                       type: integer
                     skipped:
                       description: >-
-                        Destinations inside the network that are not imported, counted by reason.
-                        Others are in metrics only.
+                        Destinations inside the network that are not imported, counted by reason. Other
+                        destinations appear only in metrics.
                       items:
                         description: Routes that are not imported.
                         properties:
                           count:
-                            description: How many.
+                            description: Number of routes skipped for this reason.
                             format: int32
                             type: integer
                           examples:
-                            description: The first three.
+                            description: The first three skipped destinations.
                             items:
                               type: string
                             type: array
                           reason:
-                            description: Why.
+                            description: Why the routes are not imported.
                             type: string
                         required:
                         - count

@@ -61,7 +61,7 @@ impl InForce {
             Event {
                 warning: false,
                 reason: "ConfigurationInForce",
-                message: "all of the configuration is in force".to_owned(),
+                message: "the configuration is fully applied".to_owned(),
             }
         } else {
             Event {
@@ -142,7 +142,7 @@ impl ClusterReconciler {
             now.refused.pop();
             let nodes = past.join(", ");
             now.refused.push(format!(
-                "the configuration says geneve: what nodes send past the tunnels is announced until none does; still: {nodes} (annotation {})",
+                "transport is geneve in the configuration, but pod subnets stay advertised until every node has rolled back to Geneve; waiting for: {nodes} (annotation {})",
                 annotation::UNDERLAY_READY
             ));
             now.refused
@@ -195,7 +195,10 @@ impl ClusterReconciler {
         let text = self.caches.operator.as_ref()?.rendered()??;
         let last = file_of(file).last(&format!("ConfigMap {}", CONFIG_MAP.0), &text);
         last.inspect_err(|error| {
-            tracing::warn!(error, "cannot be read: what the file says is in force");
+            tracing::warn!(
+                error,
+                "cannot be read; using the configuration file instead"
+            );
         })
         .ok()?
     }
@@ -209,7 +212,10 @@ impl ClusterReconciler {
             Ok(stored) => Some(stored),
             Err(error) => {
                 let error = telemetry::Chain(&error).to_string();
-                tracing::warn!(error, "cannot be read: what the file says is in force");
+                tracing::warn!(
+                    error,
+                    "cannot be read; using the configuration file instead"
+                );
                 None
             }
         }

@@ -86,7 +86,7 @@ impl ClusterReconciler {
             warning: false,
             reason: "ASNumberChanged",
             message: format!(
-                "the managed BGP fabric changes from AS number {before} to {after}: all its sessions begin anew"
+                "the AS number of the managed BGP fabric changes from {before} to {after}; all its sessions will restart"
             ),
         };
         let events = &self.clients.events;

@@ -62,9 +62,9 @@ impl ClusterReconciler {
             failed => {
                 let error = match failed {
                     Ok(Err(error)) => Chain(&error).to_string(),
-                    _ => format!("no answer within {} s", CALL_DEADLINE.as_secs()),
+                    _ => format!("timed out after {} s", CALL_DEADLINE.as_secs()),
                 };
-                tracing::warn!(kind = %K::kind(&()), error, "cannot list reports of nodes");
+                tracing::warn!(kind = %K::kind(&()), error, "cannot list the per-node status objects");
                 return false;
             }
         };
@@ -106,7 +106,7 @@ impl ClusterReconciler {
         match asked {
             Ok(Ok(found)) => Some(found.is_none()),
             Ok(Err(_)) | Err(_) => {
-                tracing::warn!(%node, "cannot ask whether the Node is gone");
+                tracing::warn!(%node, "cannot check whether the Node was deleted");
                 None
             }
         }

@@ -183,7 +183,7 @@ impl ClusterReconciler {
         let list = match listed {
             Ok(Ok(list)) => list,
             Ok(Err(error)) => return Err(telemetry::Chain(&error).to_string()),
-            Err(_) => return Err(format!("no answer within {CALL_DEADLINE:?}")),
+            Err(_) => return Err(format!("timed out after {CALL_DEADLINE:?}")),
         };
         let mut now = world.clone();
         let mut versions = Versions::new();

@@ -37,7 +37,7 @@ impl ClusterReconciler {
                     .publish::<NetworkAttachmentDefinition>(of, &uid, &event);
             }
             None if is_news => {
-                tracing::info!("OVN-Kubernetes advertises no network itself any more")
+                tracing::info!("OVN-Kubernetes no longer advertises any network itself")
             }
             Some(_) | None => {}
         }

@@ -225,7 +225,7 @@ impl ClusterReconciler {
             Ok(Ok(Some(object))) => object,
             Ok(Ok(None)) => return Reported::Missing,
             Ok(Err(_)) | Err(_) => {
-                tracing::debug!(%node, "cannot read what its FRR has loaded");
+                tracing::debug!(%node, "cannot read the running FRR configuration of the node");
                 return Reported::Unread;
             }
         };

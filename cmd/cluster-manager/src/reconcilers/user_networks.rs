@@ -143,7 +143,7 @@ impl ClusterReconciler {
                 return Ok(Attachments::new());
             }
             Ok(Err(error)) => return Err(Chain(&error).to_string()),
-            Err(_) => return Err(format!("no answer within {CALL_DEADLINE:?}")),
+            Err(_) => return Err(format!("timed out after {CALL_DEADLINE:?}")),
         };
         let decoded = |object: &kube::core::DynamicObject| {
             let metadata = &object.metadata;

@@ -308,7 +308,7 @@ impl ClusterReconciler {
             Some(Err(error)) => {
                 done.missed(&job.what);
                 if job.what.is_versioned() && error.is_conflict() {
-                    tracing::info!(key = %job.key, "it changed meanwhile: reading it again");
+                    tracing::info!(key = %job.key, "the object was modified concurrently, reading it again");
                 } else {
                     let target = (kind.to_owned(), job.key.clone());
                     let (code, words) = (error.code(), error.words());

@@ -53,7 +53,7 @@ pub(super) fn remember(
 ) -> Outcome {
     let before = slot.take().filter(|f| f.is(&text, &daemons));
     if before.as_ref().is_none_or(|f| f.why != why) {
-        tracing::error!("FRR did not take its configuration: {why}");
+        tracing::error!("FRR failed to load its configuration: {why}");
     }
     let delay = before.map_or(RETRY_FIRST, |f| (f.delay * 2).min(RETRY_MOST));
     let again = (!hopeless).then_some(delay);

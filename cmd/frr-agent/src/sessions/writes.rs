@@ -148,7 +148,7 @@ impl Refusals {
     fn refuse(&mut self, job: Job, error: &WriteError, now: Instant) {
         let known = self.0.get(&job.key).filter(|r| r.what == job.what);
         if known.is_none() {
-            tracing::warn!(key = %job.key, error = %Chain(error), "cannot write a BGPSessionState; it is tried again less and less often");
+            tracing::warn!(key = %job.key, error = %Chain(error), "cannot write a BGPSessionState, retrying with backoff");
         }
         let mut backoff = known.map_or_else(
             || Backoff::new(AGAIN.0, AGAIN.1),

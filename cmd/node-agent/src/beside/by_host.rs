@@ -64,7 +64,10 @@ mod tests {
         assert!(ask(false, Step::Steering, partial), "northd hangs");
         assert!(!ask(false, Step::Steering, whole));
         assert!(ask(true, Step::Steering, whole));
-        assert!(ask(false, Step::Host, Some(Part::Gone)), "on its way back");
+        assert!(
+            ask(false, Step::Host, Some(Part::Gone)),
+            "rolling back to Geneve"
+        );
         assert!(!ask(false, Step::Absent, Some(Part::Gone)));
     }
 }

@@ -93,12 +93,12 @@ impl GivenWay {
         let other = other.map(|other| format!("{other}; ")).unwrap_or_default();
         let message = if is_its {
             format!(
-                "{other}when it does so no more, annotation {}=allow of the Node lets noverlay lead the network past the tunnels",
+                "{other}after OVN-Kubernetes stops doing so, annotate the Node with {}=allow to let noverlay take over",
                 annotation::TAKEOVER
             )
         } else {
             format!(
-                "{other}OVN-Kubernetes led it past the tunnels itself and does not any more: it could be led past them by noverlay; allowed by annotation {}=allow of the Node",
+                "{other}OVN-Kubernetes previously ran this network in no-overlay mode; to let noverlay take over, annotate the Node with {}=allow",
                 annotation::TAKEOVER
             )
         };
@@ -155,7 +155,7 @@ mod tests {
         tokio::time::advance(LASTS).await;
         given.note_sign(&mk_network());
         let now = given.keeps_away(&default, true, Some("a NAT row")).unwrap();
-        assert!(now.message.starts_with("a NAT row; when") && now.reason == LEFT);
+        assert!(now.message.starts_with("a NAT row; after") && now.reason == LEFT);
         for _ in 0..2 {
             assert_eq!(left(&mut given, false), Some(LEFT));
         }

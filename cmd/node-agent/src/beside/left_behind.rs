@@ -30,8 +30,9 @@ impl Reports {
     async fn own(&self) -> Result<Option<NodeRoutes>, String> {
         let api: kube::Api<NodeRoutes> = kube::Api::all(self.kube.clone());
         let asked = tokio::time::timeout(PATIENCE, api.get_opt(self.node.as_str())).await;
-        let asked =
-            asked.map_err(|_| "the API server does not tell NodeRoutes in time".to_owned())?;
+        let asked = asked.map_err(|_| {
+            "timed out reading this node's NodeRoutes from the API server".to_owned()
+        })?;
         asked.map_err(|error| Chain(&error).to_string())
     }
 }
@@ -59,7 +60,7 @@ impl LeftBehind {
         };
         // What is not followed yet may stand.
         let decoded = north.with_replica_in_step(read);
-        let north = decoded.ok_or("OVN_Northbound is not in step yet")?;
+        let north = decoded.ok_or("OVN_Northbound is not synced yet")?;
         let filter = nft::read(FilterTable::Own).await;
         let rules = netlink::steering::destinations().await;
         let (north, translations, by_gateway) = north.map_err(|error| Chain(&error).to_string())?;
@@ -80,7 +81,7 @@ impl LeftBehind {
             .keys()
             .any(|key| matches!(key.table, Table::Router | Table::Switch))
         {
-            return Err("OVN_Northbound holds routers or switches that noverlay built ([ovn] topology = build): nothing of it is touched".to_owned());
+            return Err("OVN_Northbound contains routers or switches that noverlay created in build mode ([ovn] topology = build); adopt mode leaves them unchanged".to_owned());
         }
         let part = |stands: bool| Some(if stands { Part::Partial } else { Part::Gone });
         let has = |table: Table| rows.keys().any(|key| key.table == table);

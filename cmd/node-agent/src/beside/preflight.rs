@@ -63,7 +63,7 @@ impl Preflight {
             None => {
                 return Some(Unbuilt {
                     reason: NOT_LOOKED_AT,
-                    message: "OVN_Northbound is not in step yet".to_owned(),
+                    message: "OVN_Northbound is not synced yet".to_owned(),
                 });
             }
         };
@@ -104,7 +104,7 @@ async fn of_the_host(
     let dropping = nft::dropping_forwarded(&all).await;
     let dropping = dropping.map_err(|error| Unbuilt {
         message: format!(
-            "chains of others that drop what is forwarded cannot be read: {}",
+            "cannot check for third-party nftables chains that drop forwarded traffic: {}",
             Chain(&error)
         ),
         ..unusable(&error)
@@ -132,7 +132,7 @@ fn unusable(error: &NftError) -> Unbuilt {
     Unbuilt {
         reason: "PacketFilterUnusable",
         message: format!(
-            "table inet noverlay cannot be written: {}; allowed: nft 1.0.6 or newer, a kernel with nftables' nat, fib and ct",
+            "cannot write nftables table inet noverlay: {}; required: nft 1.0.6 or newer and a kernel with nftables nat, fib and ct support",
             Chain(error)
         ),
     }

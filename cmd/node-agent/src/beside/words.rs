@@ -8,44 +8,49 @@ use netlink::steering::Steered;
 use plan_node::beside::steps::{Part, Seen, Step};
 
 /// Why nothing is left to be done, and not nothing is left.
-pub(super) const STILL_ROUTED: &str = "two ip rules keep the host's packets in the tunnels while other nodes announce their pods: all nodes have to go back ([default] transport = geneve, or noverlay uninstall-node --all) before one of them has nothing left";
+pub(super) const STILL_ROUTED: &str = "two ip rules remain to keep host traffic on Geneve while other nodes advertise their pod subnets; to finish the cleanup, roll back all nodes ([default] transport = geneve, or noverlay uninstall-node --all)";
 
 /// Why a network is not where it is to be, in words; `None`: it is.
 pub(super) fn why(step: Step, wanted: bool, seen: Seen, trouble: Option<String>) -> Option<String> {
     let waits = match (step, wanted) {
         (Step::Steering, true) | (Step::Absent, false) => return None,
         (Step::Absent | Step::Untracked, true) => match seen.untracked {
-            Some(Part::Whole) => "the next step is about to follow".to_owned(),
-            _ => "flows of the management port's access lists are not in force yet (NB_Global hv_cfg)".to_owned(),
+            Some(Part::Whole) => "the switch to no-overlay is in progress".to_owned(),
+            _ => {
+                "the flows for the management port's ACLs are not programmed yet (NB_Global hv_cfg)"
+                    .to_owned()
+            }
         },
         (Step::Filtered | Step::Host | Step::Ready, true) => match (trouble, seen.untracked) {
             (Some(trouble), _) => trouble,
             (None, Some(Part::Whole)) if is_whole(seen) => {
-                "the next step is about to follow".to_owned()
+                "the switch to no-overlay is in progress".to_owned()
             }
-            (None, Some(Part::Whole)) => "the host's rules and packet filter are not whole yet".to_owned(),
-            (None, _) => "the management port's access lists are not in force".to_owned(),
+            (None, Some(Part::Whole)) => {
+                "the host's ip rules and nftables rules are not fully applied yet".to_owned()
+            }
+            (None, _) => "the management port's ACLs are not in effect".to_owned(),
         },
         (Step::Host, false) if seen.announced == Some(true) => {
-            return Some("it is on its way back to the tunnels, and waits until pods are announced no more (annotation noverlay.io/underlay-ready of the Node, networks of FRR's bgpd)".to_owned());
+            return Some("rolling back to Geneve: waiting until the pod subnets are no longer advertised (check the Node's annotation noverlay.io/underlay-ready and the networks in FRR's bgpd)".to_owned());
         }
-        (_, false) => return Some(format!("it is on its way back to the tunnels, at step {step:?}")),
+        (_, false) => return Some(format!("rolling back to Geneve, at step {step:?}")),
     };
-    Some(format!("pods' packets take the tunnels: {waits}"))
+    Some(format!("pod traffic uses Geneve: {waits}"))
 }
 
 /// What of others keeps our rules and routes from being written.
 pub(crate) fn rules_in_use(steered: &Steered) -> Option<String> {
     if steered.is_table_taken {
         return Some(format!(
-            "routing table {TABLE} holds routes of another protocol than {}; remove them, or find out who uses it",
+            "routing table {TABLE} contains routes with a protocol other than {}; find out what uses the table and remove them",
             model::steering::PROTOCOL
         ));
     }
     let taken: Vec<String> = steered.taken.iter().map(ToString::to_string).collect();
     (!taken.is_empty()).then(|| {
         format!(
-            "ip rules of somebody else stand at preference {}; allowed: none at 2898 to 2901",
+            "third-party ip rules use preference {}; move them out of the range 2898 to 2901",
             taken.join(", ")
         )
     })
@@ -57,7 +62,7 @@ pub(crate) fn drops_forwarded(chain: &str, lacking: &[Prefix], own: &[Prefix]) -
     let of_it: Vec<String> = of_it.map(ToString::to_string).collect();
     (!of_it.is_empty()).then(|| {
         format!(
-            "nftables chain {chain} drops what is forwarded, and has no rules that accept all that goes to {} and all that comes from there",
+            "nftables chain {chain} drops forwarded traffic; add rules that accept all traffic to and from {}",
             of_it.join(", ")
         )
     })

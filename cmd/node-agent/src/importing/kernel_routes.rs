@@ -203,7 +203,10 @@ impl KernelRoutes {
         let changed = self.importer.dump(routes);
         if cause == "check" && changed > 0 {
             // Mostly a change that was not heard of yet.
-            tracing::debug!(changed, "the dump shows more than the events did");
+            tracing::debug!(
+                changed,
+                "the route dump contains changes that no kernel event reported"
+            );
         }
         self.unread = false;
         self.verify = None;

@@ -32,7 +32,7 @@ impl Import {
         }
         let was_open = self.suppression.is_open();
         if was_open && self.release != inputs.release {
-            tracing::info!("the admin released the withdrawals that were retained");
+            tracing::info!("an administrator released the retained routes");
             self.suppression.release();
         }
         let sessions = match &self.sessions {
@@ -55,10 +55,10 @@ impl Import {
             tracing::warn!(
                 retained,
                 existing,
-                "too many routes would go at once while their sessions are up, retaining them"
+                "too many routes were withdrawn at once while their BGP sessions are up, retaining them"
             );
         } else if was_open && !self.suppression.is_open() {
-            tracing::warn!("withdrawals are processed again");
+            tracing::warn!("route withdrawals are processed again");
         }
         if !self.suppression.is_open() {
             self.release.clone_from(&inputs.release);

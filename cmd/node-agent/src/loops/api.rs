@@ -218,7 +218,7 @@ impl ApiReconciler {
             network,
             &LIMITS,
             trouble,
-            format!("network {network} has at most {limit} routes"),
+            format!("network {network} is within the limit of {limit} routes"),
         )
     }
 
@@ -232,8 +232,7 @@ impl ApiReconciler {
         let limits = self.limits_in_force();
         let trouble = (*count > 0).then(|| {
             let text = format!(
-                "{count} routes of network {network} would have gone within {} s while the sessions that brought them are up; retained for {} s at most: {}{}. \
-                 If it is meant, let them go with another value of the Node's annotation {}",
+                "{count} routes of network {network} were withdrawn within {} s while their BGP sessions are up; retained for at most {} s: {}{}. If the withdrawal is intended, release them by setting the Node's annotation {} to a new value",
                 limits.mass_withdraw_window.as_secs(),
                 limits.mass_withdraw_hold.as_secs(),
                 names.join(", "),
@@ -246,7 +245,7 @@ impl ApiReconciler {
             network,
             &WITHDRAWALS,
             trouble,
-            format!("what is withdrawn from network {network} goes"),
+            format!("route withdrawals of network {network} are processed normally"),
         )
     }
 
@@ -296,8 +295,7 @@ impl ApiReconciler {
 /// The condition's message: without numbers that change with every route.
 fn over_limit(network: &NetworkName, limit: u32, pods: Option<&Skipped>) -> String {
     let mut text = format!(
-        "network {network} has more routes than [limits] max-imported-routes = {limit}; \
-         noverlay_skipped_destinations{{reason=\"over_limit\"}} counts those that are not imported"
+        "network {network} has more routes than [limits] max-imported-routes = {limit}; noverlay_skipped_destinations{{reason=\"over_limit\"}} counts the routes that are not imported"
     );
     if let Some(pods) = pods {
         let names: Vec<String> = pods.first.iter().map(ToString::to_string).collect();
@@ -306,7 +304,7 @@ fn over_limit(network: &NetworkName, limit: u32, pods: Option<&Skipped>) -> Stri
         } else {
             ""
         };
-        text.push_str("; of pods: ");
+        text.push_str("; pod subnets: ");
         text.push_str(&names.join(", "));
         text.push_str(more);
     }
@@ -352,7 +350,7 @@ mod tests {
         let network = NetworkName::default_network();
         let text = over_limit(&network, 3, None);
         assert!(
-            text.contains("max-imported-routes = 3") && !text.contains("of pods"),
+            text.contains("max-imported-routes = 3") && !text.contains("pod subnets"),
             "{text}"
         );
         let pods = Skipped {
@@ -362,6 +360,6 @@ mod tests {
                 .collect(),
         };
         let text = over_limit(&network, 3, Some(&pods));
-        assert!(text.ends_with("of pods: 10.128.2.0/24, 10.128.3.0/24, 10.128.4.0/24, 10.128.5.0/24, 10.128.6.0/24, ..."), "{text}");
+        assert!(text.ends_with("pod subnets: 10.128.2.0/24, 10.128.3.0/24, 10.128.4.0/24, 10.128.5.0/24, 10.128.6.0/24, ..."), "{text}");
     }
 }

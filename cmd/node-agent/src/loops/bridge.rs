@@ -149,7 +149,7 @@ impl Reconciler for BridgeReconciler {
         let (outcome, action) = match self.flows(&planned.plan.flows).await {
             Ok(done) => done,
             Err(error) => {
-                let text = format!("cannot look after the bridge's flows: {}", Chain(&error));
+                let text = format!("cannot reconcile the bridge's flows: {}", Chain(&error));
                 self.warned.warn(BridgeKey::Flows, text);
                 (Outcome::Failed, Action::Requeue)
             }

@@ -85,7 +85,7 @@ impl FilterReconciler {
         if !wrote.map_err(Failed::Writing)? {
             return Ok(());
         }
-        tracing::info!("wrote the packet filter");
+        tracing::info!("wrote the nftables rules");
         let shown = nft::read(wanted.table).await.map_err(Failed::Reading)?;
         // Another spelling of ours is remembered, somebody's change in between is not.
         if shown.has_the_form_of(wanted) {
@@ -142,7 +142,7 @@ impl Reconciler for FilterReconciler {
             }
             Err(failed) => {
                 let error = failed.error();
-                let text = format!("cannot look after the packet filter: {}", Chain(error));
+                let text = format!("cannot reconcile the nftables rules: {}", Chain(error));
                 self.warned.warn(*key, text.clone());
                 let applied = match failed {
                     // The kernel keeps what it has, whether nft can show it or not.

@@ -253,7 +253,12 @@ impl NetworkImport {
         match passed {
             Ok(Passed::NotReady) => Action::AwaitChange,
             Ok(Passed::Unfinished(add, remove)) => {
-                tracing::info!(network, add, remove, "imported routes, more to come");
+                tracing::info!(
+                    network,
+                    add,
+                    remove,
+                    "imported a batch of routes, more are pending"
+                );
                 Action::Done
             }
             Ok(Passed::Agreed {
@@ -266,7 +271,7 @@ impl NetworkImport {
                         network,
                         add,
                         remove,
-                        "somebody else changed imported routes, repaired them"
+                        "imported routes were changed externally, repaired them"
                     );
                 }
                 self.log(name, (add, remove));
@@ -283,7 +288,7 @@ impl NetworkImport {
             Err(error) => {
                 self.count_retry(cause(&error));
                 let text = format!(
-                    "import of network {name}: pass failed, trying again: {}",
+                    "route import for network {name} failed, retrying: {}",
                     Chain(&error)
                 );
                 warned.warn(name.clone(), text);
@@ -353,7 +358,13 @@ impl NetworkImport {
                 }
                 Some(steered) => {
                     let subnets = steered.len();
-                    tracing::info!(network, add, remove, subnets, "steered past the tunnels");
+                    tracing::info!(
+                        network,
+                        add,
+                        remove,
+                        subnets,
+                        "steered subnets to the underlay"
+                    );
                 }
             }
             self.logged = Some(Instant::now());

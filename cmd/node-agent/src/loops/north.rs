@@ -34,11 +34,11 @@ use crate::world::{FactsChanged, Planned};
 enum PassError {
     #[error("cannot read rows")]
     Access(#[from] ovsdb::AccessError),
-    #[error("cannot make a transaction")]
+    #[error("cannot build a transaction")]
     Encode(#[from] ovn::EncodeError),
     #[error(transparent)]
     Transact(#[from] TransactionFailed),
-    #[error("the database is not in step")]
+    #[error("the database is not synced")]
     NoReplica,
     /// Somebody else's fault.
     #[error("{0}")]
@@ -321,7 +321,7 @@ impl NorthReconciler {
                 create,
                 update,
                 delete,
-                "somebody else changed the topology's rows, repairing them"
+                "topology rows were changed externally, repairing them"
             );
         } else {
             tracing::info!(owner, create, update, delete, "writing the topology");
@@ -341,7 +341,7 @@ impl NorthReconciler {
             let key = nb::CT_INV_MATCH;
             tracing::warn!(
                 value,
-                "NB_Global options:{key} is somebody else's and stays; with local gateway mode and advertised networks false is wanted, or packets that come back by another way may be dropped"
+                "NB_Global options:{key} was set externally and is left unchanged; set it to false for local gateway mode with advertised networks, or asymmetrically routed replies may be dropped"
             );
         }
         self.in_the_way = in_the_way;
@@ -400,13 +400,13 @@ impl NorthReconciler {
         let is_built = |key: &nb::RowKey| matches!(key.table, Table::Router | Table::Switch);
         if self.sight.is_some() && north.of(owner).keys().any(is_built) {
             return Err(PassError::Blocked(format!(
-                "{owner} has routers or switches that noverlay built ([ovn] topology = build): beside OVN-Kubernetes nothing of it is touched"
+                "{owner} has routers or switches that noverlay created in build mode ([ovn] topology = build); adopt mode leaves them unchanged"
             )));
         }
         let elsewhere = ovn::north::bound_elsewhere(north.of(owner), planned.chassis.as_deref());
         match elsewhere {
             Some(router) => Err(PassError::Blocked(format!(
-                "{owner} is not declared any more, and its Logical_Router {router} is bound to another chassis: another node's agent writes to this Northbound database, and each node needs one of its own ([ovnnorth] address); if that node is no more, remove the router"
+                "{owner} is no longer declared, but its Logical_Router {router} is bound to another chassis: another node's agent writes to this Northbound database, and each node needs its own ([ovnnorth] address); if that node no longer exists, remove the router"
             ))),
             None => Ok(Rows::new()),
         }
@@ -521,7 +521,7 @@ impl Reconciler for NorthReconciler {
             }
             Err(error) => {
                 let text = format!(
-                    "topology of {owner}: pass failed, trying again: {}",
+                    "cannot reconcile the topology of {owner}, retrying: {}",
                     Chain(&error)
                 );
                 self.warned.warn(owner.clone(), text);

@@ -24,13 +24,13 @@ use crate::world::Planned;
 /// Why a pass failed; the world's fault, tried again.
 #[derive(Debug, thiserror::Error)]
 enum PassError {
-    #[error("cannot make a transaction")]
+    #[error("cannot build a transaction")]
     Encode(#[from] ovn::EncodeError),
     #[error(transparent)]
     Transact(#[from] TransactionFailed),
-    #[error("cannot write the kernel's side")]
+    #[error("cannot configure the kernel")]
     Kernel(#[from] write::WriteError),
-    #[error("the conf database is not in step")]
+    #[error("the Open vSwitch database is not synced")]
     NoReplica,
 }
 
@@ -101,11 +101,13 @@ impl PortReconciler {
         self.kept.retain(|key| written.kept.contains(key));
         for key in &written.kept {
             if self.kept.insert(key.clone()) {
-                tracing::warn!("{key}: somebody else's route stands in its place and stays");
+                tracing::warn!(
+                    "{key}: a third-party route conflicts with it and is left unchanged"
+                );
             }
         }
         for change in written.done {
-            tracing::info!(change, "changed the kernel");
+            tracing::info!(change, "updated the kernel configuration");
         }
         let mut refused = false;
         for error in &written.failed {
@@ -173,7 +175,7 @@ impl Reconciler for PortReconciler {
                 }
             }
             Err(error) => {
-                let text = format!("{key:?} pass failed, trying again: {}", Chain(&error));
+                let text = format!("{key:?} reconcile failed, retrying: {}", Chain(&error));
                 self.warned.warn(key.clone(), text);
                 (Outcome::Failed, Action::Requeue)
             }

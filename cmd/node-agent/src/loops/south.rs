@@ -26,7 +26,7 @@ enum PassError {
     Access(#[from] ovsdb::AccessError),
     #[error(transparent)]
     Transact(#[from] TransactionFailed),
-    #[error("the database is not in step")]
+    #[error("the database is not synced")]
     NoReplica,
 }
 
@@ -85,7 +85,7 @@ impl SouthReconciler {
             bound,
             ..
         } = counts;
-        tracing::info!(made, deleted, bound, "writing the chassis of other nodes");
+        tracing::info!(made, deleted, bound, "writing remote chassis");
         transact("south", &self.south, &transaction, &self.transactions).await?;
         Ok(Action::Done)
     }
@@ -115,7 +115,7 @@ impl Reconciler for SouthReconciler {
             }
             Err(error) => {
                 let text = format!(
-                    "chassis of other nodes: pass failed, trying again: {}",
+                    "cannot reconcile remote chassis, retrying: {}",
                     Chain(&error)
                 );
                 self.warned.warn(*key, text);

@@ -51,13 +51,11 @@ impl SteeringReconciler {
     ) -> Result<Option<String>, SteeringError> {
         let steered = steering::apply(wanted, is_all).await?;
         for change in &steered.done {
-            tracing::info!(change, "changed the kernel");
+            tracing::info!(change, "updated the kernel configuration");
         }
         let stood = self.stood.replace(wanted.clone());
         if stood.as_ref() == Some(wanted) && !steered.done.is_empty() {
-            tracing::warn!(
-                "somebody else changed rules or routes beside OVN-Kubernetes, repaired them"
-            );
+            tracing::warn!("noverlay's ip rules or routes were changed externally, repaired them");
         }
         Ok(rules_in_use(&steered).filter(|_| *wanted != Entries::default()))
     }
@@ -89,7 +87,7 @@ impl Reconciler for SteeringReconciler {
                 (Applied::Broken(in_the_way), Action::AwaitChange)
             }
             Err(error) => {
-                let text = format!("cannot look after rules and routes: {}", Chain(&error));
+                let text = format!("cannot reconcile ip rules and routes: {}", Chain(&error));
                 self.warned.warn((), text.clone());
                 (Applied::Broken(text), Action::Requeue)
             }

@@ -38,14 +38,14 @@ impl PathMetrics {
         let peers = IntGaugeVec::new(
             Opts::new(
                 "noverlay_path_mtu_peers",
-                "Addresses of other nodes that pods' packets are sent to, by whether the largest pass (wide, narrow, unanswered, filtered, unknown)",
+                "Probed addresses of other nodes by path MTU state (wide: sufficient, narrow: too small, unanswered, filtered, unknown)",
             ),
             &["state"],
         )?;
         let bytes = IntGaugeVec::new(
             Opts::new(
                 "noverlay_path_mtu_bytes",
-                "The largest IP packet that passes to another node, where that is less than pods send; absent otherwise",
+                "Path MTU in bytes to another node, if it is smaller than the network needs; otherwise absent",
             ),
             &["peer", "family"],
         )?;

@@ -31,7 +31,7 @@ async fn answer<T>(
     call: impl Future<Output = Result<T, kube::Error>>,
 ) -> anyhow::Result<T> {
     let answer = tokio::time::timeout(kube_edge::client::CALL_DEADLINE, call).await;
-    let answer = answer.with_context(|| format!("cannot read {what}: no answer"))?;
+    let answer = answer.with_context(|| format!("cannot read {what}: timed out"))?;
     answer.with_context(|| format!("cannot read {what}"))
 }
 
@@ -148,7 +148,7 @@ pub(super) fn running(kubeconfig: Option<&Path>, node: &str) -> anyhow::Result<S
     wait(kubeconfig, async |client| {
         let state: Option<FRRNodeState> = get(&Api::all(client), "frrnodestate", node).await?;
         let state = state.with_context(|| {
-            format!("there is no FRRNodeState {node}: nobody reports what FRR on the node runs; name a file with --against")
+            format!("FRRNodeState {node} does not exist, so the node's running FRR configuration is unknown; use --against to compare with a file")
         })?;
         let running = state.status.and_then(|status| status.running_config);
         running

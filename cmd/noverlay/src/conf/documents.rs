@@ -73,7 +73,7 @@ impl Documents {
         }
         let text = |key: &str| document.get(key).and_then(Value::as_str);
         let Some(kind) = text("kind") else {
-            bail!("{place} is no object: it has no kind");
+            bail!("{place} is not a Kubernetes object: it has no kind");
         };
         let version = text("apiVersion").unwrap_or_default();
         match kind {
@@ -93,12 +93,12 @@ impl Documents {
             }
             "FRRConfiguration" if version.split('/').next() == Some(FRR_GROUP) => {
                 if version != FRR_VERSION {
-                    bail!("{place}: apiVersion {version:?} is not known; allowed is {FRR_VERSION}");
+                    bail!("{place}: unknown apiVersion {version:?}; use {FRR_VERSION}");
                 }
                 self.configuration(place, document, namespace)
             }
             "FRRConfiguration" if version.is_empty() => {
-                bail!("{place}: FRRConfiguration without apiVersion; allowed is {FRR_VERSION}")
+                bail!("{place}: FRRConfiguration without apiVersion; use {FRR_VERSION}")
             }
             "Node" if version == "v1" => {
                 let node = api::decode_node(&typed::<KubeNode>(place, kind, document)?);
@@ -106,7 +106,7 @@ impl Documents {
                     bail!("{place}: Node without metadata.name");
                 }
                 match self.nodes.insert(node.name.clone(), node) {
-                    Some(twice) => bail!("{place}: Node {} is there twice", twice.name),
+                    Some(twice) => bail!("{place}: duplicate Node {}", twice.name),
                     None => Ok(()),
                 }
             }
@@ -115,7 +115,7 @@ impl Documents {
                 let secret: Secret = typed(place, kind, document)?;
                 let password = api::decode_secret(&secret);
                 match self.secrets.insert(key.clone(), password) {
-                    Some(_) => bail!("{place}: Secret {key} is there twice"),
+                    Some(_) => bail!("{place}: duplicate Secret {key}"),
                     None => Ok(()),
                 }
             }
@@ -131,14 +131,15 @@ impl Documents {
     ) -> anyhow::Result<()> {
         let key = self.key(place, "FRRConfiguration", document, namespace)?;
         let object = api::read_source(document).map_err(anyhow::Error::msg);
-        let mut object = object.with_context(|| format!("{place} is no FRRConfiguration"))?;
+        let mut object =
+            object.with_context(|| format!("{place} is not a valid FRRConfiguration"))?;
         object.metadata.namespace = Some(key.namespace.clone());
         let subject = format!("FRRConfiguration/{key}");
         let warnings = api::warnings(&subject, document, &object);
         self.warnings.insert(key.clone(), warnings);
         match self.add(key.clone(), Ok(object)) {
             true => Ok(()),
-            false => bail!("{place}: FRRConfiguration {key} is there twice"),
+            false => bail!("{place}: duplicate FRRConfiguration {key}"),
         }
     }
 
@@ -180,7 +181,7 @@ impl Documents {
 }
 
 fn typed<T: DeserializeOwned>(place: &str, kind: &str, document: &Value) -> anyhow::Result<T> {
-    T::deserialize(document).with_context(|| format!("{place} is no {kind}"))
+    T::deserialize(document).with_context(|| format!("{place} is not a valid {kind}"))
 }
 
 /// The documents of a text. JSON is read by its own reader, which has no limit on size.

@@ -99,7 +99,7 @@ pub(crate) fn forecast(documents: &Documents, asked: &Asked) -> Forecast {
     };
     if selected.objects.is_empty() && out.is_well() {
         out.notes.push(format!(
-            "no FRRConfiguration of namespace {} selects node {}",
+            "no FRRConfiguration in namespace {} selects node {}",
             asked.namespace, asked.node
         ));
     }
@@ -134,26 +134,26 @@ fn notes(documents: &Documents, asked: &Asked) -> Vec<String> {
     let mut out = Vec::new();
     for name in &documents.homeless {
         out.push(format!(
-            "{name} names no namespace; taken as one of {}",
+            "{name} has no namespace; assuming {}",
             asked.namespace
         ));
     }
     for key in documents.sources.keys() {
         if key.namespace != asked.namespace {
             out.push(format!(
-                "FRRConfiguration/{key} is without effect: only namespace {} is read",
+                "FRRConfiguration/{key} is ignored: only namespace {} is read",
                 asked.namespace
             ));
         }
     }
     if !documents.nodes.contains_key(&asked.node) {
         out.push(format!(
-            "there is no Node {} among the objects: its own addresses are not known, so a neighbor that is the node itself is not found",
+            "Node {} is not in the input: its addresses are unknown, so a neighbor that is the node itself cannot be detected",
             asked.node
         ));
     } else if !asked.labels.is_empty() {
         out.push(format!(
-            "--labels is without effect: the labels are those of the Node {}",
+            "--labels is ignored: using the labels of Node {}",
             asked.node
         ));
     }

@@ -61,12 +61,12 @@ fn labels_decide_which_objects_count_and_a_node_object_gives_them() {
     assert!(
         without
             .messages()
-            .contains("no FRRConfiguration of namespace frr-k8s-system selects node n1")
+            .contains("no FRRConfiguration in namespace frr-k8s-system selects node n1")
     );
     let node = "---\napiVersion: v1\nkind: Node\nmetadata: {name: n1, labels: {rack: r1, kubernetes.io/hostname: host1}}\nstatus: {addresses: [{type: InternalIP, address: 172.30.0.2}]}\n";
     let with = forecast_of(&format!("{text}{node}"), &["rack=r2"]);
     assert!(with.text.as_deref().unwrap().contains("hostname host1\n"));
-    assert!(with.messages().contains("--labels is without effect"));
+    assert!(with.messages().contains("--labels is ignored"));
     // Its address is the neighbor's.
     assert_eq!(with.lints[0].reason, "SelfNeighbor");
     assert_eq!(neighbors(&with), 0);
@@ -97,13 +97,15 @@ fn objects_of_other_namespaces_are_named_and_change_nothing() {
     let seen = forecast_of(&elsewhere, &["rack=r1"]);
     assert_eq!(neighbors(&seen), 0);
     assert!(seen.is_well());
-    assert!(seen.messages().contains("FRRConfiguration/metallb-system/c1 is without effect: only namespace frr-k8s-system is read"));
+    assert!(seen.messages().contains(
+        "FRRConfiguration/metallb-system/c1 is ignored: only namespace frr-k8s-system is read"
+    ));
     let homeless = OBJECT.replace(", namespace: frr-k8s-system", "");
     let seen = forecast_of(&format!("{homeless}---\n{SECRET}"), &["rack=r1"]);
     assert_eq!(neighbors(&seen), 1);
     assert!(
         seen.messages()
-            .contains("FRRConfiguration/c1 names no namespace; taken as one of frr-k8s-system")
+            .contains("FRRConfiguration/c1 has no namespace; assuming frr-k8s-system")
     );
 }
 
@@ -175,18 +177,21 @@ fn what_cannot_be_read_names_file_and_document() {
     let rows = [
         ("a: [", "in.yaml is not YAML"),
         ("{\"a\": ", "in.yaml is not JSON"),
-        ("just words", "document 1 is no object: it has no kind"),
+        (
+            "just words",
+            "document 1 is not a Kubernetes object: it has no kind",
+        ),
         (
             "kind: FRRConfiguration\nmetadata: {name: a}\n",
             "without apiVersion",
         ),
         (
             "apiVersion: frrk8s.metallb.io/v1\nkind: FRRConfiguration\nmetadata: {name: a}\n",
-            "apiVersion \"frrk8s.metallb.io/v1\" is not known",
+            "unknown apiVersion \"frrk8s.metallb.io/v1\"",
         ),
         (
             "apiVersion: frrk8s.metallb.io/v1beta1\nkind: FRRConfiguration\nmetadata: {name: a}\nspec: {bgp: {routers: 5}}\n",
-            "in.yaml, document 1 is no FRRConfiguration",
+            "in.yaml, document 1 is not a valid FRRConfiguration",
         ),
         (
             "apiVersion: frrk8s.metallb.io/v1beta1\nkind: FRRConfiguration\nmetadata: {}\nspec: {}\n",
@@ -202,7 +207,7 @@ fn what_cannot_be_read_names_file_and_document() {
         read(&twice)
             .unwrap_err()
             .to_string()
-            .contains("frr-k8s-system/c1 is there twice")
+            .contains("duplicate FRRConfiguration frr-k8s-system/c1")
     );
     for bad in ["x", "=y"] {
         let error = super::labels(&[bad.to_owned()]).unwrap_err().to_string();

@@ -130,7 +130,9 @@ pub(super) fn default_line(
     let message = match (accepted, names.as_slice()) {
         (Some(false), []) => "no RouteAdvertisements advertises it".to_owned(),
         (Some(false), names) => format!("not accepted: {}", names.join(", ")),
-        (None, _) => "what transport it has is in the configuration file (--config)".to_owned(),
+        (None, _) => {
+            "its transport is set in the configuration file; pass --config to show it".to_owned()
+        }
         (Some(true), _) => String::new(),
     };
     NetworkLine {

@@ -87,7 +87,7 @@ impl Report {
         let mut text = format!("\n{networks}\n");
         for n in &self.networks {
             for refused in &n.configuration_refused {
-                text.push_str(&format!("{}: configuration refused: {refused}\n", n.name));
+                text.push_str(&format!("{}: configuration rejected: {refused}\n", n.name));
             }
         }
         text

@@ -174,8 +174,8 @@ fn what_is_in_force_of_the_configuration_is_told_and_what_is_refused_is_not_well
     assert!(!report.is_well());
     let table = rows(&report.table());
     for line in [
-        "default: configuration refused: one",
-        "default: configuration refused: another",
+        "default: configuration rejected: one",
+        "default: configuration rejected: another",
     ] {
         assert!(table.iter().any(|row| row == line), "{table:?}");
     }
@@ -208,10 +208,9 @@ fn what_the_definitions_lack_is_told_a_line_each_and_is_no_fault_of_the_cluster(
         unknown: vec![(version, why)],
     });
     assert!(report.is_well(), "the other spelling does");
-    let line = format!("custom resource definitions lack {field}");
+    let line = format!("the installed CRDs lack {field}");
     assert!(rows(&report.table()).contains(&line));
-    let line =
-        "which fields custom resource definitions of k8s.ovn.org/v1 have is not known: no answer";
+    let line = "cannot check the fields of the k8s.ovn.org/v1 CRDs: no answer";
     assert!(rows(&report.table()).contains(&line.to_owned()));
 }
 
@@ -303,7 +302,7 @@ fn what_is_not_known_is_shown_as_such() {
     });
     let table = report.table();
     assert!(!table.contains("0/0") && table.contains('?'), "{table}");
-    let why = "n1: condition Ready is Unknown (Kubelet stopped posting node status.): what is reported of it may be old\n";
+    let why = "n1: condition Ready is Unknown (Kubelet stopped posting node status.): the node's status may be stale\n";
     assert!(table.contains(why), "{table}");
 }
 
@@ -415,7 +414,7 @@ fn the_default_networks_transport_is_what_the_file_declares_or_that_it_is_manage
             "clusterUserDefinedNetworkSelector": {"networkSelector": {}}}]);
         o.ras[0].spec.network_selectors = serde_json::from_value(of_users).unwrap();
     };
-    let hint = "what transport it has is in the configuration file (--config)";
+    let hint = "its transport is set in the configuration file; pass --config to show it";
     let (of_fabric, of_admin) = (no_overlay(Routing::Managed), no_overlay(Routing::Unmanaged));
     type Change<'a> = &'a dyn Fn(&mut Objects);
     let cases: [(Change, Option<&Transport>, String, bool); 9] = [

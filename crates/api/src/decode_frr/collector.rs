@@ -7,8 +7,7 @@ use model::{Asn, Prefix, Problem};
 use crate::duration;
 
 /// What is said of a text with a control character in it.
-const CONTROL: &str =
-    "the text contains a control character (a line break, a tab, ...); none is allowed";
+const CONTROL: &str = "the text must not contain control characters such as line breaks or tabs";
 
 /// Collects problems of one object, each with the field's path.
 pub(super) struct Collector {

@@ -135,7 +135,7 @@ pub(super) fn range(
     {
         c.add(
             path,
-            format!("ge {ge} of prefix {prefix} is more than le {le}"),
+            format!("ge {ge} of prefix {prefix} is greater than le {le}"),
         );
         return None;
     }

@@ -118,11 +118,11 @@ fn timers(
     match (&n.hold_time, &n.keepalive_time) {
         (Some(t), None) => c.add(
             &format!("{path}.holdTime"),
-            format!("holdTime {t:?} is set without keepaliveTime; both or neither"),
+            format!("holdTime {t:?} is set without keepaliveTime; set both or neither"),
         ),
         (None, Some(t)) => c.add(
             &format!("{path}.keepaliveTime"),
-            format!("keepaliveTime {t:?} is set without holdTime; both or neither"),
+            format!("keepaliveTime {t:?} is set without holdTime; set both or neither"),
         ),
         (None, None) | (Some(_), Some(_)) => {}
     }

@@ -91,7 +91,7 @@ fn every_field_that_cannot_be_honoured_is_named_and_all_are_reported_at_once() {
         "neighbors[9].port: -1",
         "neighbors[10].password",
         "ge 8 of prefix 10.0.0.0/16 is out of range",
-        "ge 24 of prefix 10.0.0.0/16 is more than le 20",
+        "ge 24 of prefix 10.0.0.0/16 is greater than le 20",
         "\"70000:1\" is neither",
         "nextHop.ipv4: \"fd00::1\"",
         "neighbors[15].asn: AS number 23456",

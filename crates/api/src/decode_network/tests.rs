@@ -23,11 +23,11 @@ fn a_subnet_that_cannot_be_used_costs_itself_and_the_only_one_the_network() {
     for (cidr, words) in [
         (
             "10.71.0.0/25",
-            "subnets[1].hostSubnet is absent, which is 24; allowed: 26 to 31",
+            "subnets[1].hostSubnet is unset (default 24); allowed: 26 to 31",
         ),
         (
             "fd00:10::/64",
-            "subnets[1].hostSubnet is absent, which is 64; allowed: 65 to 127",
+            "subnets[1].hostSubnet is unset (default 64); allowed: 65 to 127",
         ),
     ] {
         let both = decoded(json!({}), json!([good, {"cidr": cidr}]))
@@ -38,7 +38,7 @@ fn a_subnet_that_cannot_be_used_costs_itself_and_the_only_one_the_network() {
         assert_eq!(both.refused.len(), 1);
         assert!(both.refused[0].contains(words), "{:?}", both.refused);
         let alone = decoded(json!({}), json!([{"cidr": cidr}])).network;
-        assert!(alone.unwrap_err().contains("hostSubnet is absent"));
+        assert!(alone.unwrap_err().contains("hostSubnet is unset"));
     }
 }
 
@@ -245,5 +245,5 @@ fn why_an_attachment_describes_no_network_names_key_and_value() {
     let text = "spec.config: transport is \"evpn\"; allowed: noOverlay, or absent";
     assert_eq!(why(&evpn), ("transport", text.to_owned()));
     let (kind, text) = why("nothing");
-    assert!(kind == "config" && text.starts_with("spec.config: no JSON object: "));
+    assert!(kind == "config" && text.starts_with("spec.config: not a JSON object: "));
 }

@@ -30,13 +30,13 @@ fn lint_timers(router: &RouterConfig, neighbor: &NeighborConfig, problems: &mut 
         };
         if let Some(why) = lost {
             let text = format!(
-                "{why}, so that holdTime {hold}s and keepaliveTime {keepalive}s are both dropped and the session runs with 180s and 60s"
+                "{why}, so holdTime {hold}s and keepaliveTime {keepalive}s are both dropped and the session uses 180s and 60s"
             );
             problems.push(problem(router, neighbor, "TimersDropped", &text));
         }
     }
     if asked.connect == Some(60) {
-        let text = "connectTime 60s is taken for the default and dropped; FRR then uses its own (120s or 30s, by version)";
+        let text = "connectTime 60s is treated as the default and dropped; FRR then uses its own default (120s or 30s, depending on the version)";
         problems.push(problem(router, neighbor, "TimersDropped", text));
     }
 }
@@ -45,7 +45,7 @@ fn lint_timers(router: &RouterConfig, neighbor: &NeighborConfig, problems: &mut 
 fn lint_restart(router: &RouterConfig, neighbor: &NeighborConfig, problems: &mut Vec<Problem>) {
     let session = &neighbor.session;
     if session.graceful_restart && session.bfd_profile.is_none() {
-        let text = "enableGracefulRestart without bfdProfile: the routes of a peer that dies are kept for its restart time (120s by default) on top of the hold time";
+        let text = "enableGracefulRestart without bfdProfile: the routes of a failed peer are kept for its restart time (120s by default) in addition to the hold time";
         problems.push(problem(router, neighbor, "RestartWithoutBfd", text));
     }
 }
@@ -55,7 +55,7 @@ fn lint_families(router: &RouterConfig, neighbor: &NeighborConfig, problems: &mu
     for range in &neighbor.receive.prefixes {
         if !families.has(range.prefix.family()) {
             let text = format!(
-                "toReceive names prefix {}, but the session carries {} only, so that it never matches",
+                "toReceive lists prefix {}, but the session carries only {}, so it never matches",
                 range.prefix,
                 families.as_str()
             );
@@ -73,7 +73,7 @@ pub(super) fn lint_spellings(router: &RouterConfig, problems: &mut Vec<Problem>)
         let first = *known.entry(ip).or_insert(neighbor);
         if first.peer != neighbor.peer {
             let text = format!(
-                "the same peer is also spelled {} by {}; FRR sees one peer and the last filters win. Use {ip} everywhere",
+                "the same peer is written as {} in {}; FRR sees one peer and the last filters win. Use {ip} everywhere",
                 first.peer.as_str(),
                 first
                     .sources

@@ -53,7 +53,7 @@ pub fn bgp_listen_disabled(
             let peer = peers.iter().find(|peer| peer.addresses.contains(&ip));
             if let Some(peer) = peer.filter(|peer| peer.listening == Listening::No) {
                 let text = format!(
-                    "address is node {}'s, and bgpd listens neither there nor on node {} (-p 0), so that the session never comes up; start bgpd without -p 0 on one of them",
+                    "the address belongs to node {}, and bgpd listens neither there nor on node {} (-p 0), so the session never comes up; start bgpd without -p 0 on one of them",
                     peer.node, config.node
                 );
                 out.push(problem(router, neighbor, "BGPListenDisabled", &text));

@@ -89,7 +89,7 @@ fn lint_reflection(config: &NodeConfig, mentions: &[Mention<'_>], problems: &mut
                 subject(&mention.source.source),
                 "ReflectsNothing",
                 format!(
-                    "raw.rawConfig of {} makes neighbor {} a route-reflector-client, but its generated filter {map} lets out this node's own prefixes only; add an entry to route-map {map}",
+                    "raw.rawConfig of {} makes neighbor {} a route-reflector-client, but its generated filter {map} permits only this node's own prefixes; add an entry to route-map {map}",
                     mention.source.source, mention.peer
                 ),
             ));
@@ -138,7 +138,7 @@ fn lint_clashes(config: &NodeConfig, problems: &mut Vec<Problem>) {
     });
     let mut known: BTreeMap<String, (String, String)> = BTreeMap::new();
     for (name, text) in entries(&generated) {
-        known.insert(name, ("the generated text".to_owned(), text));
+        known.insert(name, ("the generated configuration".to_owned(), text));
     }
     for raw in &config.raw {
         let place = format!("raw.rawConfig of {}", raw.source);
@@ -153,7 +153,7 @@ fn lint_clashes(config: &NodeConfig, problems: &mut Vec<Problem>) {
                     subject(&raw.source),
                     "RawClash",
                     format!(
-                        "{place} writes {name}, which {first} has already; FRR makes one of the two without a word. Take another number"
+                        "{place} defines {name}, which {first} already defines; FRR silently merges the two. Use another sequence number"
                     ),
                 ));
             }

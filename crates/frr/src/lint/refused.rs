@@ -58,7 +58,7 @@ fn lint_profiles(config: &NodeConfig, problems: &mut Vec<Problem>) {
             first.map(subject).unwrap_or_default(),
             "WhiteSpace",
             format!(
-                "bfdProfiles[{name}] of {}: the name contains white space; FRR refuses the whole file",
+                "bfdProfiles[{name}] of {}: the name contains white space; FRR rejects the entire configuration",
                 all.join(", ")
             ),
         ));
@@ -72,7 +72,7 @@ fn lint_router(router: &RouterConfig, problems: &mut Vec<Problem>) {
             router.sources.first().map(subject).unwrap_or_default(),
             reason,
             format!(
-                "routers[vrf {}] of {}: {text}; FRR refuses the whole file",
+                "routers[vrf {}] of {}: {text}; FRR rejects the entire configuration",
                 vrf_name(&router.vrf),
                 sources.join(", ")
             ),
@@ -94,7 +94,7 @@ fn lint_router(router: &RouterConfig, problems: &mut Vec<Problem>) {
         say("WhiteSpace", text);
     }
     if router.imports.contains("") {
-        let text = "imports has an entry without a VRF (the default one is called default)";
+        let text = "imports has an entry without a VRF (use default for the default VRF)";
         say("ImportEmpty", text.to_owned());
     }
 }
@@ -111,7 +111,7 @@ fn lint_ranges(router: &RouterConfig, neighbor: &NeighborConfig, problems: &mut 
                 Family::V6 => "IPv6",
             };
             let text = format!(
-                "toReceive prefix {} has {field} {value}; {family} allows at most {longest}, and FRR refuses the whole file",
+                "toReceive prefix {} has {field} {value}; {family} allows at most {longest}, and FRR rejects the entire configuration",
                 range.prefix
             );
             problems.push(problem(router, neighbor, "PrefixLength", &text));
@@ -122,12 +122,12 @@ fn lint_ranges(router: &RouterConfig, neighbor: &NeighborConfig, problems: &mut 
 fn lint_password(router: &RouterConfig, neighbor: &NeighborConfig, problems: &mut Vec<Problem>) {
     let password = neighbor.session.password.as_deref().unwrap_or_default();
     if password.contains(char::is_whitespace) {
-        let text = "the password contains white space; FRR refuses the whole file";
+        let text = "the password contains white space; FRR rejects the entire configuration";
         problems.push(problem(router, neighbor, "PasswordWhitespace", text));
     }
     if password.len() > LONGEST_PASSWORD {
         let text = format!(
-            "the password has {} bytes; FRR takes at most {LONGEST_PASSWORD}, and the session is lost",
+            "the password has {} bytes; FRR accepts at most {LONGEST_PASSWORD}, so the session goes down",
             password.len()
         );
         problems.push(problem(router, neighbor, "PasswordLength", &text));
@@ -144,7 +144,9 @@ fn lint_words(router: &RouterConfig, neighbor: &NeighborConfig, problems: &mut V
     ];
     for (field, word) in words {
         if let Some(word) = word.filter(|word| has_space(word)) {
-            let text = format!("{field} {word:?} contains white space; FRR refuses the whole file");
+            let text = format!(
+                "{field} {word:?} contains white space; FRR rejects the entire configuration"
+            );
             problems.push(problem(router, neighbor, "WhiteSpace", &text));
         }
     }

@@ -263,7 +263,7 @@ fn each_value_that_frr_refuses_or_that_never_works_is_reported_with_object_and_f
         (
             neighbor(|n| n.session.password = Some("x".repeat(81))),
             "PasswordLength",
-            "neighbors[172.31.9.2] of frr-k8s-system/c1: the password has 81 bytes; FRR takes at most 80",
+            "neighbors[172.31.9.2] of frr-k8s-system/c1: the password has 81 bytes; FRR accepts at most 80",
             true,
         ),
         (
@@ -287,7 +287,7 @@ fn each_value_that_frr_refuses_or_that_never_works_is_reported_with_object_and_f
                 }];
             }),
             "ReceiveFamily",
-            "toReceive names prefix fd00::/48, but the session carries ipv4 only",
+            "toReceive lists prefix fd00::/48, but the session carries only ipv4",
             false,
         ),
         (
@@ -383,7 +383,7 @@ fn entries_that_raw_text_writes_a_second_time_are_reported() {
         (
             "route-map 172.31.9.2-in permit 3\n set weight 5\n",
             "",
-            Some("route-map 172.31.9.2-in 3, which the generated text"),
+            Some("route-map 172.31.9.2-in 3, which the generated configuration"),
         ),
         (
             "route-map mine permit 10\n set weight 5\n",
@@ -481,7 +481,7 @@ fn a_session_that_neither_end_accepts_is_reported_and_what_is_not_known_is_not()
             assert_eq!(problem.reason, "BGPListenDisabled");
             assert_eq!(problem.subject, "FRRConfiguration/frr-k8s-system/c1");
             assert!(problem.message.contains(&format!(
-                "neighbors[{peer}] of frr-k8s-system/c1: address is node "
+                "neighbors[{peer}] of frr-k8s-system/c1: the address belongs to node "
             )));
         }
     }

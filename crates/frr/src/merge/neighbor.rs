@@ -13,7 +13,8 @@ use model::problem::Problem;
 use super::conflict;
 use crate::config::{AskedTimers, Families, Incoming, NeighborConfig, Outgoing, subject, vrf_name};
 
-const SAME: &str = "every object that touches a neighbor on a node has to give the same value";
+const SAME: &str =
+    "all FRRConfigurations that configure a neighbor on a node must use the same value";
 
 /// A neighbor as one object has it.
 pub(super) struct Part<'a> {
@@ -83,7 +84,7 @@ fn compare_session(place: &str, part: &Part<'_>, first: &Part<'_>, problems: &mu
     if known && part.session.password != first.session.password {
         // The text itself must not get into a condition or a log.
         let word = |session: &Session| match session.password {
-            Some(_) => "a password of its own",
+            Some(_) => "an inline password",
             None => "absent",
         };
         problems.push(conflict(
@@ -146,7 +147,7 @@ fn note_graceful_restart(place: &str, part: &Part<'_>, first: &Part<'_>, notes: 
             &format!("{place}.enableGracefulRestart"),
             (part.key, &part.session.graceful_restart.to_string()),
             (first.key, &first.session.graceful_restart.to_string()),
-            "it is on here, with frr-k8s it is a matter of chance",
+            "frr-agent enables it, but with frr-k8s the result is unpredictable",
         ));
     }
 }
@@ -170,7 +171,7 @@ fn note_all_of_nothing(
                 subject(part.key),
                 "AllOfNothing",
                 format!(
-                    "{place}.toAdvertise.allowed.mode is all in {}, which has no prefixes that the session carries; {prefix} of {owner} is not advertised to this neighbor. Mode all means the prefixes of its own object",
+                    "{place}.toAdvertise.allowed.mode is all in {}, which has no prefixes that the session carries; {prefix} of {owner} is not advertised to this neighbor. Mode all covers only the prefixes of the same FRRConfiguration",
                     part.key
                 ),
             ));
@@ -192,7 +193,7 @@ fn unite_bfd(place: &str, parts: &[Part<'_>], problems: &mut Vec<Problem>) -> Op
                 &format!("{place}.bfdProfile"),
                 (part.key, name),
                 (key, known),
-                "a neighbor has one BFD profile",
+                "a neighbor can have only one BFD profile",
             ));
         }
     }
@@ -222,7 +223,7 @@ fn unite_outgoing(place: &str, parts: &[Part<'_>], problems: &mut Vec<Problem>) 
                         &format!("{place}.toAdvertise.withLocalPref of prefix {prefix}"),
                         (part.key, &value.to_string()),
                         (key, &known.to_string()),
-                        "a prefix has one local preference",
+                        "a prefix can have only one local preference",
                     ));
                 }
             }
@@ -261,7 +262,7 @@ fn next_hop<'a, A: Copy + PartialEq + std::fmt::Display>(
                 &format!("{place}.toAdvertise.nextHop"),
                 (key, &hop.to_string()),
                 (first, &known.to_string()),
-                "a neighbor has one next hop for each family",
+                "a neighbor can have only one next hop per address family",
             ));
         }
     }

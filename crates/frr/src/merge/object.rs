@@ -53,7 +53,7 @@ impl<'a> Scope<'a> {
                     subject(&object.key),
                     "ImportUndefined",
                     format!(
-                        "routers[vrf {}].imports names VRF {import}, but {} has no router of that VRF",
+                        "routers[vrf {}].imports names VRF {import}, but {} has no router for that VRF",
                         vrf_name(&router.vrf),
                         object.key
                     ),
@@ -113,13 +113,13 @@ impl<'a> Scope<'a> {
         let session = &neighbor.session;
         if session.local_as == Some(self.router.asn) {
             let text = format!(
-                "localASN {} is the router's own asn; it has to be another number or absent",
+                "localASN {} equals the router's asn; use another number or remove it",
                 self.router.asn
             );
             problems.push(self.problem(neighbor, "LocalAsn", &text));
         }
         if session.hold_time.is_some() != session.keepalive_time.is_some() {
-            let text = "holdTime and keepaliveTime are set together or not at all";
+            let text = "holdTime and keepaliveTime must be set together";
             problems.push(self.problem(neighbor, "TimersIncomplete", text));
         }
         if let Some(name) = session.bfd_profile.as_deref()
@@ -177,7 +177,7 @@ impl<'a> Scope<'a> {
                 problems,
             );
             if out.local_prefs.insert(*value, chosen).is_some() {
-                let text = format!("{what} is there twice; one entry takes all its prefixes");
+                let text = format!("{what} is listed twice; put all its prefixes in one entry");
                 problems.push(self.problem(neighbor, "ListedTwice", &text));
             }
         }
@@ -185,7 +185,7 @@ impl<'a> Scope<'a> {
             let what = format!("withCommunity {community}");
             let Some(name) = canonical_community(community) else {
                 let text = format!(
-                    "{what} is no community; allowed is a:b (16 bits each) or large:a:b:c (32 bits each)"
+                    "{what} is not a valid community; use a:b (16 bits each) or large:a:b:c (32 bits each)"
                 );
                 problems.push(self.problem(neighbor, "CommunityInvalid", &text));
                 continue;
@@ -198,7 +198,7 @@ impl<'a> Scope<'a> {
                 problems,
             );
             if out.communities.insert(name, chosen).is_some() {
-                let text = format!("{what} is there twice; one entry takes all its prefixes");
+                let text = format!("{what} is listed twice; put all its prefixes in one entry");
                 problems.push(self.problem(neighbor, "ListedTwice", &text));
             }
         }
@@ -280,7 +280,8 @@ impl<'a> Scope<'a> {
                 IpAddr::V6(ip) => out.next_hop_v6.replace(*ip).map(IpAddr::V6),
             };
             if let Some(other) = replaced.filter(|other| other != hop) {
-                let text = format!("nextHop is {other} and {hop}; one for each family is allowed");
+                let text =
+                    format!("nextHop is {other} and {hop}; only one per address family is allowed");
                 problems.push(self.problem(neighbor, "NextHopConflict", &text));
             }
         }

@@ -79,12 +79,12 @@ fn a_session_field_that_differs_between_two_objects_is_refused_with_both_values(
         (
             "password",
             |n| n.session.password = Some("hush".to_owned()),
-            "password is a password of its own in frr-k8s-system/c2 and absent in",
+            "password is an inline password in frr-k8s-system/c2 and absent in",
         ),
         (
             "passwordSecret",
             |n| n.session.password_secret = Some("peering".to_owned()),
-            "password is a password of its own in frr-k8s-system/c2 and absent in",
+            "password is an inline password in frr-k8s-system/c2 and absent in",
         ),
         (
             "ebgpMultiHop",
@@ -209,9 +209,9 @@ fn bfd_profiles_of_one_name_have_to_be_equal() {
     let equal = merged(&[with("c1", vec![fast()]), with("c2", vec![fast()])]).unwrap();
     assert_eq!(equal.bfd_profiles, [fast()]);
     let problems = refused(&[with("c1", vec![fast()]), with("c2", vec![slow])]);
-    assert!(problems[0].contains("bfdProfiles[fast] has other values in frr-k8s-system/c2 (receiveInterval 900) than in frr-k8s-system/c1 (receiveInterval 100)"));
+    assert!(problems[0].contains("bfdProfiles[fast] has different values in frr-k8s-system/c2 (receiveInterval 900) and in frr-k8s-system/c1 (receiveInterval 100)"));
     let problems = refused(&[with("c1", vec![fast(), fast()])]);
-    assert!(problems[0].contains("bfdProfiles[fast] is there twice in frr-k8s-system/c1"));
+    assert!(problems[0].contains("bfdProfiles[fast] is defined twice in frr-k8s-system/c1"));
 }
 
 #[test]
@@ -315,12 +315,12 @@ fn an_object_has_to_stand_for_itself() {
         (
             "local AS",
             |n| n.session.local_as = Some(mk_asn(64512)),
-            "localASN 64512 is the router's own asn",
+            "localASN 64512 equals the router's asn",
         ),
         (
             "timers",
             |n| n.session.hold_time = Some(9),
-            "holdTime and keepaliveTime are set together",
+            "holdTime and keepaliveTime must be set together",
         ),
         (
             "secret",
@@ -340,7 +340,7 @@ fn an_object_has_to_stand_for_itself() {
         (
             "community text",
             |n| n.advertise.communities = vec![("70000:2".to_owned(), Vec::new())],
-            "withCommunity 70000:2 is no community",
+            "withCommunity 70000:2 is not a valid community",
         ),
         (
             "community twice",
@@ -350,7 +350,7 @@ fn an_object_has_to_stand_for_itself() {
                     ("01:2".to_owned(), Vec::new()),
                 ]
             },
-            "withCommunity 01:2 is there twice",
+            "withCommunity 01:2 is listed twice",
         ),
     ];
     for (what, change, wanted) in rows {

@@ -105,7 +105,11 @@ impl Health {
 
     pub(super) fn tells_refusal(&self, error: &watcher::Error) {
         let (what, code) = (&self.what, refusal(error));
-        tracing::info!(what, code, "not served or not shown, asking again");
+        tracing::info!(
+            what,
+            code,
+            "the kind is not served or access is denied, retrying"
+        );
     }
 
     pub(super) fn works(&mut self) {
@@ -117,7 +121,7 @@ impl Health {
         self.failing.send_if_modified(std::mem::take);
         self.count.set(false);
         if std::mem::take(&mut self.broken) {
-            tracing::info!(what = self.what, "watch works again");
+            tracing::info!(what = self.what, "watch recovered");
         }
     }
 }

@@ -125,7 +125,7 @@ impl Named {
                 let subject = format!("{}/{name}", Table::Router.name());
                 let row = router.row;
                 let message = format!(
-                    "Logical_Router {name} ({row}) of the same network is bound to chassis {bound}, {own} to {chassis}: another node's agent writes to this Northbound database, and each node needs one of its own ([ovnnorth] address); if that node is no more, delete its Node"
+                    "Logical_Router {name} ({row}) of the same network is bound to chassis {bound}, {own} to {chassis}: another node's agent writes to this Northbound database, and each node needs its own ([ovnnorth] address); if that node no longer exists, delete its Node"
                 );
                 out.push(Problem::new(subject, OTHER_NODE, message));
             }
@@ -155,7 +155,7 @@ fn describe(table: Table, name: &str, uuid: Uuid, found: Option<&str>, owner: &s
         |found| format!("has external_ids:{OWNER}={found}"),
     );
     format!(
-        "{what} {name} ({uuid}) {bears}, not {owner}: somebody else made or changed it; remove it, or set that id"
+        "{what} {name} ({uuid}) {bears}, not {owner}: it was created or changed externally; remove it, or set that id"
     )
 }
 

@@ -31,7 +31,7 @@ pub struct HostPort {
 /// The text names no endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{text:?} is no OVSDB endpoint: {reason}; allowed are unix:PATH, tcp:HOST:PORT and ssl:HOST:PORT (IPv6 as [ADDRESS])"
+    "{text:?} is not a valid OVSDB endpoint: {reason}; use unix:PATH, tcp:HOST:PORT or ssl:HOST:PORT (IPv6 as [ADDRESS])"
 )]
 pub struct EndpointError {
     text: Box<str>,
@@ -64,7 +64,7 @@ fn decode_host(text: &str) -> Result<HostPort, &'static str> {
     let (host, port) = text.rsplit_once(':').ok_or("it has no port")?;
     let host = match host.strip_prefix('[').map(|rest| rest.strip_suffix(']')) {
         Some(Some(inner)) if inner.parse::<std::net::Ipv6Addr>().is_ok() => inner,
-        Some(_) => return Err("the brackets hold no IPv6 address"),
+        Some(_) => return Err("the brackets do not contain an IPv6 address"),
         None if host.contains(':') => return Err("an IPv6 address needs brackets"),
         None if host.is_empty() || host.contains(char::is_whitespace) => {
             return Err("the host is empty or has spaces");

@@ -71,7 +71,7 @@ pub enum LinkError {
         source: serde_json::Error,
     },
     /// The configuration names a table twice.
-    #[error("table {table} is asked for twice")]
+    #[error("table {table} is requested twice")]
     TableTwice {
         /// The table.
         table: Box<str>,
@@ -95,7 +95,7 @@ pub enum LinkError {
         column: Box<str>,
     },
     /// A notification contradicts the replica.
-    #[error("replica out of step")]
+    #[error("replica out of sync")]
     Cache(#[source] CacheError),
     /// The server gave up our monitor, or its schema changed.
     #[error("schema of the database changed")]
@@ -122,13 +122,13 @@ pub enum TlsError {
         source: tokio_rustls::rustls::pki_types::pem::Error,
     },
     /// Key and certificates do not make a client.
-    #[error("private key and certificates do not fit")]
+    #[error("the private key does not match the certificate")]
     Client(#[source] tokio_rustls::rustls::Error),
     /// The authorities' certificates do not make a verifier.
-    #[error("certificates of the authorities are unusable")]
+    #[error("the CA certificates are unusable")]
     Verifier(#[source] tokio_rustls::rustls::server::VerifierBuilderError),
     /// The host is neither a DNS name nor an address.
-    #[error("{host} is no name for TLS")]
+    #[error("{host} is not a valid TLS server name")]
     Name {
         /// The host.
         host: Box<str>,

@@ -32,7 +32,7 @@ pub(super) fn fill_random(bytes: &mut [u8]) -> Result<(), GetRandomFailed> {
 pub(super) fn connector(files: &TlsFiles) -> Result<TlsConnector, TlsError> {
     let provider = Arc::new(ring::default_provider());
     let mut roots = RootCertStore::empty();
-    for certificate in certificates("certificate of the authorities", &files.ca_certificate)? {
+    for certificate in certificates("CA certificate", &files.ca_certificate)? {
         roots.add(certificate).map_err(TlsError::Client)?;
     }
     let chain = certificates("certificate", &files.certificate)?;

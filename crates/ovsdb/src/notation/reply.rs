@@ -131,7 +131,7 @@ pub enum ReplyError {
         found: usize,
     },
     /// The result of an operation lacks what its kind has.
-    #[error("result {index} does not suit its operation")]
+    #[error("result {index} does not match its operation")]
     Shape {
         /// Which, from 0.
         index: usize,

@@ -150,7 +150,7 @@ pub(super) fn name_left_out(
     }
     if let Some(status) = egress.unlisted {
         let text = format!(
-            "the API server does not list them (status {status}); those that are announced stay"
+            "the API server cannot list them (status {status}); those already advertised are kept"
         );
         left_out.field("EgressIPs", &text);
     }
@@ -168,14 +168,16 @@ pub(super) fn name_left_out(
             let network = &served.network.name;
             left_out.field(
                 &who,
-                &format!("network {network} has no overlay, its egress IPs are not advertised"),
+                &format!(
+                    "network {network} is in no-overlay mode, so its egress IPs are not advertised"
+                ),
             );
         }
         let assigned = world.egress_ips.get(*name).map(|e| &e.assigned);
         for (node, ip) in assigned.into_iter().flatten().filter(|_| !rest.is_empty()) {
             let known = world.nodes.get(node);
             if !known.is_some_and(|n| ra.node_selector.matches(&n.labels)) {
-                left_out.field(&who, &format!("its address {ip} is held by node {node}, which spec.nodeSelector does not select"));
+                left_out.field(&who, &format!("its address {ip} is assigned to node {node}, which spec.nodeSelector does not select"));
             }
         }
     }

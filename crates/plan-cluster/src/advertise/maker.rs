@@ -107,7 +107,7 @@ impl<'a, 'f> Maker<'a, 'f> {
                 }
                 Ok(source) if is_generated(source) || !selector.matches(&source.labels) => {}
                 Ok(source) if key.namespace != *namespace => {
-                    let why = format!("it is without effect: only namespace {namespace} is read");
+                    let why = format!("it is ignored: only namespace {namespace} is read");
                     self.draft.left_out.source(key, &why);
                     elsewhere.push(source);
                 }
@@ -191,7 +191,7 @@ impl<'a, 'f> Maker<'a, 'f> {
         }
         if !any {
             let text = if self.any_unreadable {
-                "none of the selected FRRConfigurations that can be read matches this node"
+                "no valid selected FRRConfiguration matches this node"
             } else {
                 "no selected FRRConfiguration matches this node"
             };
@@ -374,8 +374,9 @@ impl<'a, 'f> Maker<'a, 'f> {
     fn name_unrouted(&mut self) {
         for (name, nodes) in &self.unrouted {
             for node in nodes.iter().filter(|_| self.routed.contains(name)) {
-                let text =
-                    format!("network {name}: no selected FRRConfiguration has a router of its VRF");
+                let text = format!(
+                    "network {name}: no selected FRRConfiguration has a router for its VRF"
+                );
                 self.draft.left_out.node(node, &text);
             }
         }
@@ -427,6 +428,6 @@ pub(super) fn sorted(mut list: Vec<Prefix>) -> Vec<Prefix> {
 /// Why a node's pods of a network are not announced.
 fn unguarded(network: &NetworkName) -> String {
     format!(
-        "network {network}: its pods' packets take OVN-Kubernetes' tunnels on the node, and nothing would keep others from its pods; allowed: a network that is led past them ([default] transport = no-overlay, annotation {NO_OVERLAY}), or a layer-3 one that is advertised into the default VRF with annotation {OUTBOUND_SNAT} = enabled or disabled on this object (then the node's NodeRoutes says what it waits for)"
+        "network {network}: it uses Geneve here, so advertising would expose its pods; see the node's NodeRoutes; allowed: no-overlay ([default] transport, annotation {NO_OVERLAY}), or Layer 3 in the default VRF with annotation {OUTBOUND_SNAT} = enabled or disabled on this object"
     )
 }

@@ -296,7 +296,7 @@ impl<'a> Objects<'a, '_> {
                     Family::V6 => "IPv6",
                 };
                 let text = format!(
-                    "its status has no {family} InternalIP any more; others keep it as a neighbor under {ip}"
+                    "its status no longer has an {family} InternalIP; other nodes keep peering with it at {ip}"
                 );
                 draft.left_out.node(node, &text);
                 addresses.insert(ip);
@@ -320,7 +320,7 @@ impl<'a> Objects<'a, '_> {
         let of_node = (node, &addresses);
         let object = members::peer(self.settings, of_node, of_all, &hosts, &self.received);
         let Some(object) = object else {
-            let text = "it has no InternalIP of a family that the managed networks have, so that nobody has a session with it";
+            let text = "it has no InternalIP in an address family of the managed networks, so no node peers with it";
             draft.left_out.node(node, text);
             return;
         };

@@ -57,7 +57,8 @@ impl<'a> Selection<'a> {
         match (&cudn.network, world.networks.get_key_value(&name)) {
             (Err(why), None) => self.left_out.field(&who, why),
             (Err(why), Some((name, network))) => {
-                let text = format!("{why}; it stays what its NetworkAttachmentDefinitions say");
+                let text =
+                    format!("{why}; its existing NetworkAttachmentDefinitions stay in effect");
                 self.left_out.field(&who, &text);
                 self.networks.insert(name, Served { network });
             }
@@ -293,7 +294,7 @@ fn served_in_shared_mode(mut selection: Selection<'_>) -> Result<Selection<'_>, 
         selection.coming = true;
         selection.left_out.field(
             &format!("network {name}"),
-            "spec.targetVRF auto needs gateway mode local ([gateway] mode), the cluster's is shared",
+            "spec.targetVRF auto requires local gateway mode ([gateway] mode), but the cluster uses shared gateway mode",
         );
     }
     Ok(selection)

@@ -378,10 +378,7 @@ fn beside_ovn_kubernetes_a_node_that_is_not_ready_is_a_member_and_announces_noth
     let surplus: Vec<_> = back.surplus.iter().collect();
     assert_eq!(surplus, keys);
     let said = format!("{:?}", back.conditions);
-    assert!(
-        said.contains("nothing would keep others from its pods"),
-        "{said}"
-    );
+    assert!(said.contains("advertising would expose its pods"), "{said}");
     let mut world = mk_managed();
     // Who builds the topology announces at once.
     world.beside = false;
@@ -436,7 +433,7 @@ fn a_node_whose_status_lacks_a_familys_address_stays_a_neighbor_under_the_one_th
     assert!(objects.surplus.is_empty(), "{:?}", objects.surplus);
     assert_eq!(objects.desired, standing);
     let complete = &plan(&world, &ra).conditions[1];
-    for word in ["n2", "no IPv4 InternalIP any more", "under 172.30.0.2"] {
+    for word in ["n2", "no longer has an IPv4 InternalIP", "at 172.30.0.2"] {
         assert!(complete.message.contains(word), "{complete:?}");
     }
     // The node itself has it no more.
@@ -485,7 +482,7 @@ fn a_node_that_cannot_be_read_is_left_out_by_name_and_keeps_what_it_has() {
         ),
         (
             Box::new(|n: &mut Node| n.internal_ips = vec!["172.30.0.1".parse().unwrap()]),
-            "also node n1's",
+            "also used by node n1",
         ),
     ] {
         let mut world = mk_managed();
@@ -600,7 +597,7 @@ fn a_source_elsewhere_or_a_node_without_source_is_said() {
     assert_eq!(namespaces, ["frr-k8s-system", "other", "other", "other"]);
     let text = &plan.conditions[0].message;
     for needle in [
-        "other/src: it is without effect",
+        "other/src: it is ignored",
         "node n2: no selected FRRConfiguration",
         "node n3",
     ] {
@@ -721,7 +718,7 @@ fn a_node_without_hostname_label_or_with_anothers_is_left_out_and_named() {
         (None, "no label kubernetes.io/hostname"),
         (
             Some("n1"),
-            "label kubernetes.io/hostname = \"n1\" is also node n1's",
+            "label kubernetes.io/hostname = \"n1\" is also used by node n1",
         ),
     ] {
         // Whose id is smaller does not matter where the label is a node's own name.
@@ -778,7 +775,7 @@ fn what_is_asked_for_and_not_done_is_named_in_complete() {
     let text = all(&with_udn);
     for words in [
         "network cluster_udn_lan: spec.network.topology Localnet is not supported",
-        "EgressIP out: network default has no overlay",
+        "EgressIP out: network default is in no-overlay mode",
     ] {
         assert!(text.contains(words), "{text}");
     }
@@ -1095,7 +1092,7 @@ fn egress_ips_that_are_announced_stay_while_nobody_lists_them() {
     assert_eq!(unlisted.surplus, before.surplus);
     assert_eq!(unlisted.desired, before.desired);
     let text = &unlisted.conditions[1].message;
-    let told = "EgressIPs: the API server does not list them (status 403)";
+    let told = "EgressIPs: the API server cannot list them (status 403)";
     assert!(text.contains(told), "{text}");
     // Listed, and there is none; or the kind was taken away with all of them.
     for status in [None, Some(404)] {
@@ -1112,7 +1109,7 @@ fn egress_ips_that_are_announced_stay_while_nobody_lists_them() {
     }
     let conditions = plan(&world, "user").conditions;
     assert!(
-        !format!("{conditions:?}").contains("does not list"),
+        !format!("{conditions:?}").contains("cannot list"),
         "{conditions:?}"
     );
 }

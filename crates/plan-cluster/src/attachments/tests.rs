@@ -353,7 +353,7 @@ fn a_selector_that_cannot_be_read_takes_no_namespace_and_gives_none_back() {
 
 #[test]
 fn a_subnet_that_cannot_be_used_costs_a_new_network_everything_and_a_running_one_nothing() {
-    let refused = "spec.network.layer3.subnets[1].hostSubnet is absent, which is 24".to_owned();
+    let refused = "spec.network.layer3.subnets[1].hostSubnet is unset (default 24)".to_owned();
     let spoil = |world: &mut World| {
         let network = cudn(world, "amber").network.as_mut().unwrap();
         network.refused = vec![refused.clone()];
@@ -402,7 +402,7 @@ fn packets_too_large_refuse_a_new_network_and_are_named_on_a_running_one() {
     assert_eq!(keys(&plan).len(), 3);
     let said = message(&plan, "amber");
     assert!(
-        said.starts_with("True ") && said.contains("mtu 9000 is more than node n1"),
+        said.starts_with("True ") && said.contains("mtu 9000 is too large for node n1"),
         "{said}"
     );
 }
@@ -468,7 +468,7 @@ fn of_two_networks_with_one_id_the_elder_keeps_it_and_the_youngers_objects_stay_
     assert!(plan.surplus.is_empty());
     assert_eq!(
         message(&plan, "amber"),
-        "False NetworkAttachmentDefinitionSyncError: network id 1 of its NetworkAttachmentDefinitions is that of ClusterUserDefinedNetwork cobalt, which is older"
+        "False NetworkAttachmentDefinitionSyncError: network id 1 in its NetworkAttachmentDefinitions is already used by the older ClusterUserDefinedNetwork cobalt"
     );
     assert!(message(&plan, "cobalt").starts_with("True"));
 }
@@ -502,7 +502,7 @@ fn an_object_that_somebody_deletes_is_let_go_and_made_again_and_nobody_else_come
     );
     assert_eq!(
         message(&plan, "amber"),
-        "False NetworkAttachmentDefinitionSyncError: NetworkAttachmentDefinition [shop/amber] is being deleted; it is made again once it is gone"
+        "False NetworkAttachmentDefinitionSyncError: NetworkAttachmentDefinition [shop/amber] is being deleted; it will be re-created afterwards"
     );
     // Also where its network would not have it any more, but its pods still run.
     let mut others = world.clone();

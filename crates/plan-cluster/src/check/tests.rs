@@ -139,7 +139,7 @@ fn assert_conflict(plan: &Plan, words: &[&str], row: &str, loads: bool) {
     let says = if loads {
         "node n1: its FRR configuration would not load"
     } else {
-        "node n1: its FRR configuration does not load, whatever is added to it"
+        "node n1: its FRR configuration does not load, even without the generated objects"
     };
     for word in [&[says], words].concat() {
         assert!(complete.message.contains(word), "{row}: {complete:?}");
@@ -323,7 +323,7 @@ fn every_difference_between_two_objects_that_frr_k8s_refuses_is_named_with_node_
             session(|s| s.password = Some("hush".into())),
             Some(vec![
                 field("password"),
-                "a password of its own".into(),
+                "an inline password".into(),
                 "absent".into(),
             ]),
         ),
@@ -333,7 +333,7 @@ fn every_difference_between_two_objects_that_frr_k8s_refuses_is_named_with_node_
             session(|s| s.password_secret = Some("peering".into())),
             Some(vec![
                 field("password"),
-                "a password of its own".into(),
+                "an inline password".into(),
                 "absent".into(),
             ]),
         ),
@@ -572,7 +572,7 @@ fn an_unreadable_object_stops_the_nodes_that_it_selects_and_one_of_evpn_only_its
     world.unreadable.clear();
     let plan = advertise::plan(&world, RA);
     assert_eq!((plan.desired.len(), plan.keep.len()), (3, 0));
-    let text = "node n2: its FRR configuration does not load, whatever is added to it";
+    let text = "node n2: its FRR configuration does not load, even without the generated objects";
     assert!(plan.conditions[1].message.contains(text));
     let evpn: Change = Box::new(|o: &mut FrrConfiguration| {
         o.routers[0].asn = asn(64_999);
@@ -606,13 +606,13 @@ fn what_is_odd_in_other_peoples_objects_and_costs_nothing_is_named_in_condition_
             same(),
             spelled("172.30.0.1"),
             "SelfNeighbor",
-            &["neighbors[172.30.0.1]", "node n1's own"],
+            &["neighbors[172.30.0.1]", "belongs to node n1 itself"],
         ),
         (
             spelled("fd00::9"),
             spelled("fd00:0::9"),
             "TwoSpellings",
-            &["fd00:0::9", "also spelled"],
+            &["fd00:0::9", "the same peer is written as"],
         ),
         (
             same(),
@@ -848,7 +848,10 @@ fn an_object_of_metallb_that_differs_from_our_session_is_named_and_stays_as_it_i
         ),
         (
             metallb(|s| s.bfd_profile = Some("gone".to_owned())),
-            &["bfdProfile gone is not defined", "does not load, whatever"],
+            &[
+                "bfdProfile gone is not defined",
+                "does not load, even without",
+            ],
         ),
     ];
     for (own, words) in rows {
@@ -857,7 +860,7 @@ fn an_object_of_metallb_that_differs_from_our_session_is_named_and_stays_as_it_i
         add(&mut world, own.clone());
         let conditions = advertise::plan(&world, &ra).conditions;
         let plan = advertise::plan(&world, &fabric::base_name());
-        let count = 4 + 2 * usize::from(words.contains(&"does not load, whatever"));
+        let count = 4 + 2 * usize::from(words.contains(&"does not load, even without"));
         assert_eq!(plan.desired.len(), count, "{words:?} {conditions:?}");
         assert!(!plan.desired.contains_key(&own.key) && !plan.keep.contains(&own.key));
         let text = &conditions[1].message;

@@ -35,7 +35,7 @@ pub(super) fn in_force(world: &World, settings: &FabricSettings) -> (FabricSetti
     };
     let problems = holders.iter().take(NAMED).map(|(key, node)| {
         let text = format!(
-            "as-number {wanted} of the managed BGP fabric is refused, {before} stays in force: FRRConfiguration {key} has a router with AS number {before} on node {node}; delete it or give it {wanted} first"
+            "as-number {wanted} of the managed BGP fabric is rejected and {before} stays in effect: FRRConfiguration {key} has a router with AS number {before} on node {node}; first delete it or change it to {wanted}"
         );
         Problem::new(format!("Node/{node}"), REFUSED, text)
     });

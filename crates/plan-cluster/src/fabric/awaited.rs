@@ -74,7 +74,7 @@ fn reflectors(
 ) -> String {
     let names = listed(wanted.iter().map(NodeName::to_string));
     let beginning = format!(
-        "sessions and route reflectors of before stay until {names} are reported to reflect the routes of the managed BGP fabric: "
+        "the previous sessions and route reflectors are kept until {names} are confirmed to reflect the routes of the managed BGP fabric: "
     );
     if is_steady(world, wanted) {
         return beginning + WRITING;
@@ -104,10 +104,10 @@ fn reflectors(
 }
 
 const NOBODY_REPORTS: &str =
-    "no BGPSessionState of a node that is Ready says that a session is established";
-const WRITING: &str = "they are; FRRConfigurations or labels of Nodes are still to be written";
-const ARRIVING: &str = "nothing is missing, the routes get some seconds to arrive";
-const LIMIT: &str = " (frr-k8s stores no FRRNodeState that is larger than 1 MiB)";
+    "no Ready node has a BGPSessionState that reports an established session";
+const WRITING: &str = "confirmed; FRRConfigurations or Node labels are still being updated";
+const ARRIVING: &str = "confirmed; waiting a few seconds for routes to converge";
+const LIMIT: &str = " (frr-k8s does not store an FRRNodeState larger than 1 MiB)";
 
 /// What is missing of a reflector.
 fn lack(name: &NodeName, reach: &Reach<'_>, reported: Option<Reported>) -> Option<String> {
@@ -134,7 +134,7 @@ fn lack(name: &NodeName, reach: &Reach<'_>, reported: Option<Reported>) -> Optio
 }
 
 fn mesh(world: &World, reach: &Reach<'_>) -> String {
-    let beginning = "the route reflectors of the managed BGP fabric stay until every two nodes are reported to have a session: ";
+    let beginning = "the route reflectors of the managed BGP fabric are kept until every pair of nodes reports a session: ";
     let nodes = reach.live();
     let rest = if world.evidence.meshed {
         WRITING.to_owned()
@@ -147,7 +147,7 @@ fn mesh(world: &World, reach: &Reach<'_>) -> String {
         });
         match listed(pairs) {
             none if none.is_empty() => ARRIVING.to_owned(),
-            pairs => format!("{pairs} do not both report theirs as established"),
+            pairs => format!("{pairs} do not both report their session as established"),
         }
     };
     beginning.to_owned() + &rest
@@ -181,7 +181,7 @@ pub fn condition(waiting: Option<&Waiting>, existing: Option<Condition>) -> Opti
         (None, Some(existing)) if !existing.status => said(
             true,
             IN_FORCE,
-            "the sessions of the managed BGP fabric are those of its topology, and no others",
+            "the sessions of the managed BGP fabric match its topology",
         ),
         (None, existing) => existing,
     }

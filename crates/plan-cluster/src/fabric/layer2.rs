@@ -176,7 +176,7 @@ fn sentence(subnet: &Prefix, apart: &[&str]) -> String {
         more => format!(" and {more} more"),
     };
     format!(
-        "it is in {subnet} and shares no layer-2 subnet with {}{more}: pods of the two may not reach each other",
+        "it is in {subnet} and shares no layer-2 subnet with {}{more}: pods on these nodes might not reach each other",
         named.join(", ")
     )
 }
@@ -209,7 +209,7 @@ mod tests {
             .collect()
     }
 
-    const END: &str = "pods of the two may not reach each other";
+    const END: &str = "pods on these nodes might not reach each other";
 
     #[test]
     fn each_pair_is_named_once_at_the_smaller_group() {

@@ -410,7 +410,7 @@ fn two_nodes_with_one_id_are_reported() {
         (problem.subject.as_str(), problem.reason),
         ("Node/b", "DuplicateNodeId")
     );
-    assert!(problem.message.contains("node id 7 is also node a's"));
+    assert!(problem.message.contains("node id 7 is also used by node a"));
 }
 
 fn apply(world: &mut World, plan: &Plan) {
@@ -552,7 +552,7 @@ fn what_is_wrong_with_one_network_of_a_node_costs_it_no_other() {
     assert!(none(&sound));
     let blue = NetworkName::from("cluster_udn_blue");
     for (subnet, why) in [
-        ("10.201.3.0/24", "lies outside"),
+        ("10.201.3.0/24", "is outside"),
         ("10.200.3.0/25", "allowed: a /24"),
         ("10.200.0.0/15", "allowed: a /24"),
         ("10.200.1.0/24", "overlaps"),

@@ -118,7 +118,7 @@ proptest! {
             let (len, votes) = elected(range, &nodes);
             prop_assert_eq!((found.cidr, found.host_len), (range.cidr, len));
             if len != range.host_len {
-                let told = format!("the subnets of {votes} nodes in it are /{len};");
+                let told = format!("{votes} nodes already have /{len} subnets in it;");
                 let problem = ranges.problems.get(refused);
                 prop_assert!(problem.is_some_and(|p| p.message.contains(&told)), "{problem:?}");
                 refused += 1;

@@ -94,7 +94,7 @@ fn each_feature_is_told_of_the_networks_without_overlay_that_it_reaches() {
                 "AdminPolicyBasedExternalRoute x: an external gateway needs the overlay and {has}: network cluster_udn_red (namespaces of-red)"
             ),
             format!(
-                "ClusterNetworkConnect x: a connection of networks needs the overlay and {has}: network cluster_udn_red"
+                "ClusterNetworkConnect x: connecting networks needs the overlay and {has}: network cluster_udn_red"
             ),
             format!(
                 "Namespace of-red: multicast (annotation k8s.ovn.org/multicast-enabled) needs the overlay and {has}: network cluster_udn_red (namespaces of-red)"

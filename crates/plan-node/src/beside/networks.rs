@@ -119,7 +119,7 @@ pub fn taken(
     });
     let (other, _) = others.next()?;
     let text = format!(
-        "its subnets overlap those of network {other}, which comes first; allowed: one of both past the tunnels"
+        "its subnets overlap those of network {other}, which takes precedence; only one of them can use no-overlay mode"
     );
     let subject = format!("network {name}");
     Some(Problem::new(subject, "SubnetsOverlap", text))

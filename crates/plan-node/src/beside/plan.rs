@@ -69,7 +69,7 @@ pub fn plan(
         kernel: model::kernel::Entries::default(),
         nft: host::no_rules(),
         flows: FlowTable::Unknown {
-            why: "the bridge is OVN-Kubernetes'".to_owned(),
+            why: "OVN-Kubernetes manages the bridge".to_owned(),
         },
         learn: BTreeMap::new(),
         annotations: None,

@@ -26,7 +26,7 @@ pub fn refusal(view: NetworkView<'_>, found: &Occupied, by_host: bool) -> Option
         ] {
             if let Some(address) = subnet.nth(nth).filter(|address| !has.contains(address)) {
                 let text = format!(
-                    "OVN_Northbound has no {port} with address {address}: OVN-Kubernetes has not written it yet, or is of a version that lays networks out in another way; allowed: router port and management port at the first and the second address of the node's subnet {subnet}"
+                    "OVN_Northbound has no {port} with address {address}: OVN-Kubernetes has not created it yet, or its version uses an unsupported topology; the router port and management port must have the first and second address of the node's subnet {subnet}"
                 );
                 return problem("UnknownTopology", text);
             }
@@ -34,7 +34,8 @@ pub fn refusal(view: NetworkView<'_>, found: &Occupied, by_host: bool) -> Option
     }
     if let Some(key) = found.names.first() {
         let (table, row) = (key.table.name(), &key.id);
-        let text = format!("{table} {row} is somebody else's; allowed: no row of that name");
+        let text =
+            format!("{table} {row} exists but is not managed by noverlay; remove or rename it");
         return problem(IN_USE, text);
     }
     let is_ours = |of: &&i64| {
@@ -43,13 +44,13 @@ pub fn refusal(view: NetworkView<'_>, found: &Occupied, by_host: bool) -> Option
     if let Some(taken) = found.policies.iter().find(is_ours) {
         let router = view.cluster_router();
         let text = format!(
-            "Logical_Router {router} has a policy of somebody else with priority {taken}, and OVN does not define which of two applies; allowed: none of that priority"
+            "Logical_Router {router} has a third-party policy with priority {taken}, and OVN does not define which of two equal priorities wins; remove the policy or change its priority"
         );
         return problem(IN_USE, text);
     }
     if found.acl {
         let text = format!(
-            "an ACL of somebody else has priority {} in tier 0, and OVN does not define which of two applies; allowed: none of that priority",
+            "a third-party ACL has priority {} in tier 0, and OVN does not define which of two equal priorities wins; remove the ACL or change its priority",
             priority::ACL
         );
         return problem(IN_USE, text);

@@ -49,11 +49,11 @@ pub fn forbids(view: NetworkView<'_>, found: &Found, others: bool) -> Option<Pro
     let problem =
         |reason, text: String| Some(Problem::new(format!("network {name}"), reason, text));
     if found.built {
-        let text = "OVN_Northbound holds routers or switches that noverlay built ([ovn] topology = build); adopt is for those of OVN-Kubernetes, on a node that was never built by noverlay";
+        let text = "OVN_Northbound contains routers or switches that noverlay created in build mode ([ovn] topology = build); adopt mode requires a node whose topology only OVN-Kubernetes created";
         return problem("BuiltByNoverlay", text.to_owned());
     }
     if found.several_nodes {
-        let text = "OVN_Northbound holds gateway routers of several chassis; allowed: OVN-Kubernetes with interconnect and one zone for each node";
+        let text = "OVN_Northbound contains gateway routers of several chassis; adopt mode requires OVN-Kubernetes with interconnect and one zone per node";
         return problem("ZoneHasSeveralNodes", text.to_owned());
     }
     if !found.router || !found.port {
@@ -63,30 +63,28 @@ pub fn forbids(view: NetworkView<'_>, found: &Found, others: bool) -> Option<Pro
             format!("Logical_Router {router}")
         };
         let text = format!(
-            "OVN_Northbound has no {missing}: OVN-Kubernetes has not made it, or [ovnnorth] address is another node's database"
+            "OVN_Northbound has no {missing}: OVN-Kubernetes has not created it, or [ovnnorth] address points to another node's database"
         );
         return problem("NotThere", text);
     }
     if found.no_overlay_snat || found.own_subnet_route {
         let by = if found.no_overlay_snat {
-            "a NAT row of a network without an overlay".to_owned()
+            "it has a NAT row for no-overlay mode".to_owned()
         } else {
             let gateway = view.gateway_router();
-            format!(
-                "{gateway} has a route to the node's subnet instead of one to the whole network"
-            )
+            format!("{gateway} has a route to the node's subnet instead of the entire network")
         };
         let text = format!(
-            "OVN-Kubernetes runs the network without an overlay itself: {by}; one of both has to leave it to the other"
+            "OVN-Kubernetes runs the network in no-overlay mode itself: {by}; disable no-overlay mode in either OVN-Kubernetes or noverlay"
         );
         return problem(OVN_KUBERNETES_ROUTES, text);
     }
     if found.advertised && view.no_overlay().is_none() {
-        let text = "OVN-Kubernetes advertises the overlay itself; one of both has to leave it to the other";
+        let text = "OVN-Kubernetes advertises this overlay network itself; disable route advertisements in either OVN-Kubernetes or noverlay";
         return problem(OVN_KUBERNETES_ROUTES, text.to_owned());
     }
     if others && !found.tunnels {
-        let text = "no route of the cluster router leads to another node over tunnels (external_ids:ic-node): OVN-Kubernetes runs the network without an overlay itself, and one of both has to leave it to the other; or no other node is up";
+        let text = "the cluster router has no Geneve route to another node (external_ids:ic-node): either no other node is up, or OVN-Kubernetes runs the network in no-overlay mode itself; in that case, disable no-overlay mode in OVN-Kubernetes or noverlay";
         return problem(NO_ROUTES_OVER_TUNNELS, text.to_owned());
     }
     of_the_host(view, found)
@@ -100,20 +98,20 @@ fn of_the_host(view: NetworkView<'_>, found: &Found) -> Option<Problem> {
     if !found.vrf {
         let device = name.vrf_device(view.share.network.id).unwrap_or_default();
         let text = format!(
-            "there is no VRF device {device}: OVN-Kubernetes has not made it, or the kernel has no VRFs"
+            "VRF device {device} does not exist: OVN-Kubernetes has not created it, or the kernel lacks VRF support"
         );
         return problem("NoVrfDevice", text);
     }
     let sysctls = found.not_forwarding.join(", ");
     if !sysctls.is_empty() {
-        let text = format!("the host does not forward pods' packets: {sysctls} must be 1");
+        let text = format!("the host does not forward pod traffic: {sysctls} must be 1");
         return problem("HostDoesNotForward", text);
     }
     let mut families = view.share.host_subnets.iter().map(Prefix::family);
     if found.is_strict && families.any(|family| family == Family::V4) {
         let bridge = &view.node.gateway.bridge;
         let text = format!(
-            "the host drops what a peer sends while it has no route to the peer's pods: net.ipv4.conf.{bridge}.rp_filter or that of all is 1; allowed: 0 for both, or 2 for the bridge"
+            "strict reverse path filtering drops traffic from pods that the host has no route to: net.ipv4.conf.{bridge}.rp_filter or net.ipv4.conf.all.rp_filter is 1; set both to 0, or the bridge's to 2"
         );
         return problem("StrictReversePathFilter", text);
     }

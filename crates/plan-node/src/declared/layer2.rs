@@ -27,7 +27,7 @@ pub(super) fn read(attachment: &Attachment, network: &UserNetwork) -> Result<Lay
             let said = stored.map_or("absent".to_owned(), |said| format!("{said:?}"));
             let last = KEYS.end - 1;
             return Err(format!(
-                "annotation {TUNNEL_KEYS} is {said}; allowed: two numbers of 1 to {last}, of switch and router"
+                "annotation {TUNNEL_KEYS} is {said}; allowed: two numbers from 1 to {last}, for the switch and the router"
             ));
         }
     };
@@ -42,7 +42,7 @@ pub(super) fn read(attachment: &Attachment, network: &UserNetwork) -> Result<Lay
     };
     let transit_subnets = transit.ok_or_else(|| {
         let said = said.join(",");
-        format!("spec.config: transitSubnet is {said}; allowed: subnets with commas between them")
+        format!("spec.config: transitSubnet is {said}; allowed: comma-separated subnets")
     })?;
     let of_a_family = |subnet: &Prefix| {
         let mut all = network.subnets.iter();
@@ -69,7 +69,7 @@ pub(super) fn unsupported(network: &UserNetwork) -> Option<String> {
     {
         let allowed: Vec<String> = firsts.iter().map(ToString::to_string).collect();
         return Some(format!(
-            "spec.config: defaultGatewayIPs has {gateway}; this node builds the first address of each subnet as gateway; allowed: absent, or {}",
+            "spec.config: defaultGatewayIPs has {gateway}; noverlay uses the first address of each subnet as the gateway; allowed: absent, or {}",
             allowed.join(",")
         ));
     }
@@ -85,7 +85,7 @@ pub(super) fn unsupported(network: &UserNetwork) -> Option<String> {
     });
     outside.map(|ip| {
         format!(
-            "spec.config: infrastructureSubnets is {} without {ip}; this node builds gateway and management port at the first and the second address of each subnet; allowed: absent, or subnets with them",
+            "spec.config: infrastructureSubnets is {} without {ip}; noverlay uses the first and second address of each subnet for the gateway and management port; allowed: absent, or subnets that contain them",
             network.layer2.infrastructure.join(",")
         )
     })

@@ -148,7 +148,7 @@ fn with_annotations(
         let said = attachment.annotations.get(NETWORK_ID);
         match said {
             None => {
-                let why = format!("annotation {NETWORK_ID} is not there yet");
+                let why = format!("annotation {NETWORK_ID} is not set yet");
                 (NO_ID, why)
             }
             Some(said) => {
@@ -173,8 +173,7 @@ fn unsupported(network: &UserNetwork) -> Option<(&'static str, String)> {
     match (network.transport, network.topology) {
         (_, Topology::Layer3) => None,
         (UserTransport::NoOverlay { .. }, Topology::Layer2) => {
-            let why =
-                "spec.config: topology is layer2, transport noOverlay; allowed with it: layer3";
+            let why = "spec.config: topology is layer2, but transport noOverlay requires layer3";
             Some((UNSUPPORTED, why.to_owned()))
         }
         (UserTransport::Unset | UserTransport::Geneve, Topology::Layer2) => {
@@ -194,19 +193,21 @@ pub(super) fn contradiction(
         Said::Waits(problem) | Said::Refused(problem) => {
             let mut problem = problem.clone();
             problem.message.push_str(&match believed {
-                Some(believed) => format!("; what {believed} says is in force"),
-                None => "; what was in force before stays".to_owned(),
+                Some(believed) => format!("; using {believed} instead"),
+                None => "; the previous definition stays in effect".to_owned(),
             });
             return Some(problem);
         }
         Said::Network(other) => difference(network, other)?,
     };
     let (field, value, in_force) = differs;
-    let whose = believed.map_or("what was before".to_owned(), |key| format!("that of {key}"));
+    let whose = believed.map_or("the previous value".to_owned(), |key| {
+        format!("the value from {key}")
+    });
     Some(Problem::new(
         format!("NetworkAttachmentDefinition/{key}"),
         CONTRADICTION,
-        format!("network {name}: {field} is {value}; in force is {whose}: {in_force}"),
+        format!("network {name}: {field} is {value}; {whose} stays in effect: {in_force}"),
     ))
 }
 

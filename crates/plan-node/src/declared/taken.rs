@@ -71,13 +71,13 @@ impl Taken {
         let by_scope = || {
             let scope = network.name.scope();
             let of = self.scopes.get(&scope).filter(another)?;
-            Some((format!("rows of its name begin with {scope}"), of))
+            Some((format!("its OVN row names begin with {scope}"), of))
         };
         let by_key = || {
             let mut keys = network.tunnel_keys().into_iter();
             keys.find_map(|key| {
                 let of = self.keys.get(&key).filter(another)?;
-                Some((format!("its tunnel keys have {key}"), of))
+                Some((format!("its tunnel keys include {key}"), of))
             })
         };
         by_id.or_else(by_scope).or_else(by_key)

@@ -44,9 +44,9 @@ pub(super) fn pods_addresses(
         let network = network_of(ip, networks)?;
         let counts = counts(&ip);
         let what = if counts {
-            "packets of pods to it are translated all the same"
+            "pod traffic to it is still SNATed"
         } else {
-            "packets of pods to it are not translated"
+            "pod traffic to it is not SNATed"
         };
         let problem = Problem::new(
             format!("Node/{}", node.name),
@@ -97,11 +97,11 @@ impl Memory {
         let name = &network.name;
         let text = if self.config.beside {
             format!(
-                "its subnets hold {ip}, {whose}, and nodes are to have routes to them; allowed: subnets without hosts, or the tunnels"
+                "its subnets contain {ip}, {whose}, and would be routed on the nodes; use subnets that contain no host addresses, or use Geneve"
             )
         } else {
             format!(
-                "its subnets hold {ip}, {whose}, and it is advertised into the default VRF; allowed: subnets without hosts, or advertising into its own VRF alone"
+                "its subnets contain {ip}, {whose}, and it is advertised into the default VRF; use subnets that contain no host addresses, or advertise it only into its own VRF"
             )
         };
         let subject = format!("network {name}");
@@ -133,7 +133,7 @@ impl Memory {
             format!("network {name}"),
             HOSTS_WITHIN,
             format!(
-                "its subnets overlap {range} of [kubernetes] service-cidrs, and nodes are to have routes to them; allowed: subnets without addresses of Services, or the tunnels"
+                "its subnets overlap {range} of [kubernetes] service-cidrs, and would be routed on the nodes; use subnets outside the Service CIDRs, or use Geneve"
             ),
         )))
     }

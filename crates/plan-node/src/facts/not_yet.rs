@@ -34,7 +34,7 @@ pub enum NotYet {
     #[error("bridge {0} does not exist or has no MAC")]
     NoBridge(String),
     /// The external bridge has no address to share.
-    #[error("bridge {0} has no address of the cluster's families")]
+    #[error("bridge {0} has no address in the cluster's address families")]
     NoAddress(String),
     /// ovn-controller has no name.
     #[error("the local Open vSwitch database has no system-id yet")]
@@ -43,22 +43,24 @@ pub enum NotYet {
     #[error("external_ids:ovn-bridge-mappings of the local Open vSwitch does not name bridge {0}")]
     NoMapping(String),
     /// A layout that this agent does not build.
-    #[error("network {0} is a layer-2 one without an overlay; allowed: layer3, or layer2 with one")]
+    #[error(
+        "network {0} is a Layer 2 network in no-overlay mode; use layer3, or layer2 with Geneve"
+    )]
     Transport(NetworkName),
     /// ovn-controller makes no tunnels: an overlay has no way.
-    #[error("network {0} has an overlay, and {1}")]
+    #[error("network {0} uses Geneve, and {1}")]
     NoTunnels(NetworkName, String),
     /// Packets of this size do not fit the tunnels.
     #[error(
-        "network {0}: mtu {1} and {2} bytes of the overlay are more than {3}, the MTU of the bridge; allowed: {4} at most"
+        "network {0}: mtu {1} plus {2} bytes of Geneve overhead exceeds {3}, the MTU of the bridge; allowed: {4} at most"
     )]
     MtuTooLarge(NetworkName, u32, u32, u32, u32),
     /// Packets of this size do not fit the link that they leave by: network, its MTU, the link's, bytes, and which link that is.
-    #[error("network {0}: mtu {1} is more than {2}, the MTU of {3}; allowed: {2} at most")]
+    #[error("network {0}: mtu {1} exceeds {2}, the MTU of {3}; allowed: {2} at most")]
     MtuAboveLink(NetworkName, u32, u32, String),
     /// IPv6 needs larger packets than the tunnels leave.
     #[error(
-        "network {0}: {1} bytes are left for pods, and IPv6 needs {2}; allowed: an underlay of {3} bytes or more, and no smaller mtu"
+        "network {0}: the pod MTU would be {1}, but IPv6 needs {2}; use an underlay MTU of at least {3}, and do not set a smaller mtu"
     )]
     MtuTooSmall(NetworkName, u32, u32, u32),
     /// The annotation of the own Node names other subnets than the network's.

@@ -53,7 +53,10 @@ pub(super) fn evaluate(
         let clash = taken.clash(&says);
         let before = was.filter(|was| clash.is_some() && taken.clash(was).is_none());
         problems.extend(clash.map(|why| {
-            let stays = before.map_or("no tunnels lead to it", |_| "what it was before holds");
+            let stays = before.map_or(
+                "no tunnels to it are created",
+                |_| "its previous values stay in effect",
+            );
             let subject = format!("Node/{}", node.name);
             Problem::new(subject, NOT_ITS_OWN, format!("{why}; {stays}"))
         }));
@@ -118,12 +121,14 @@ impl Taken {
         let RemoteNode { id, chassis, .. } = remote;
         let id = self.ids.get(id).map(|whose| {
             let key = annotation::NODE_ID;
-            format!("annotation {key}: {id} is {whose}'s; allowed: an id of its own")
+            format!(
+                "annotation {key}: {id} is already used by {whose}; each node needs a unique id"
+            )
         });
         let name = || {
             let (key, whose) = (annotation::CHASSIS_ID, self.chassis.get(chassis)?);
             Some(format!(
-                "annotation {key}: {chassis} is {whose}'s; allowed: a system-id of its own"
+                "annotation {key}: {chassis} is already used by {whose}; each node needs a unique system-id"
             ))
         };
         let end = || {
@@ -131,7 +136,7 @@ impl Taken {
             let (ip, whose) = ends.find_map(|ip| Some((ip, self.addresses.get(ip)?)))?;
             let (key, or) = (annotation::ENCAP_IPS, annotation::PRIMARY_IFADDR);
             Some(format!(
-                "annotation {key} (or {or}): {ip} is {whose}'s; allowed: an address of its own"
+                "annotation {key} (or {or}): {ip} is already used by {whose}; each node needs a unique address"
             ))
         };
         id.or_else(name).or_else(end)

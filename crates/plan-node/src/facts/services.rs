@@ -61,14 +61,14 @@ impl Memory {
         let services = node.and_then(|node| node.services.as_ref().and(self.services.as_ref()));
         let mut found = Vec::new();
         if self.config.service_cidrs.is_empty() && services.is_some_and(|all| !all.is_empty()) {
-            let text = "[kubernetes] service-cidrs is not set; allowed: the API server's ranges of Services; networks of users reach no Service";
+            let text = "[kubernetes] service-cidrs is not set, so user-defined networks cannot reach any Service; set it to the API server's Service CIDRs";
             let subject = format!("Node/{}", self.config.node);
             found.push(Problem::new(subject, SERVICE_OUT_OF_RANGE, text));
             return found;
         }
         for (name, addresses) in services.into_iter().flatten() {
             if addresses.is_empty() {
-                let text = "[default] udn-allowed-default-services: it is not there or has no clusterIP; allowed: Services with one; networks of users do not reach it";
+                let text = "[default] udn-allowed-default-services: the Service does not exist or has no clusterIP, so user-defined networks cannot reach it; list only Services with a clusterIP";
                 let subject = format!("Service/{name}");
                 found.push(Problem::new(subject, SERVICE_WITHOUT_ADDRESS, text));
             }
@@ -80,7 +80,7 @@ impl Memory {
                 let ranges = self.config.service_cidrs.iter();
                 let ranges: Vec<String> = ranges.map(ToString::to_string).collect();
                 let text = format!(
-                    "clusterIP {ip} is in none of [kubernetes] service-cidrs ({}); allowed: the API server's ranges of Services; networks of users do not reach it",
+                    "clusterIP {ip} is outside [kubernetes] service-cidrs ({}), so user-defined networks cannot reach it; set service-cidrs to the API server's Service CIDRs",
                     ranges.join(",")
                 );
                 Problem::new(format!("Service/{name}"), SERVICE_OUT_OF_RANGE, text)
@@ -92,7 +92,7 @@ impl Memory {
             });
             found.extend(taken.map(|(ip, network)| {
                 let text = format!(
-                    "clusterIP {ip} is an address of pods of network {}; allowed: networks and ranges of Services apart; networks of users do not reach it",
+                    "clusterIP {ip} is in the pod subnets of network {}, so user-defined networks cannot reach it; pod subnets and Service CIDRs must not overlap",
                     network.name
                 );
                 Problem::new(format!("Service/{name}"), SERVICE_IN_A_NETWORK, text)

@@ -262,7 +262,7 @@ impl Memory {
                     format!("Node/{node}"),
                     SUBNET_TAKEN,
                     format!(
-                        "annotation k8s.ovn.org/node-subnets: subnet {subnet} of network {} overlaps {whose}; allowed: a subnet of its own; nothing is sent there by tunnel",
+                        "annotation k8s.ovn.org/node-subnets: subnet {subnet} of network {} overlaps {whose}; node subnets must not overlap; no traffic is tunneled to it",
                         network.name
                     ),
                 )),

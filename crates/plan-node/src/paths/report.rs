@@ -63,7 +63,7 @@ fn sentence(own: &NodeName, network: &NetworkName, ways: &[TooNarrow<'_>]) -> St
         "the network's mtu"
     };
     format!(
-        "echo requests as large as packets that pods of network {network} may send are not answered, and smaller ones are, from node {own} to {}; allowed: an underlay that carries {needs} bytes from node to node, or {key} at {most} or less",
+        "the path MTU is too small for network {network}: only smaller echo requests are answered, from node {own} to {}; raise the underlay MTU to {needs} bytes between nodes, or set {key} to {most} or less",
         named.join("; ")
     )
 }
@@ -81,7 +81,7 @@ fn way(way: &TooNarrow<'_>) -> String {
     };
     let of = match load.overhead {
         0 => String::new(),
-        overhead => format!(" (mtu {} and {overhead} of the overlay)", load.mtu),
+        overhead => format!(" (mtu {} plus {overhead} of Geneve overhead)", load.mtu),
     };
     let size = load.size();
     format!("node {node} ({family}, {source} to {to}): {size} bytes{of} do not pass, {passes} do")

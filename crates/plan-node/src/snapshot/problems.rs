@@ -61,7 +61,7 @@ impl NetworkView<'_> {
                 tell(
                     NO_JOIN_ADDRESS,
                     format!(
-                        "node id {id} has no address in a join subnet of the family of {subnet}"
+                        "node id {id} has no address in a join subnet of the same address family as {subnet}"
                     ),
                 );
             }
@@ -72,7 +72,7 @@ impl NetworkView<'_> {
                 tell(
                     NO_NODE_ADDRESS,
                     format!(
-                        "bridge {} has no address of the family of {subnet}",
+                        "bridge {} has no address of the same address family as {subnet}",
                         self.node.gateway.bridge
                     ),
                 );
@@ -124,7 +124,7 @@ impl NetworkView<'_> {
                 format!("Node/{name}"),
                 SUBNET_TOO_WIDE,
                 format!(
-                    "annotation k8s.ovn.org/node-subnets: subnet {subnet} of network {} is too wide beside {} of this node; allowed: lengths that differ by {SPLIT} at most; nothing is sent there by tunnel",
+                    "annotation k8s.ovn.org/node-subnets: subnet {subnet} of network {} is too large compared with {} of this node; allowed: prefix lengths that differ by at most {SPLIT}; no traffic is tunneled to it",
                     self.name(),
                     self.longest_own(subnet.family()),
                 ),
@@ -143,7 +143,7 @@ impl NetworkView<'_> {
         let of_it = subnets.filter(|subnet| subnet.family() == family);
         let said: Vec<String> = of_it.map(ToString::to_string).collect();
         format!(
-            "node id {id} has no two addresses in the {version} transit subnet of network {} ({}); allowed: a subnet with two addresses for each node id",
+            "node id {id} does not fit in the {version} transit subnet of network {} ({}); allowed: a subnet with two addresses for each node id",
             self.name(),
             if said.is_empty() {
                 "none".to_owned()

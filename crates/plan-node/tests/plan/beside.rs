@@ -306,7 +306,11 @@ fn what_forbids_the_way_past_the_tunnels_is_said_in_words() {
         ),
         (|f| f.port = false, "NotThere", "Logical_Switch_Port k8s-n1"),
         (|f| f.built = true, "BuiltByNoverlay", "topology = build"),
-        (|f| f.vrf = false, "NoVrfDevice", "no VRF device"),
+        (
+            |f| f.vrf = false,
+            "NoVrfDevice",
+            "the kernel lacks VRF support",
+        ),
         (
             |f| f.is_strict = true,
             "StrictReversePathFilter",

@@ -108,7 +108,7 @@ fn one_node_hides_no_outside_route_by_sixteen_twelves() {
     ]);
     assert_eq!(reported(&claims), [("Node/n2", SUBNETS_TOO_MANY)]);
     let message = &claims.problems[0].message;
-    for part in ["40 subnets", "network x", "allowed: 16"] {
+    for part in ["40 subnets", "network x", "allowed: at most 16"] {
         assert!(message.contains(part), "{message}");
     }
     assert_eq!(imported(claims, &routes), &routes[1..]);

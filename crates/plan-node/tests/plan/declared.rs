@@ -173,19 +173,19 @@ type Change = (fn(&mut Attachments, &str), &'static str);
 const CONTRADICTIONS: [Change; 6] = [
     (
         |all, at| annotate(all, at, NETWORK_ID, "7"),
-        "annotation k8s.ovn.org/network-id is 7; in force is that of X: 2",
+        "annotation k8s.ovn.org/network-id is 7; the value from X stays in effect: 2",
     ),
     (
         |all, at| described(all, at).subnets = vec!["10.61.0.0/16/24".parse().unwrap()],
-        "spec.config: subnets is 10.61.0.0/16/24; in force is that of X: 10.60.0.0/16/24",
+        "spec.config: subnets is 10.61.0.0/16/24; the value from X stays in effect: 10.60.0.0/16/24",
     ),
     (
         |all, at| described(all, at).join_subnets = vec!["100.99.0.0/16".parse().unwrap()],
-        "spec.config: joinSubnet is 100.99.0.0/16; in force is that of X: 100.65.0.0/16",
+        "spec.config: joinSubnet is 100.99.0.0/16; the value from X stays in effect: 100.65.0.0/16",
     ),
     (
         |all, at| described(all, at).mtu = None,
-        "spec.config: mtu is absent; in force is that of X: 1400",
+        "spec.config: mtu is absent; the value from X stays in effect: 1400",
     ),
     (
         |all, at| {
@@ -194,11 +194,11 @@ const CONTRADICTIONS: [Change; 6] = [
                 routing: Routing::Unmanaged,
             }
         },
-        "spec.config: outboundSNAT is disabled; in force is that of X: enabled",
+        "spec.config: outboundSNAT is disabled; the value from X stays in effect: enabled",
     ),
     (
         |all, at| annotate(all, at, ROUTING, "unmanaged"),
-        "annotation noverlay.io/routing is unmanaged; in force is that of X: managed",
+        "annotation noverlay.io/routing is unmanaged; the value from X stays in effect: managed",
     ),
 ];
 
@@ -245,7 +245,8 @@ fn another_id_is_obeyed_only_where_every_object_can_be_read_or_the_network_was_m
     assert!(
         said.iter().any(
             |text| text.starts_with("NetworkAttachmentDefinition/b/red: ")
-                && text.contains("k8s.ovn.org/network-id is 7; in force is what was before: 2")
+                && text
+                    .contains("k8s.ovn.org/network-id is 7; the previous value stays in effect: 2")
         ),
         "{said:?}"
     );
@@ -304,7 +305,7 @@ fn an_object_that_is_being_deleted_holds_nothing_back_and_the_network_lives_by_i
 const MALFORMED: [Change; 7] = [
     (
         |all, at| drop(one(all, at).annotations.remove(NETWORK_ID)),
-        "annotation k8s.ovn.org/network-id is not there yet",
+        "annotation k8s.ovn.org/network-id is not set yet",
     ),
     (
         |all, at| annotate(all, at, NETWORK_ID, "4096"),
@@ -326,9 +327,10 @@ const MALFORMED: [Change; 7] = [
         |all, at| {
             one(all, at).network = None;
             one(all, at).described = None;
-            one(all, at).undescribed = Some(Undescribed::Config("spec.config: no JSON".to_owned()));
+            one(all, at).undescribed =
+                Some(Undescribed::Config("spec.config: not a JSON".to_owned()));
         },
-        "spec.config: no JSON",
+        "spec.config: not a JSON",
     ),
     (
         |all, at| described(all, at).subnets.clear(),
@@ -406,7 +408,7 @@ const REFUSED: [Change; 4] = [
     ),
     (
         |all, at| described(all, at).topology = Topology::Layer2,
-        "topology is layer2, transport noOverlay",
+        "topology is layer2, but transport noOverlay",
     ),
     (
         |all, at| {
@@ -414,7 +416,7 @@ const REFUSED: [Change; 4] = [
             described(all, at).topology = Topology::Layer2;
             described(all, at).layer2.gateways = vec!["10.60.0.9".to_owned()];
         },
-        "defaultGatewayIPs has 10.60.0.9; this node builds the first address of each subnet as gateway; allowed: absent, or 10.60.0.1",
+        "defaultGatewayIPs has 10.60.0.9; noverlay uses the first address of each subnet as the gateway; allowed: absent, or 10.60.0.1",
     ),
     (
         |all, at| {
@@ -467,7 +469,7 @@ fn of_two_networks_with_one_id_or_one_name_of_rows_one_waits() {
     let declared = fresh(&all);
     assert_eq!(names(&declared), ["cluster_udn_blue"]);
     let waiting = declared.waiting().next().unwrap().1.to_string();
-    let text = "NetworkAttachmentDefinition/a/red: network cluster_udn_red: annotation k8s.ovn.org/network-id is 2, as of network cluster_udn_blue";
+    let text = "NetworkAttachmentDefinition/a/red: network cluster_udn_red: annotation k8s.ovn.org/network-id is 2, which conflicts with network cluster_udn_blue";
     assert!(waiting.starts_with(text), "{waiting}");
     // Whoever had it keeps it.
     let declared = after(&good, &all);
@@ -482,7 +484,7 @@ fn of_two_networks_with_one_id_or_one_name_of_rows_one_waits() {
     assert_eq!(name.as_str(), "cluster_udn_r.ed");
     assert!(
         problem.message.contains(
-            "rows of its name begin with cluster_udn_r.ed_, as of network cluster_udn_r-ed"
+            "its OVN row names begin with cluster_udn_r.ed_, which conflicts with network cluster_udn_r-ed"
         )
     );
     assert_eq!(declared.networks.len(), 3);
@@ -585,7 +587,7 @@ fn a_layer_2_network_has_the_keys_that_its_objects_store_and_waits_for_them() {
             panic!("{keys}: {:?}", declared.troubles);
         };
         assert_eq!(problem.reason, "AttachmentMalformed");
-        let words = "allowed: two numbers of 1 to 16777215, of switch and router";
+        let words = "allowed: two numbers from 1 to 16777215, for the switch and the router";
         assert!(problem.message.contains(words), "{problem}");
     }
     // Another transit subnet than the usual one, and one that is none.
@@ -620,7 +622,7 @@ fn objects_of_a_layer_2_network_that_store_different_keys_are_named() {
     let problem = declared.ignored[0].to_string();
     assert!(
         problem.contains(
-            "tunnel-keys is [16711685,16715780]; in force is that of a/red: [16711685,16715779]"
+            "tunnel-keys is [16711685,16715780]; the value from a/red stays in effect: [16711685,16715779]"
         ),
         "{problem}"
     );
@@ -650,9 +652,12 @@ fn of_two_networks_with_one_tunnel_key_one_waits() {
             let problem = declared.troubles[&NetworkName::from("cluster_udn_red")]
                 .problem()
                 .to_string();
-            assert!(problem.contains("its tunnel keys have 1671"), "{problem}");
             assert!(
-                problem.contains("as of network cluster_udn_blue"),
+                problem.contains("its tunnel keys include 1671"),
+                "{problem}"
+            );
+            assert!(
+                problem.contains("which conflicts with network cluster_udn_blue"),
                 "{problem}"
             );
         }
@@ -688,7 +693,7 @@ fn a_network_that_waits_keeps_the_keys_that_stand_for_it() {
     assert!(
         green
             .message
-            .contains("16711684, as of network cluster_udn_blue"),
+            .contains("16711684, which conflicts with network cluster_udn_blue"),
         "{green}"
     );
     // The edit is taken back: it is as it was.
@@ -711,7 +716,7 @@ fn a_layer_2_network_has_no_key_of_a_transit_switch() {
     let all: Attachments = [(key("a/red"), mk_layer2("red", 2, "[16711683,16715779]"))].into();
     let problem = fresh(&all).troubles[&red()].problem().to_string();
     assert!(
-        problem.contains("16711683, as of network default;"),
+        problem.contains("16711683, which conflicts with network default;"),
         "{problem}"
     );
     let mut all: Attachments = [
@@ -725,7 +730,7 @@ fn a_layer_2_network_has_no_key_of_a_transit_switch() {
     assert_eq!(names(&declared), ["cluster_udn_blue"]);
     let problem = declared.troubles[&red()].problem().to_string();
     assert!(
-        problem.contains("16711684, as of network cluster_udn_blue"),
+        problem.contains("16711684, which conflicts with network cluster_udn_blue"),
         "{problem}"
     );
 }

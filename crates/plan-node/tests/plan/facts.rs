@@ -254,7 +254,7 @@ fn an_address_of_pods_in_a_nodes_annotation_is_not_translated_to() {
         told[0].contains("Node/n3") && told[0].contains("host-cidrs: 10.128.2.9"),
         "{told:?}"
     );
-    assert!(told[0].ends_with("are not translated"), "{told:?}");
+    assert!(told[0].ends_with("is not SNATed"), "{told:?}");
     // An InternalIP counts, and is told of.
     let mut facts = whole();
     node_at(&mut facts, 2).internal_ips = vec!["10.128.2.9".parse().unwrap()];
@@ -265,7 +265,7 @@ fn an_address_of_pods_in_a_nodes_annotation_is_not_translated_to() {
             .contains(&"10.128.2.9".parse().unwrap())
     );
     let told = named(&snapshot, "NodeAddressOfPods");
-    assert!(told[0].ends_with("translated all the same"), "{told:?}");
+    assert!(told[0].ends_with("still SNATed"), "{told:?}");
     assert_eq!(snapshot.ignored, [], "it is no annotation and not ignored");
 }
 
@@ -361,18 +361,43 @@ fn who_stands_keeps_its_id_its_chassis_and_the_end_of_its_tunnels_and_who_claims
     let stood = remotes(&memory().snapshot(with_overlay()));
     assert_eq!(stood.len(), 2);
     for (id, chassis, end, words) in [
-        (3, "chassis-a0", "172.30.0.20", "node-id: 3 is node n2's"),
+        (
+            3,
+            "chassis-a0",
+            "172.30.0.20",
+            "node-id: 3 is already used by node n2",
+        ),
         (
             9,
             "chassis-of-n2",
             "172.30.0.20",
-            "node-chassis-id: chassis-of-n2 is node n2's",
+            "node-chassis-id: chassis-of-n2 is already used by node n2",
         ),
-        (9, "chassis-a0", "172.30.0.2", "172.30.0.2 is node n2's"),
+        (
+            9,
+            "chassis-a0",
+            "172.30.0.2",
+            "172.30.0.2 is already used by node n2",
+        ),
         // This node's own: the tunnel's end, and the InternalIP.
-        (2, "chassis-a0", "172.30.0.20", "node-id: 2 is this node's"),
-        (9, "n1", "172.30.0.20", "node-chassis-id: n1 is this node's"),
-        (9, "chassis-a0", "172.30.0.1", "172.30.0.1 is this node's"),
+        (
+            2,
+            "chassis-a0",
+            "172.30.0.20",
+            "node-id: 2 is already used by this node",
+        ),
+        (
+            9,
+            "n1",
+            "172.30.0.20",
+            "node-chassis-id: n1 is already used by this node",
+        ),
+        (
+            9,
+            "chassis-a0",
+            "172.30.0.1",
+            "172.30.0.1 is already used by this node",
+        ),
     ] {
         let mut memory = memory();
         drop(memory.snapshot(with_overlay()));
@@ -409,7 +434,7 @@ fn a_node_that_turns_into_another_one_stays_what_it_was() {
     assert_eq!(remotes(&snapshot), stood);
     let told = named(&snapshot, "TunnelClaimTaken");
     assert!(
-        told[0].contains("Node/n3") && told[0].contains("what it was before holds"),
+        told[0].contains("Node/n3") && told[0].contains("its previous values stay in effect"),
         "{told:?}"
     );
 }
@@ -675,7 +700,7 @@ fn a_network_whose_subnets_hold_hosts_is_not_led_into_by_the_main_table() {
     assert!(!is_here(&snapshot));
     let why = told(&snapshot).unwrap();
     assert!(
-        why.contains("hold 10.200.7.7, an endpoint of Service default/kubernetes"),
+        why.contains("contain 10.200.7.7, an endpoint of Service default/kubernetes"),
         "{why}"
     );
     let mut with_node = facts(false);
@@ -690,14 +715,17 @@ fn a_network_whose_subnets_hold_hosts_is_not_led_into_by_the_main_table() {
     apart.api_servers = server();
     let snapshot = memory().snapshot(apart);
     let why = told(&snapshot).unwrap_or_default();
-    assert!(is_here(&snapshot) && !why.contains("hold"), "{why}");
+    assert!(
+        is_here(&snapshot) && !why.contains("its subnets contain"),
+        "{why}"
+    );
     // One that runs goes on and is told of; one that ran in its own VRF alone is not led into from now on.
     let mut memory = memory();
     assert!(is_here(&memory.snapshot(facts(false))));
     let mut later = facts(false);
     later.api_servers = server();
     let snapshot = memory.snapshot(later);
-    assert!(is_here(&snapshot) && told(&snapshot).unwrap().contains("hold 10.200.7.7"));
+    assert!(is_here(&snapshot) && told(&snapshot).unwrap().contains("contain 10.200.7.7"));
 }
 
 /// With network blue of a user beside OVN-Kubernetes.
@@ -769,7 +797,7 @@ fn beside_ovn_kubernetes_a_network_is_led_past_the_tunnels_only_where_no_hosts_a
             "172.30.0.0/16/24",
             "172.30.9.0/24",
             Transport::Geneve,
-            "has an overlay",
+            "uses Geneve",
         ),
         (
             "172.31.0.0/16/24",
@@ -781,7 +809,7 @@ fn beside_ovn_kubernetes_a_network_is_led_past_the_tunnels_only_where_no_hosts_a
             "172.31.0.0/16/24",
             "172.31.9.0/24",
             Transport::Geneve,
-            "has an overlay",
+            "uses Geneve",
         ),
         ("10.200.0.0/16/24", "10.200.1.0/24", led(), later),
     ] {
@@ -845,7 +873,7 @@ fn a_layout_that_is_not_built_is_left_alone() {
     assert!(plan.north.is_empty() && plan.learn.is_empty() && !plan.is_complete());
     assert_eq!(
         stale(&snapshot).unwrap().to_string(),
-        "network default is a layer-2 one without an overlay; allowed: layer3, or layer2 with one"
+        "network default is a Layer 2 network in no-overlay mode; use layer3, or layer2 with Geneve"
     );
 }
 
@@ -990,7 +1018,10 @@ fn a_device_in_the_way_or_a_small_masquerade_subnet_costs_its_network_only() {
     links(&mut facts).extend([mk_link(42, "ovn-k8s-mp5"), mk_link(43, "blue")]);
     let snapshot = memory().snapshot(facts);
     let said = snapshot.stale[&blue].to_string();
-    assert!(said.contains("blue") && said.contains("allowed"), "{said}");
+    assert!(
+        said.contains("blue") && said.contains("remove or rename it"),
+        "{said}"
+    );
     assert_eq!(snapshot.stale.len(), 1);
     let mut config = config(BgpDefault::Ignore);
     config.masquerade_subnets = vec!["169.254.169.0/29".parse().unwrap()];

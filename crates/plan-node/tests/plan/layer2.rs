@@ -333,14 +333,14 @@ fn a_node_whose_id_does_not_fit_the_transit_subnet_gets_no_half_of_a_link() {
     ];
     assert_eq!(ports, own);
     let problem = view.get().unreachable()[0].to_string();
-    let text = "Node/n3: node id 4 has no two addresses in the v4 transit subnet of network cluster_udn_gray (100.88.0.0/29); allowed:";
+    let text = "Node/n3: node id 4 does not fit in the v4 transit subnet of network cluster_udn_gray (100.88.0.0/29); allowed:";
     assert!(problem.contains(text), "{problem}");
     assert_eq!(view.get().problems(), []);
     view.node.id = 5;
     let none = rows(&view);
     let problem = view.get().problems()[0].to_string();
     assert!(
-        problem.contains("node id 5 has no two addresses in the v4"),
+        problem.contains("node id 5 does not fit in the v4"),
         "{problem}"
     );
     assert!(
@@ -364,7 +364,8 @@ fn of_two_networks_with_one_tunnel_key_one_is_left_as_it_stands() {
     other.network.layer2.as_mut().unwrap().router_key = 16_715_999;
     let snapshot = mk_snapshot(&view.node, &[view.share.clone(), other.clone()]);
     let (plan, found) = plan_node::sound_plan(snapshot);
-    let text = format!("tunnel key {key} is network cluster_udn_gray's too; allowed: one network");
+    let text =
+        format!("tunnel key {key} is also used by network cluster_udn_gray; it must be unique");
     assert!(
         found.iter().any(|(_, v)| v.to_string() == text),
         "{found:?}"

@@ -129,7 +129,7 @@ fn a_wider_subnet_of_another_node_has_routes_that_those_by_source_do_not_beat() 
     assert_eq!(problems.len(), 1, "{texts:?}");
     assert!(
         texts[0].contains("Node/n3")
-            && texts[0].contains("/15 of network default is too wide beside 24"),
+            && texts[0].contains("/15 of network default is too large compared with 24"),
         "{texts:?}"
     );
 }

@@ -162,14 +162,14 @@ fn a_report_names_nodes_family_sizes_and_what_is_allowed() {
     Arc::make_mut(&mut wide.loads).insert(NetworkName::from("blue"), load);
     let paths = Paths::from([(key("n2", "172.30.0.2"), wide)]);
     let found = said(&paths, &[(key("n2", "172.30.0.2"), 1500)]);
-    let text = "echo requests as large as packets that pods of network default may send are not answered, and smaller ones are, from node n1 to node n2 (IPv4, 172.30.0.1 to 172.30.0.2): 9000 bytes do not pass, 1500 do; allowed: an underlay that carries 9000 bytes from node to node, or [default] mtu on all nodes at 1500 or less";
+    let text = "the path MTU is too small for network default: only smaller echo requests are answered, from node n1 to node n2 (IPv4, 172.30.0.1 to 172.30.0.2): 9000 bytes do not pass, 1500 do; raise the underlay MTU to 9000 bytes between nodes, or set [default] mtu on all nodes to 1500 or less";
     let wanted = BTreeMap::from([(NetworkName::default_network(), text.to_owned())]);
     assert_eq!(found, wanted, "1400 bytes of network blue pass");
     let found = said(&paths, &[(key("n2", "172.30.0.2"), 1399)]);
     let text = &found[&NetworkName::from("blue")];
     for words in [
-        "1400 bytes (mtu 1342 and 58 of the overlay) do not pass, 1399 do",
-        "the network's mtu at 1341 or less",
+        "1400 bytes (mtu 1342 plus 58 of Geneve overhead) do not pass, 1399 do",
+        "the network's mtu to 1341 or less",
     ] {
         assert!(text.contains(words), "{text}");
     }

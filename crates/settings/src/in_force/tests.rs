@@ -35,9 +35,7 @@ fn what_may_change_at_run_time_is_taken_over_and_nothing_is_said() {
     let kept = read(&file).replacing(&running, Daemon::FrrAgent);
     assert_eq!(
         kept.refused,
-        [
-            "[bgp-managed] frr-namespace is another one in the file: taken over at the next start only"
-        ]
+        ["[bgp-managed] frr-namespace changed in the file; restart the daemon to apply it"]
     );
     let mut expected = running.clone();
     expected.logging.level = "debug".to_owned();
@@ -188,8 +186,7 @@ fn what_needs_a_start_stays_and_is_named_by_who_reads_it() {
         assert_ne!(file, running, "{to}");
         for (daemon, reads) in Daemon::ALL.into_iter().zip(readers) {
             let kept = file.clone().replacing(&running, daemon);
-            let said =
-                format!("{what} is another one in the file: taken over at the next start only");
+            let said = format!("{what} changed in the file; restart the daemon to apply it");
             let expected = if *reads { vec![said] } else { Vec::new() };
             assert_eq!(kept.refused, expected, "{daemon:?}: {to}");
             assert_eq!(kept.settings, running, "{daemon:?}: {to}");
@@ -204,7 +201,7 @@ fn transport_and_routing_of_the_default_network_stay_with_what_they_need() {
     assert_eq!(
         kept.refused,
         [
-            "the configuration says [default] transport = geneve, the default network runs with [default] transport = no-overlay with [no-overlay] routing = managed: that stays in force; to change it, every node has to be changed at once"
+            "the configuration specifies [default] transport = geneve, but the default network runs with [default] transport = no-overlay with [no-overlay] routing = managed, which stays in effect; changing it requires reconfiguring all nodes at the same time"
         ]
     );
     assert_eq!(
@@ -220,7 +217,7 @@ fn transport_and_routing_of_the_default_network_stay_with_what_they_need() {
     assert!(
         kept.refused
             .concat()
-            .contains("routing = unmanaged, the default network runs with"),
+            .contains("routing = unmanaged, but the default network runs with"),
         "{kept:?}"
     );
     assert_eq!(

@@ -71,7 +71,7 @@ impl Keys<'_> {
         let methods = ["unix:", "tcp:"];
         let is_local = methods.iter().any(|method| south.starts_with(method));
         if !is_local || south.contains(',') {
-            let why = "allowed: unix:PATH or tcp:HOST:PORT, the one database of this node";
+            let why = "allowed: unix:PATH or tcp:HOST:PORT of this node's database";
             let wrong = self.0.wrong("ovnsouth", "address", &south, why);
             if transport == Transport::Geneve {
                 return Err(wrong);

@@ -42,7 +42,7 @@ impl Keys<'_> {
             .text(SECTION, "frr-namespace")?
             .unwrap_or_else(|| default_namespace.to_owned());
         if !is_dns_label(&frr_namespace) {
-            let why = "invalid frr-namespace: allowed is a DNS label (lower-case letters, digits, dashes; at most 63)";
+            let why = "invalid frr-namespace: must be a DNS label (lower-case letters, digits, dashes; at most 63)";
             return Err(self.0.wrong(SECTION, "frr-namespace", &frr_namespace, why));
         }
         let profile = self
@@ -59,7 +59,7 @@ impl Keys<'_> {
         let bfd_interval = bfd_interval(&mut self.0)?;
         let password_secret = self.0.text(SECTION, "password-secret")?;
         if let Some(name) = password_secret.as_deref().filter(|n| !is_dns_subdomain(n)) {
-            let why = "invalid password-secret: allowed is the name of a Secret (lower-case letters, digits, dashes, dots; at most 253)";
+            let why = "invalid password-secret: must be the name of a Secret (lower-case letters, digits, dashes, dots; at most 253)";
             return Err(self.0.wrong(SECTION, "password-secret", name, why));
         }
         let managed = |options: NoOverlay| options.routing == Routing::Managed;
@@ -104,7 +104,7 @@ fn auto_topology(r: &mut Reader<'_>) -> Result<AutoTopology, SettingsError> {
     let full_mesh_below = number(r, (SECTION, BELOW), usual, 2..=5000)?;
     if full_mesh_below > reflectors_above {
         let why = format!(
-            "more than auto-reflectors-above; allowed: a whole number from 2 to {reflectors_above}"
+            "greater than auto-reflectors-above; allowed: a whole number from 2 to {reflectors_above}"
         );
         return Err(r.wrong(SECTION, BELOW, &full_mesh_below.to_string(), &why));
     }

@@ -19,7 +19,7 @@ impl Keys<'_> {
         }
         if !address.starts_with("ssl:") {
             let given = files.iter().any(|(_, file)| file.is_some());
-            let idle = "[ovnnorth] client-privkey, client-cert and client-cacert have no effect: the address is not an ssl: one";
+            let idle = "[ovnnorth] client-privkey, client-cert and client-cacert have no effect: the address does not use ssl:";
             let north = OvnNorth { address, tls: None };
             return Ok((north, given.then(|| idle.to_owned())));
         }
@@ -65,7 +65,7 @@ impl Keys<'_> {
                 networks: OvnNetworks::Own,
             }),
             (OvnTopology::Build, Some(OvnNetworks::Observe)) => {
-                let why = "networks must be \"own\" when topology=build (nobody else allocates node ids and subnets there)";
+                let why = "networks must be \"own\" when topology=build (no other component allocates node ids and subnets in build mode)";
                 Err(self.0.wrong("ovn", "networks", "observe", why))
             }
             (_, Some(networks)) => Ok(Ovn { topology, networks }),

@@ -124,8 +124,8 @@ async fn metrics_go_over_tls_to_those_who_may_and_health_to_everybody() {
     let _silent = connected(address).await;
     for (token, status, words) in [
         ("good", "200", "noverlay_test_total 0"),
-        ("other", "403", "may not get the URL"),
-        ("late", "503", "does not answer"),
+        ("other", "403", "is not authorized to get"),
+        ("late", "503", "is not responding"),
         ("stranger", "401", "www-authenticate: Bearer"),
         ("", "401", "token"),
     ] {

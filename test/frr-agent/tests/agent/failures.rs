@@ -236,7 +236,7 @@ fn a_reload_that_hangs_is_ended_and_tried_again(fixture: &Fixture) {
     // bfdd is asked at each reload and holds up no session.
     fixture.frr.signal("bfdd", "STOP").unwrap();
     object_with_prefix(fixture, "hangs", "10.91.0.0/24");
-    fixture.state_says("lastReloadResult", "did not end within 5s", 30);
+    fixture.state_says("lastReloadResult", "timed out after 5s", 30);
     // Its sessions are reported meanwhile, and it has left nothing behind.
     near_is(fixture, "Established", 5);
     fixture.far_is_undisturbed(since);
@@ -252,7 +252,7 @@ fn a_frr_that_was_killed_gets_its_configuration_back(fixture: &mut Fixture) {
     fixture.frr.hold("bgpd", true).unwrap();
     fixture.frr.signal("bgpd", "KILL").unwrap();
     near_is(fixture, "Idle", 10);
-    fixture.state_says("lastReloadResult", "FRR does not run", 10);
+    fixture.state_says("lastReloadResult", "FRR is not running", 10);
     fixture.frr.hold("bgpd", false).unwrap();
     let _ = fixture.both_up();
     near_is(fixture, "Established", 10);

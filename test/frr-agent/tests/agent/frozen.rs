@@ -106,7 +106,7 @@ fn a_daemon_that_is_frozen_freezes_neither_the_agent_nor_its_end() {
     );
     healthy_for(&fixture, 63, "bfdd is frozen");
     assert_eq!(states(&fixture), ["Established", "Established"]);
-    fixture.state_says("lastReloadResult", "did not end within 60s", 20);
+    fixture.state_says("lastReloadResult", "timed out after 60s", 20);
     assert!(fixture.established(NEAR) && fixture.established(FAR));
     fixture.far_is_undisturbed(since);
     ends_at_once(&mut fixture, "bfdd is frozen");

@@ -77,7 +77,7 @@ fn a_foreign_file_is_not_loaded_when_a_daemon_restarts() {
     std::fs::remove_file(&copy).unwrap();
     std::fs::write(fixture.folder().join("frr.conf"), FOREIGN).unwrap();
     fixture.start_agent();
-    fixture.state_says("lastReloadResult", "no copy of it is left", 10);
+    fixture.state_says("lastReloadResult", "there is no backup", 10);
     fixture.both_stay_up(near, far, 5);
     // The objects make it good once they can be loaded.
     fixture.delete("typo");

@@ -123,7 +123,7 @@ fn an_object_that_uses_evpn_costs_itself_only(fixture: &Fixture) {
     fixture.state_says("lastConversionResult", "frr-k8s-system/vxlan", 10);
     fixture.state_says(
         "lastConversionResult",
-        "the node's other objects are applied",
+        "the node's other FRRConfigurations are applied",
         1,
     );
     fixture.object(
@@ -147,7 +147,7 @@ fn a_conflict_names_both_objects_and_leaves_the_last_good_configuration(fixture:
         "frr-k8s-system/other-asn",
         "64512",
         "64999",
-        "the last good configuration stays",
+        "keeping the last good configuration",
     ] {
         fixture.state_says("lastConversionResult", text, 10);
     }
@@ -229,7 +229,7 @@ fn a_line_that_frr_does_not_know_stops_the_whole_file(fixture: &Fixture) {
         "failed: ",
         "ip prefix-lost x seq 1 permit any",
         "frr-k8s-system/typo",
-        "last good configuration stays",
+        "keeping the last good configuration",
     ] {
         fixture.state_says("lastReloadResult", text, 10);
     }
@@ -257,7 +257,7 @@ fn a_line_that_frr_refuses_is_named_and_the_rest_is_applied(fixture: &Fixture) {
         "neighbor 9.9.9.9 route-reflector-client",
         "Specify remote-as",
         "frr-k8s-system/reflector",
-        "everything else is applied",
+        "the rest of the configuration is applied",
     ] {
         fixture.state_says("lastReloadResult", text, 10);
     }

@@ -94,7 +94,7 @@ fn a_bfdd_that_does_not_run_is_told_where_a_session_is_to_be_watched_and_nowhere
     fixture.state_says("lastReloadResult", "success", 1);
     let watched = "  bgp: {bfdProfiles: [{name: fast, receiveInterval: 250, transmitInterval: 260}], routers: [{asn: 64512, neighbors: [{address: NEAR, asn: 64512, connectTime: 1s, bfdProfile: fast}]}]}";
     fixture.object("watched", &watched.replace("NEAR", NEAR));
-    fixture.state_says("lastReloadResult", "bfdd does not run", 20);
+    fixture.state_says("lastReloadResult", "bfdd is not running", 20);
     fixture.runs(&format!("neighbor {NEAR} bfd profile fast"), 5);
     until("it is counted as behind", 10, || {
         let behind = fixture.metric("noverlay_frr_out_of_sync_seconds", "");
@@ -114,11 +114,11 @@ fn a_bfdd_that_does_not_run_is_told_where_a_session_is_to_be_watched_and_nowhere
         fixture.state_says("lastReloadResult", "success", 30);
         fixture.frr.hold("bfdd", true).unwrap();
         fixture.frr.signal("bfdd", "KILL").unwrap();
-        fixture.state_says("lastReloadResult", "bfdd does not run", 20);
+        fixture.state_says("lastReloadResult", "bfdd is not running", 20);
     }
     fixture.object("contradicts", "  bgp: {routers: [{asn: 64999}]}");
     fixture.state_says("lastConversionResult", "failed", 10);
-    fixture.state_says("lastReloadResult", "bfdd does not run", 5);
+    fixture.state_says("lastReloadResult", "bfdd is not running", 5);
     fixture.delete("contradicts");
     fixture.state_says("lastConversionResult", "success", 10);
     fixture.frr.hold("bfdd", false).unwrap();

@@ -51,8 +51,12 @@ fn a_frozen_daemon_is_reported_and_what_was_done_to_another_by_hand_too() {
         .ask("bgpd", &format!("configure\nrouter bgp 64512\n{shutdown}"))
         .unwrap();
     assert!(fixture.bgpd_has(&shutdown));
-    fixture.state_says("lastReloadResult", "bfdd does not answer", 30);
-    fixture.state_says("lastReloadResult", "bgpd runs something else", 30);
+    fixture.state_says("lastReloadResult", "bfdd is not responding", 30);
+    fixture.state_says(
+        "lastReloadResult",
+        "the running configuration of bgpd has drifted",
+        30,
+    );
     fixture.frr.signal("bfdd", "CONT").unwrap();
     fixture.bgpd_loses(&shutdown, 30);
     fixture.state_says("lastReloadResult", "success", 30);
@@ -62,7 +66,7 @@ fn a_frozen_daemon_is_reported_and_what_was_done_to_another_by_hand_too() {
     // Nothing is loaded for its sake alone.
     let reloads = fixture.metric("noverlay_frr_reloads_total", "");
     fixture.frr.signal("bfdd", "STOP").unwrap();
-    fixture.state_says("lastReloadResult", "bfdd does not answer", 30);
+    fixture.state_says("lastReloadResult", "bfdd is not responding", 30);
     fixture.frr.signal("bfdd", "CONT").unwrap();
     fixture.state_says("lastReloadResult", "success", 30);
     assert!((fixture.metric("noverlay_frr_reloads_total", "") - reloads).abs() < 0.5);
@@ -87,7 +91,7 @@ fn a_bgpd_that_cannot_be_asked_is_not_taken_for_a_dead_one() {
     let aside = fixture.frr.dir().join("aside.vty");
     std::fs::rename(&socket, &aside).unwrap();
     std::os::unix::fs::symlink("bgpd.vty", &socket).unwrap();
-    fixture.state_says("lastReloadResult", "cannot ask bgpd", 15);
+    fixture.state_says("lastReloadResult", "cannot query bgpd", 15);
     fixture.state_says("lastReloadResult", "symbolic links", 1);
     stay_established(&fixture, 15);
     // Nor does an agent that starts now know better.

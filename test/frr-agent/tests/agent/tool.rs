@@ -18,7 +18,7 @@ fn nothing_is_applied(fixture: &Fixture, near: Since, far: Since) {
     while Instant::now() < end {
         let said = fixture.state()["lastReloadResult"].to_string();
         assert!(!said.contains("applied"), "{said}");
-        assert!(!said.contains("refused"), "{said}");
+        assert!(!said.contains("rejected"), "{said}");
         fixture.both_stay_up(near, far, 1);
     }
 }

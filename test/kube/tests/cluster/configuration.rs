@@ -129,7 +129,7 @@ fn a_file_that_changes_is_taken_over_but_for_transport_and_routing_which_stay_ov
 
     let geneve = geneve_of(&other);
     publish(&path, &geneve);
-    refused(&api, Some("that stays in force"));
+    refused(&api, Some("which stays in effect"));
     told(&api, "ConfigurationRefused", 2);
     let before = fabric(&api);
     std::thread::sleep(Duration::from_secs(2));
@@ -169,7 +169,7 @@ fn restarted(api: &ApiServer, path: &Path, text: &str) {
         .iter()
         .filter(|(name, version)| before.2.get(*name) == Some(version));
     assert_eq!(kept.count(), 4, "{versions:?} {before:?}");
-    refused(api, Some("that stays in force"));
+    refused(api, Some("which stays in effect"));
     api.node("n3", "172.30.0.3");
     whole(api, 64778, "frr-k8s-system");
 
@@ -205,11 +205,11 @@ fn overlay_that_nobody_advertises(api: &ApiServer, path: &Path, text: &str) {
     without_fabric(api);
     assert_eq!(annotations(api), Value::Null);
     publish(path, text);
-    refused(api, Some("that stays in force"));
+    refused(api, Some("which stays in effect"));
     manager.stop();
     let manager = Manager::follow("e", path);
     without_fabric(api);
-    refused(api, Some("that stays in force"));
+    refused(api, Some("which stays in effect"));
     manager.stop();
 }
 
@@ -295,7 +295,7 @@ fn what_openshifts_operator_object_asks_for_is_served_and_given_to_the_other_dae
     wrong_objects(&api);
     // Without the object all stays, over a start too.
     api.kubectl(&["delete", "networks.operator.openshift.io", "cluster"]);
-    refused(&api, Some("what it said last stays in force"));
+    refused(&api, Some("its last settings stay in effect"));
     whole(&api, 64900, "openshift-frr-k8s");
     let before = rendered(&api);
     manager.stop();
@@ -304,7 +304,7 @@ fn what_openshifts_operator_object_asks_for_is_served_and_given_to_the_other_dae
     api.node("n3", "172.30.0.3");
     whole(&api, 64900, "openshift-frr-k8s");
     assert_eq!(rendered(&api), before);
-    refused(&api, Some("what it said last stays in force"));
+    refused(&api, Some("its last settings stay in effect"));
     assert!(before.contains("topology = \"auto\""), "{before}");
     api.apply(&operator_object(&MANAGED.replace("64900", "64902")));
     whole(&api, 64902, "openshift-frr-k8s");

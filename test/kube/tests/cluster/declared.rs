@@ -144,7 +144,7 @@ fn a_node_learns_of_the_networks_that_the_manager_writes_and_forgets_none_for_a_
         api.kubectl(&words);
     };
     edit("shop", "7");
-    let ignored = "ignored NetworkAttachmentDefinition/shop/amber: network cluster_udn_amber: annotation k8s.ovn.org/network-id is 7; in force is that of till/amber: 1";
+    let ignored = "ignored NetworkAttachmentDefinition/shop/amber: network cluster_udn_amber: annotation k8s.ovn.org/network-id is 7; the value from till/amber stays in effect: 1";
     agent.sees("the edited object is named", ignored);
     agent.sees("what is in force stays", DECLARED);
     // The edited one first: alone it would be obeyed.

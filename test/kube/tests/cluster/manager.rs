@@ -198,7 +198,7 @@ fn bad_nodes(api: &ApiServer, ra: &str) {
         let needles = [
             "node bad-ip: it has no InternalIP",
             "node bad-subnet: annotation k8s.ovn.org/node-subnets",
-            "node twin: its InternalIP 172.30.0.2 is also node n2's",
+            "node twin: its InternalIP 172.30.0.2 is also used by node n2",
         ];
         if status == "False" && needles.iter().all(|n| message.contains(n)) {
             Ok(())

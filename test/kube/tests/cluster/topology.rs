@@ -126,7 +126,7 @@ fn a_topology_that_waits_for_its_reflectors_says_for_which_and_why_until_it_is_i
 
     publish(&path, &mesh.replace("full-mesh", "route-reflector"));
     let waits = ("False", "RouteReflectorsAwaited");
-    says(&api, waits, "no BGPSessionState of a node that is Ready");
+    says(&api, waits, "no Ready node has a BGPSessionState");
     all_but_one(&api, (1, 4));
     says(&api, waits, "node n1 and n4 do not both report");
     established(&api, (1, 4));
@@ -158,7 +158,7 @@ fn a_topology_that_waits_for_its_reflectors_says_for_which_and_why_until_it_is_i
     assert_eq!(told(&api), events);
     assert_eq!(events.len(), 1, "{events:?}");
     running(&api, "n2", list);
-    says(&api, ("True", KIND), "those of its topology");
+    says(&api, ("True", KIND), "match its topology");
     until("an event says so", 10, || match told(&api) {
         all if all.contains_key(KIND) => Ok(()),
         all => Err(format!("{all:?}")),
@@ -166,7 +166,7 @@ fn a_topology_that_waits_for_its_reflectors_says_for_which_and_why_until_it_is_i
 
     // Back: the sessions of the mesh are reported as before.
     publish(&path, &mesh);
-    says(&api, ("False", "FullMeshAwaited"), "nothing is missing");
-    says(&api, ("True", KIND), "those of its topology");
+    says(&api, ("False", "FullMeshAwaited"), "waiting a few seconds");
+    says(&api, ("True", KIND), "match its topology");
     manager.stop();
 }

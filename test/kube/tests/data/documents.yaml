@@ -582,7 +582,7 @@
           targetVRF: default
 - document: no-overlay, early draft
   refused:
-  - 'encapsulation is not supported; a network without overlay is a ClusterUserDefinedNetwork'
+  - 'encapsulation is not supported; for no-overlay mode, use a ClusterUserDefinedNetwork'
   object: |
     apiVersion: k8s.ovn.org/v1
     kind: UserDefinedNetwork

@@ -255,7 +255,7 @@ async fn narrow_and_wide(namespaces: &Others) {
         "from node n1",
         "node n2 (IPv4, 192.0.2.1 to 192.0.2.2): 9000 bytes do not pass, 1500 do",
         "node n2 (IPv6, 2001:db8::1 to 2001:db8::2): 9000 bytes do not pass, 1500 do",
-        "[default] mtu on all nodes at 1500 or less",
+        "[default] mtu on all nodes to 1500 or less",
     ] {
         assert!(text.contains(words), "{text}");
     }

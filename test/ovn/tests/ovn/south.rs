@@ -179,7 +179,7 @@ async fn other_nodes_come_change_and_go_and_the_own_chassis_stays() {
     let counts = fixture.counted(&all).await;
     assert_eq!((counts.made, counts.deleted), (2, 0));
     assert!(
-        counts.refused[0].contains("node n9: there is a chassis c1 that noverlay has not made"),
+        counts.refused[0].contains("node n9: chassis c1 exists but noverlay did not create it"),
         "{counts:?}"
     );
     let three = [
@@ -226,8 +226,8 @@ async fn a_node_with_the_address_of_another_costs_itself_only() {
     assert_eq!(counts.made, 2);
     let refused = counts.refused.join("; ");
     for words in [
-        "node n3: 172.30.0.2 ends those to chassis c2 too",
-        "node n4: 172.30.0.1 ends those to chassis c1 too",
+        "node n3: 172.30.0.2 is also the encapsulation IP of chassis c2",
+        "node n4: 172.30.0.1 is also the encapsulation IP of chassis c1",
     ] {
         assert!(refused.contains(words), "{refused}");
     }
@@ -258,8 +258,8 @@ async fn who_comes_with_the_address_of_one_that_stands_is_left_out_whatever_its_
     assert_eq!(fixture.shown(), stands);
     let refused = counts.refused.join("; ");
     for words in [
-        "node n7: 172.30.0.2 ends those to chassis c9",
-        "node n8: none ends there",
+        "node n7: 172.30.0.2 is also the encapsulation IP of chassis c9",
+        "node n8: it has no encapsulation IP",
     ] {
         assert!(refused.contains(words), "{refused}");
     }

@@ -287,7 +287,7 @@ async fn a_call_to_a_hung_server_may_be_applied_and_the_next_session_shows_it() 
         "{outcome:?}"
     );
     let error = until_error(&client).await;
-    assert!(error.contains("silent"), "{error}");
+    assert!(error.contains("has not responded"), "{error}");
     server.signal("CONT");
     until_status(&client, |status| status.sessions == 2).await;
     // What waited in the socket is carried out, though nobody hears of it.

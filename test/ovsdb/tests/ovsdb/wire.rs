@@ -157,7 +157,7 @@ async fn a_hung_server_is_noticed_by_our_own_probe() {
     );
     server.signal("STOP");
     let error = until_error(&client).await;
-    assert!(error.contains("silent"), "{error}");
+    assert!(error.contains("has not responded"), "{error}");
     server.signal("CONT");
     until_status(&client, |status| status.sessions == 2).await;
 }
@@ -281,7 +281,7 @@ async fn what_the_server_lacks_is_reported_by_name() {
             ClientConfig::new(endpoint(), NB)
                 .table(twice.clone())
                 .table(twice),
-            "table NB_Global is asked for twice",
+            "table NB_Global is requested twice",
         ),
     ] {
         let error = until_error(&Client::connect(config)).await;

@@ -99,7 +99,7 @@ impl Written {
         let known = self.last.remove(&name);
         let known = known.filter(|last| last.wish == wish && now < last.again + STAYED);
         if known.is_some() {
-            tracing::warn!(node = %name, "what was written to it is not there: it is written again");
+            tracing::warn!(node = %name, "the values written to the Node are missing, writing them again");
         }
         let mut backoff = known.map_or_else(|| Backoff::new(AGAIN.0, AGAIN.1), |last| last.backoff);
         let again = now + backoff.pause();

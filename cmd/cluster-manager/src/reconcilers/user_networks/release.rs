@@ -195,7 +195,7 @@ impl ClusterReconciler {
             Some(Err(Unlisted::Refused(why) | Unlisted::Unanswered(why))) => {
                 (Vec::new(), Some(unlisted(&why)))
             }
-            None => (Vec::new(), Some(unlisted("no answer"))),
+            None => (Vec::new(), Some(unlisted("timed out"))),
         };
         let mut users = users.into_iter();
         for candidate in candidates {
@@ -281,7 +281,7 @@ async fn users(
             }
             Ok(Err(error)) => return Err(Unlisted::Unanswered(Chain(&error).to_string())),
             Err(_) => {
-                let text = format!("no answer within {CALL_DEADLINE:?}");
+                let text = format!("timed out after {CALL_DEADLINE:?}");
                 return Err(Unlisted::Unanswered(text));
             }
         };

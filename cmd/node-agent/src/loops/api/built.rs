@@ -38,7 +38,7 @@ pub(super) fn unbuilt(planned: &Planned, blocked: &Blocked) -> BTreeMap<NetworkN
         {
             all.entry(name.clone()).or_insert_with(|| Unbuilt {
                 reason: "RowsBlocked",
-                message: format!("its rows in OVN_Northbound are not written: {why}"),
+                message: format!("cannot write its rows to OVN_Northbound: {why}"),
             });
         }
     }
@@ -92,7 +92,7 @@ impl ApiReconciler {
             );
             (why.reason, text)
         });
-        let fine = format!("network {network} is built as it is declared");
+        let fine = format!("network {network} is built as declared");
         self.condition(network, &WORDS, trouble, fine)
     }
 }

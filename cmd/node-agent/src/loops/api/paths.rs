@@ -64,9 +64,7 @@ enum Said {
 
 fn said(network: &NetworkName, paths: &PathReport, is_known: bool, before: Option<&str>) -> Said {
     let unknown = |reason, why: &str| {
-        let text = format!(
-            "whether packets as large as pods of network {network} may send pass to other nodes is not known: {why}"
-        );
+        let text = format!("the path MTU of network {network} to other nodes is unknown: {why}");
         Said::Status("Unknown", (reason, reason), text)
     };
     let ways = paths.networks.get(network);
@@ -79,18 +77,17 @@ fn said(network: &NetworkName, paths: &PathReport, is_known: bool, before: Optio
     let Some(before) = before else {
         return Said::Nothing;
     };
-    let fine =
-        format!("packets as large as pods of network {network} may send pass to each other node");
+    let fine = format!("the path MTU to every other node is sufficient for network {network}");
     match ways {
         Some(Passage::Proven) => Said::Status("True", WORDS.good, fine),
         // A node that answers nothing is no reason to doubt what was seen to pass.
         Some(Passage::Unproven) if before == "True" => Said::AsBefore,
-        Some(Passage::Unproven) => unknown(NOT_PROBED, "not every node that was asked answers"),
+        Some(Passage::Unproven) => unknown(NOT_PROBED, "some nodes do not answer the probes"),
         None if paths.off => unknown(NOT_PROBED, "[default] mtu-probe-interval is 0"),
         // Nothing has been tried yet that could say it is over.
         Some(Passage::Untried) => Said::AsBefore,
         None if !is_known || !paths.settled => Said::AsBefore,
-        None => unknown(NOT_PROBED, "there is no way to another node"),
+        None => unknown(NOT_PROBED, "there is no path to another node to probe"),
     }
 }
 

@@ -1,7 +1,7 @@
 # exit status 0
-# standard input, document 1: metadata.namespace is gone: the object is the cluster's
-# standard input, document 1: spec.encapsulation.mode None is spec.network.transport NoOverlay; outboundSNAT Enabled and routing Unmanaged are what the older form meant
-# standard input, document 1: the VRF is said by the RouteAdvertisements that selects the network: spec.targetVRF default
+# standard input, document 1: removed metadata.namespace: the object is cluster-scoped
+# standard input, document 1: converted spec.encapsulation.mode None to spec.network.transport NoOverlay, with the outboundSNAT Enabled and routing Unmanaged that it implied
+# standard input, document 1: set the VRF in the RouteAdvertisements that selects the network: spec.targetVRF default
 apiVersion: k8s.ovn.org/v1
 kind: ClusterUserDefinedNetwork
 metadata:

@@ -1,2 +1,2 @@
 # exit status 1
-# standard input, document 1: the default network has no object: in the configuration file [default] transport = no-overlay with [no-overlay] outbound-snat and routing, and a RouteAdvertisements with networkSelectionType DefaultNetwork and targetVRF default
+# standard input, document 1: the default network is not configured by an object: in the configuration file, set [default] transport = no-overlay and [no-overlay] outbound-snat and routing, then create a RouteAdvertisements with networkSelectionType DefaultNetwork and targetVRF default

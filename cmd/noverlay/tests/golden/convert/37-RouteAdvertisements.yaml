@@ -1,7 +1,7 @@
 # exit status 0
-# standard input, document 1: spec.advertisements is a list of PodNetwork and EgressIP
-# standard input, document 1: spec.networkSelector is an entry of spec.networkSelectors, for ClusterUserDefinedNetworks
-# standard input, document 1: spec.nodeSelector is empty: pod networks are advertised from every node, or from none
+# standard input, document 1: converted spec.advertisements to a list of PodNetwork and EgressIP
+# standard input, document 1: moved spec.networkSelector to a ClusterUserDefinedNetworks entry of spec.networkSelectors
+# standard input, document 1: cleared spec.nodeSelector: pod networks must be advertised from all nodes
 apiVersion: k8s.ovn.org/v1
 kind: RouteAdvertisements
 metadata:

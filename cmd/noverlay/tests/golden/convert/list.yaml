@@ -1,29 +1,29 @@
 # exit status 1
-# standard input, document 1, item 15: spec.advertisements is a list of PodNetwork and EgressIP
-# standard input, document 1, item 15: spec.networkSelector is an entry of spec.networkSelectors, for ClusterUserDefinedNetworks
-# standard input, document 1, item 15: spec.nodeSelector is empty: pod networks are advertised from every node, or from none
-# standard input, document 1, item 18: spec.advertisements is a list of PodNetwork and EgressIP
-# standard input, document 1, item 18: spec.networkSelector is an entry of spec.networkSelectors, for ClusterUserDefinedNetworks
-# standard input, document 1, item 18: spec.nodeSelector is empty: pod networks are advertised from every node, or from none
-# standard input, document 1, item 20: metadata.namespace is gone: the object is the cluster's
-# standard input, document 1, item 20: spec.encapsulation.mode None is spec.network.transport NoOverlay; outboundSNAT Enabled and routing Unmanaged are what the older form meant
-# standard input, document 1, item 20: the VRF is said by the RouteAdvertisements that selects the network: spec.targetVRF default
-# standard input, document 1, item 21: the default network has no object: in the configuration file [default] transport = no-overlay with [no-overlay] outbound-snat and routing, and a RouteAdvertisements with networkSelectionType DefaultNetwork and targetVRF default
-# standard input, document 1, item 22: the default network has no object: in the configuration file [default] transport = no-overlay with [no-overlay] outbound-snat and routing, and a RouteAdvertisements with networkSelectionType DefaultNetwork and targetVRF default
-# standard input, document 1, item 23: spec.advertisements is a list of PodNetwork and EgressIP
-# standard input, document 1, item 23: without a network selector the default network is meant: spec.networkSelectors DefaultNetwork
-# standard input, document 1, item 23: spec.nodeSelector is required; empty selects everything
-# standard input, document 1, item 23: spec.frrConfigurationSelector is required; empty selects everything
-# standard input, document 1, item 34: spec.advertisements is a list of PodNetwork and EgressIP
-# standard input, document 1, item 34: without a network selector the default network is meant: spec.networkSelectors DefaultNetwork
-# standard input, document 1, item 34: spec.nodeSelector is required; empty selects everything
-# standard input, document 1, item 34: spec.frrConfigurationSelector is required; empty selects everything
-# standard input, document 1, item 36: spec.advertisements is a list of PodNetwork and EgressIP
-# standard input, document 1, item 36: spec.networkSelector is an entry of spec.networkSelectors, for ClusterUserDefinedNetworks
-# standard input, document 1, item 36: spec.nodeSelector is empty: pod networks are advertised from every node, or from none
-# standard input, document 1, item 39: spec.advertisements is a list of PodNetwork and EgressIP
-# standard input, document 1, item 39: spec.networkSelector is an entry of spec.networkSelectors, for ClusterUserDefinedNetworks
-# standard input, document 1, item 39: spec.nodeSelector is empty: pod networks are advertised from every node, or from none
+# standard input, document 1, item 15: converted spec.advertisements to a list of PodNetwork and EgressIP
+# standard input, document 1, item 15: moved spec.networkSelector to a ClusterUserDefinedNetworks entry of spec.networkSelectors
+# standard input, document 1, item 15: cleared spec.nodeSelector: pod networks must be advertised from all nodes
+# standard input, document 1, item 18: converted spec.advertisements to a list of PodNetwork and EgressIP
+# standard input, document 1, item 18: moved spec.networkSelector to a ClusterUserDefinedNetworks entry of spec.networkSelectors
+# standard input, document 1, item 18: cleared spec.nodeSelector: pod networks must be advertised from all nodes
+# standard input, document 1, item 20: removed metadata.namespace: the object is cluster-scoped
+# standard input, document 1, item 20: converted spec.encapsulation.mode None to spec.network.transport NoOverlay, with the outboundSNAT Enabled and routing Unmanaged that it implied
+# standard input, document 1, item 20: set the VRF in the RouteAdvertisements that selects the network: spec.targetVRF default
+# standard input, document 1, item 21: the default network is not configured by an object: in the configuration file, set [default] transport = no-overlay and [no-overlay] outbound-snat and routing, then create a RouteAdvertisements with networkSelectionType DefaultNetwork and targetVRF default
+# standard input, document 1, item 22: the default network is not configured by an object: in the configuration file, set [default] transport = no-overlay and [no-overlay] outbound-snat and routing, then create a RouteAdvertisements with networkSelectionType DefaultNetwork and targetVRF default
+# standard input, document 1, item 23: converted spec.advertisements to a list of PodNetwork and EgressIP
+# standard input, document 1, item 23: added DefaultNetwork to spec.networkSelectors, because the object had no network selector
+# standard input, document 1, item 23: added the required spec.nodeSelector; an empty selector selects everything
+# standard input, document 1, item 23: added the required spec.frrConfigurationSelector; an empty selector selects everything
+# standard input, document 1, item 34: converted spec.advertisements to a list of PodNetwork and EgressIP
+# standard input, document 1, item 34: added DefaultNetwork to spec.networkSelectors, because the object had no network selector
+# standard input, document 1, item 34: added the required spec.nodeSelector; an empty selector selects everything
+# standard input, document 1, item 34: added the required spec.frrConfigurationSelector; an empty selector selects everything
+# standard input, document 1, item 36: converted spec.advertisements to a list of PodNetwork and EgressIP
+# standard input, document 1, item 36: moved spec.networkSelector to a ClusterUserDefinedNetworks entry of spec.networkSelectors
+# standard input, document 1, item 36: cleared spec.nodeSelector: pod networks must be advertised from all nodes
+# standard input, document 1, item 39: converted spec.advertisements to a list of PodNetwork and EgressIP
+# standard input, document 1, item 39: moved spec.networkSelector to a ClusterUserDefinedNetworks entry of spec.networkSelectors
+# standard input, document 1, item 39: cleared spec.nodeSelector: pod networks must be advertised from all nodes
 apiVersion: v1
 items:
 - apiVersion: k8s.ovn.org/v1

@@ -84,11 +84,7 @@ pub(crate) const OF_FRR: &[Fault] = &[
         says: &[
             Said(FABRIC, LEFT_OUT, ""),
             Said(GREEN, LEFT_OUT, ""),
-            Said(
-                PODS,
-                LEFT_OUT,
-                "none of the selected FRRConfigurations that can be read",
-            ),
+            Said(PODS, LEFT_OUT, "no valid selected FRRConfiguration"),
             Said(BLUE, LEFT_OUT, ""),
             Said(EGRESS, LEFT_OUT, ""),
         ],

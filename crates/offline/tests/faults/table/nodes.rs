@@ -27,8 +27,8 @@ pub(crate) const OF_NODES: &[Fault] = &[
         names: &["n25"],
         touches: N25_AND_ITS_ADDRESS,
         says: &[
-            Said(FABRIC, LEFT_OUT, "10.99.24.0/24 lies outside"),
-            Said(PODS, LEFT_OUT, "10.99.24.0/24 lies outside"),
+            Said(FABRIC, LEFT_OUT, "10.99.24.0/24 is outside"),
+            Said(PODS, LEFT_OUT, "10.99.24.0/24 is outside"),
         ],
         ..NO_FAULT
     },
@@ -101,7 +101,7 @@ pub(crate) const OF_NODES: &[Fault] = &[
         names: &["n24", "n25"],
         touches: N25_AND_ITS_ADDRESS,
         says: &[
-            Said(FABRIC, LEFT_OUT, "172.30.0.24 is also node n24's"),
+            Said(FABRIC, LEFT_OUT, "172.30.0.24 is also used by node n24"),
             Said(GREEN, LEFT_OUT, ""),
             Said(PODS, LEFT_OUT, ""),
             Said(BLUE, LEFT_OUT, ""),
@@ -162,7 +162,7 @@ pub(crate) const OF_NODES: &[Fault] = &[
         names: &["n24", "n25"],
         touches: N25_AND_ITS_ADDRESS,
         says: &[
-            Said(FABRIC, LEFT_OUT, "is also node n24's"),
+            Said(FABRIC, LEFT_OUT, "is also used by node n24"),
             Said(GREEN, LEFT_OUT, ""),
             Said(PODS, LEFT_OUT, ""),
             Said(BLUE, LEFT_OUT, ""),

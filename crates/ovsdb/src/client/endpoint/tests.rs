@@ -25,7 +25,10 @@ fn refusals_name_the_reason_and_what_is_allowed() {
         ("ptcp:6641", "its method is unknown"),
         ("tcp:127.0.0.1", "it has no port"),
         ("tcp:::1:6641", "an IPv6 address needs brackets"),
-        ("tcp:[x]:6641", "the brackets hold no IPv6 address"),
+        (
+            "tcp:[x]:6641",
+            "the brackets do not contain an IPv6 address",
+        ),
         ("tcp::6641", "the host is empty or has spaces"),
         ("ssl:a:0", "the port is not a number from 1 to 65535"),
         ("ssl:a:65536", "the port is not a number from 1 to 65535"),
@@ -35,7 +38,7 @@ fn refusals_name_the_reason_and_what_is_allowed() {
         assert!(
             error
                 .to_string()
-                .contains("unix:PATH, tcp:HOST:PORT and ssl:HOST:PORT"),
+                .contains("unix:PATH, tcp:HOST:PORT or ssl:HOST:PORT"),
             "{error}"
         );
     }

@@ -31,9 +31,9 @@ impl<'a> Maker<'a, '_> {
         if targets.is_empty() {
             self.mismatch(source, node);
             return Err(match &self.ra.target_vrf {
-                TargetVrf::Default => "has no router of the default VRF".to_owned(),
-                TargetVrf::Named(vrf) => format!("has no router of VRF {vrf}"),
-                TargetVrf::Auto => "has no router of the VRF of a selected network".to_owned(),
+                TargetVrf::Default => "has no router for the default VRF".to_owned(),
+                TargetVrf::Named(vrf) => format!("has no router for VRF {vrf}"),
+                TargetVrf::Auto => "has no router for the VRF of a selected network".to_owned(),
             });
         }
         let (mut routers, mut raws, mut without) = (Vec::new(), Vec::new(), None);

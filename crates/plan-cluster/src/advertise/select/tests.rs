@@ -54,7 +54,9 @@ fn an_advertisement_that_is_changed_to_auto_in_shared_mode_takes_nothing_away() 
     let accepted = &plan.conditions[0];
     assert!(!accepted.status, "{accepted:?}");
     assert!(
-        accepted.message.contains("auto needs gateway mode local"),
+        accepted
+            .message
+            .contains("auto requires local gateway mode"),
         "{accepted:?}"
     );
 }

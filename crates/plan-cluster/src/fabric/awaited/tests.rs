@@ -46,7 +46,7 @@ fn of_two(world: &World, pairs: &[(u8, u8)], states: &[(&str, Reported)]) -> Str
     let awaited = Awaited::Reflectors(names(&["n1", "n2"]));
     let waiting = waiting(world, &awaited, &established(pairs), &says(states));
     assert_eq!(waiting.reason, "RouteReflectorsAwaited");
-    let beginning = "sessions and route reflectors of before stay until n1, n2 are reported to reflect the routes of the managed BGP fabric: ";
+    let beginning = "the previous sessions and route reflectors are kept until n1, n2 are confirmed to reflect the routes of the managed BGP fabric: ";
     let rest = waiting.message.strip_prefix(beginning);
     rest.unwrap_or_else(|| panic!("{}", waiting.message))
         .to_owned()
@@ -59,7 +59,7 @@ const ALL: [(u8, u8); 5] = [(1, 2), (1, 3), (1, 4), (2, 3), (2, 4)];
 fn each_reflector_is_named_with_what_it_lacks() {
     use Reported::{Empty, Missing, Reflects, ReflectsNot, Unread};
     let world = mk_members(4);
-    let limit = " (frr-k8s stores no FRRNodeState that is larger than 1 MiB)";
+    let limit = " (frr-k8s does not store an FRRNodeState larger than 1 MiB)";
     for (states, expected) in [
         (
             [("n1", Reflects), ("n2", Unread)],
@@ -81,7 +81,7 @@ fn each_reflector_is_named_with_what_it_lacks() {
         ),
         (
             [("n1", Reflects), ("n2", Reflects)],
-            "nothing is missing, the routes get some seconds to arrive".to_owned(),
+            "confirmed; waiting a few seconds for routes to converge".to_owned(),
         ),
     ] {
         assert_eq!(of_two(&world, &ALL, &states), expected);
@@ -89,7 +89,7 @@ fn each_reflector_is_named_with_what_it_lacks() {
     // What was seen to reflect is not looked at again.
     assert_eq!(
         of_two(&world, &ALL, &[]),
-        "nothing is missing, the routes get some seconds to arrive"
+        "confirmed; waiting a few seconds for routes to converge"
     );
 }
 
@@ -117,7 +117,7 @@ fn members_that_a_reflector_has_no_session_with_are_named_before_its_configurati
     );
     assert_eq!(
         of_two(&world, &[], &[]),
-        "no BGPSessionState of a node that is Ready says that a session is established"
+        "no Ready node has a BGPSessionState that reports an established session"
     );
 }
 
@@ -160,7 +160,7 @@ fn a_reflector_that_is_not_ready_is_waited_for_only_where_two_others_are_not_eno
     let pairs = established(&[(1, 3), (1, 4), (3, 4)]);
     let message = waiting(&world, &three, &pairs, &BTreeMap::new()).message;
     assert!(
-        message.ends_with("nothing is missing, the routes get some seconds to arrive"),
+        message.ends_with("confirmed; waiting a few seconds for routes to converge"),
         "{message}"
     );
 }
@@ -176,26 +176,26 @@ fn a_mesh_is_waited_for_by_the_pairs_that_have_no_session() {
             &BTreeMap::new(),
         );
         assert_eq!(waiting.reason, "FullMeshAwaited");
-        let beginning = "the route reflectors of the managed BGP fabric stay until every two nodes are reported to have a session: ";
+        let beginning = "the route reflectors of the managed BGP fabric are kept until every pair of nodes reports a session: ";
         let rest = waiting.message.strip_prefix(beginning).map(str::to_owned);
         rest.unwrap_or_else(|| panic!("{}", waiting.message))
     };
     assert_eq!(
         of(&ALL),
-        "n3 and n4 do not both report theirs as established"
+        "n3 and n4 do not both report their session as established"
     );
     assert_eq!(
         of(&[(1, 2), (3, 4)]),
-        "n1 and n3, n1 and n4, n2 and n3, n2 and n4 do not both report theirs as established"
+        "n1 and n3, n1 and n4, n2 and n3, n2 and n4 do not both report their session as established"
     );
     let whole = [&ALL[..], &[(3, 4)]].concat();
     assert_eq!(
         of(&whole),
-        "nothing is missing, the routes get some seconds to arrive"
+        "confirmed; waiting a few seconds for routes to converge"
     );
     assert_eq!(
         of(&[]),
-        "no BGPSessionState of a node that is Ready says that a session is established"
+        "no Ready node has a BGPSessionState that reports an established session"
     );
 }
 
@@ -283,7 +283,7 @@ fn hundreds_of_route_reflectors_make_no_text_that_the_api_refuses() {
 fn while_writes_are_refused_it_says_that_nothing_else_is_missing() {
     let mut world = mk_members(4);
     world.evidence.reflecting = names(&["n1", "n2"]);
-    let text = "they are; FRRConfigurations or labels of Nodes are still to be written";
+    let text = "confirmed; FRRConfigurations or Node labels are still being updated";
     assert_eq!(of_two(&world, &ALL, &[]), text);
     world.evidence.meshed = true;
     let mesh = waiting(&world, &Awaited::Mesh, &established(&ALL), &BTreeMap::new());

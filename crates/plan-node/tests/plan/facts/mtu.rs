@@ -59,7 +59,7 @@ fn a_network_without_an_overlay_has_no_larger_packets_than_the_bridge_carries() 
     let why = snapshot.stale.values().next().unwrap();
     assert_eq!(why.reason(), Some("MtuTooLarge"));
     let allowed = format!(
-        "mtu {} is more than {most}, the MTU of the bridge; allowed: {most} at most",
+        "mtu {} exceeds {most}, the MTU of the bridge; allowed: {most} at most",
         most + 1
     );
     assert!(why.to_string().ends_with(&allowed), "{why}");
@@ -317,8 +317,7 @@ fn what_is_routed_in_its_own_vrf_alone_has_no_larger_packets_than_the_links_ther
         assert_eq!(why.is_none(), fits, "{why:?}");
         if let Some(why) = why {
             assert_eq!(why.reason(), Some("MtuTooLarge"));
-            let words =
-                "mtu 4001 is more than 4000, the MTU of eth2 in its VRF; allowed: 4000 at most";
+            let words = "mtu 4001 exceeds 4000, the MTU of eth2 in its VRF; allowed: 4000 at most";
             assert!(why.to_string().ends_with(words), "{why}");
         }
     }

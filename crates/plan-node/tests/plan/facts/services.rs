@@ -76,21 +76,21 @@ fn a_service_outside_of_the_ranges_or_without_an_address_is_named_and_left_out()
     let [problem] = snapshot.problems.as_slice() else {
         panic!("{:?}", snapshot.problems);
     };
-    let text = "Service/a/b: ServiceOutOfRange: clusterIP 172.32.0.1 is in none of [kubernetes] service-cidrs (172.31.0.0/16); allowed:";
+    let text = "Service/a/b: ServiceOutOfRange: clusterIP 172.32.0.1 is outside [kubernetes] service-cidrs (172.31.0.0/16), so user-defined networks cannot reach it; set service-cidrs";
     assert!(
         problem.to_string().contains("clusterIP 172.32.0.1"),
         "{text} {problem}"
     );
     facts.services = Some(services(&[]));
     let absent = memory().snapshot(facts.clone()).problems;
-    let text = "Service/a/b: [default] udn-allowed-default-services: it is not there";
+    let text = "Service/a/b: [default] udn-allowed-default-services: the Service does not exist";
     assert!(
         absent.len() == 1 && absent[0].to_string().starts_with(text),
         "{absent:?}"
     );
     facts.services = Some(services(&["10.200.3.3"]));
     let taken = memory().snapshot(facts.clone()).problems;
-    let text = "clusterIP 10.200.3.3 is an address of pods of network cluster_udn_blue";
+    let text = "clusterIP 10.200.3.3 is in the pod subnets of network cluster_udn_blue";
     assert!(taken.iter().any(|p| p.message.contains(text)), "{taken:?}");
     // Nobody may use them.
     facts.networks.truncate(1);

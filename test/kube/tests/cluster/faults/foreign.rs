@@ -16,7 +16,7 @@ fn two_writers_of_networks_are_refused_in_words_and_nothing_is_written() {
     for (ovn, words) in [
         (
             "[ovn]\ntopology = \"adopt\"\nnetworks = \"own\"\n",
-            ["[ovn] networks = own", "allowed: observe"],
+            ["[ovn] networks = own", "set networks = observe"],
         ),
         // The settings have no such pair.
         (
@@ -136,7 +136,7 @@ fn back_to_the_tunnels(api: &ApiServer, daemon: &Daemon) {
     publish(&config, &geneve);
     until("it is said what is waited for", 30, || {
         let said = daemon.said();
-        if said.contains("until none does; still: n1 ") {
+        if said.contains("rolled back to Geneve; waiting for: n1 ") {
             Ok(())
         } else {
             Err(said)

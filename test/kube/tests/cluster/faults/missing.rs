@@ -310,7 +310,7 @@ fn egressips_that_are_announced_stay_while_they_may_not_be_listed() {
     is(&daemon, 1.0);
     until("it is told", 60, || {
         let (status, _, message) = condition(&api, "Complete");
-        let told = message.contains("EgressIPs: the API server does not list them (status 403)");
+        let told = message.contains("EgressIPs: the API server cannot list them (status 403)");
         (status == "False" && told).then_some(()).ok_or(message)
     });
     assert_eq!(versions(&api), before);

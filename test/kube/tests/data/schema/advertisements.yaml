@@ -48,7 +48,7 @@
     spec: Only DefaultNetwork or ClusterUserDefinedNetworks can be selected
 - ra: {networkSelectors: [{networkSelectionType: ClusterUserDefinedNetworks, clusterUserDefinedNetworkSelector: {networkSelector: {}}}, {networkSelectionType: ClusterUserDefinedNetwork, clusterUserDefinedNetworkSelector: {networkSelector: {}}}], nodeSelector: {}, frrConfigurationSelector: {}, advertisements: [PodNetwork]}
   refused:
-    spec: ClusterUserDefinedNetworks and ClusterUserDefinedNetwork are two spellings of one type, only one of them can be used
+    spec: ClusterUserDefinedNetworks and ClusterUserDefinedNetwork are aliases; use only one of them
 - ra: {networkSelectors: [{networkSelectionType: DefaultNetwork}, {networkSelectionType: DefaultNetwork}], nodeSelector: {}, frrConfigurationSelector: {}, advertisements: [PodNetwork]}
   refused:
     spec.networkSelectors[1]: 'Duplicate value: {"networkSelectionType":"DefaultNetwork"}'

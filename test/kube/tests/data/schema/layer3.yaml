@@ -251,7 +251,7 @@
     spec: transport is not supported by UserDefinedNetwork, only by ClusterUserDefinedNetwork (spec.network.transport)
 - udn: {topology: Layer3, layer3: {role: Primary, subnets: [{cidr: 10.10.0.0/16}]}, encapsulation: {mode: None}}
   refused:
-    spec: encapsulation is not supported; a network without overlay is a ClusterUserDefinedNetwork with spec.network.transport NoOverlay, and the default network has its transport in the configuration file
+    spec: encapsulation is not supported; for no-overlay mode, use a ClusterUserDefinedNetwork with spec.network.transport NoOverlay, or set the default network's transport in the configuration file
 - udn: {topology: Layer3, layer3: {role: Primary, subnets: [{cidr: 10.10.0.0/16}]}}
   to: {topology: Layer3, layer3: {role: Primary, subnets: [{cidr: 10.10.0.0/16}, {cidr: 10.11.0.0/16}]}}
 - udn: {topology: Layer3, layer3: {role: Primary, subnets: [{cidr: 10.10.0.0/16}]}}

@@ -11,7 +11,7 @@
 - cudn: {topology: Layer3, layer3: {role: Primary, subnets: [{cidr: 10.10.0.0/16}]}, transport: NoOverlay, noOverlayOptions: {outboundSNAT: Disabled, routing: Unmanaged}}
 - cudn: {topology: Layer3, layer3: {role: Primary, subnets: [{cidr: 10.10.0.0/16}]}, transport: NoOverlay, noOverlay: {outboundSNAT: Disabled, routing: Unmanaged}, noOverlayOptions: {outboundSNAT: Disabled, routing: Unmanaged}}
   refused:
-    spec.network: noOverlay and noOverlayOptions are two spellings of one field, only one of them can be used
+    spec.network: noOverlay and noOverlayOptions are aliases; set only one of them
 - cudn: {topology: Layer3, layer3: {role: Primary, subnets: [{cidr: 10.10.0.0/16}]}, transport: NoOverlay}
   refused:
     spec.network: [noOverlayOptions is required if and only if transport is 'NoOverlay', spec.noOverlay is required when type transport is 'NoOverlay']

@@ -1,0 +1,72 @@
+//! The examples at the end of each command's `--help`.
+//! Not here: descriptions of commands and flags, which are the doc comments of the argument types.
+
+pub(crate) const MAIN: &str = "\
+Examples:
+  # Check networks, BGP sessions and routes
+  noverlay status
+
+  # Preview a change before you apply it
+  noverlay plan --config noverlay.conf -f advertisement.yaml
+
+Exit status:
+  0  Success
+  1  The command found a problem or a difference
+  2  The command could not run, for example because the cluster is unreachable";
+
+pub(crate) const STATUS: &str = "\
+Examples:
+  # Show the state of the cluster
+  noverlay status
+
+  # Print the same report as JSON
+  noverlay status -o json";
+
+pub(crate) const FRR: &str = "\
+Examples:
+  noverlay frr render --node worker-1 -f peers.yaml
+  noverlay frr diff --node worker-1";
+
+pub(crate) const RENDER: &str = "\
+Examples:
+  # Print the frr.conf of a node
+  noverlay frr render --node worker-1 -f peers.yaml
+
+  # Include FRRConfigurations that select nodes by label
+  noverlay frr render --node worker-1 --labels rack=a -f peers.yaml";
+
+pub(crate) const DIFF: &str = "\
+Examples:
+  # Compare a node's running configuration with the cluster's FRRConfigurations
+  noverlay frr diff --node worker-1
+
+  # Compare files, without a cluster
+  noverlay frr diff --node worker-1 -f peers.yaml --against frr.conf";
+
+pub(crate) const PLAN: &str = "\
+Examples:
+  # Preview a new RouteAdvertisements
+  noverlay plan --config noverlay.conf -f advertisement.yaml --diff
+
+  # Preview a deletion, using saved objects instead of a cluster
+  noverlay plan --config noverlay.conf --world cluster.yaml --delete RouteAdvertisements/default";
+
+pub(crate) const CONVERT: &str = "\
+Examples:
+  noverlay convert -f old.yaml > new.yaml";
+
+pub(crate) const UNINSTALL: &str = "\
+Examples:
+  # Roll back one node
+  noverlay uninstall-node worker-1
+
+  # Roll back all nodes and wait up to 10 minutes
+  noverlay uninstall-node --all --timeout 600";
+
+pub(crate) const COMPLETION: &str = "\
+Examples:
+  source <(noverlay completion bash)";
+
+pub(crate) const MAN: &str = "\
+Examples:
+  noverlay man /usr/local/share/man/man1";
