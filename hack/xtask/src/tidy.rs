@@ -329,8 +329,10 @@ fn no_program_remembers_the_checkout_it_was_built_from() {
 /// Reasons are given for exactly the recorded cases that differ; whatever else is counted is counted right.
 #[test]
 fn each_recorded_difference_has_its_reason() {
-    let page = top().join("docs/decisions/0009-where-the-planner-differs.md");
-    let text = std::fs::read_to_string(page).unwrap();
+    let page = std::fs::read_to_string(top().join("docs/compatibility.md")).unwrap();
+    let mut sections = page.split("\n## ");
+    let text = sections.find(|text| text.starts_with("Cluster planner\n"));
+    let text = text.unwrap();
     let (mut cases, mut differ) = (BTreeSet::new(), BTreeSet::new());
     for entry in std::fs::read_dir(top().join("crates/offline/tests/ra-conformance")).unwrap() {
         let path = entry.unwrap().path();

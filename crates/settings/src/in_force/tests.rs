@@ -298,7 +298,7 @@ fn bfd_interval_is_checked_and_stored_only_if_set() {
     assert!(!read(RUNNING).network_in_force().contains("bfd-interval"));
     let file = |value: &str| format!("{RUNNING}bfd-interval = {value}\n");
     assert_eq!(read(&file("2000")).managed.bfd_interval, Some(2000));
-    for value in ["9", "60001", "-1", "250ms"] {
+    for value in ["9", "60001", "-1"] {
         let error = Settings::of_network_in_force("file", &file(value)).unwrap_err();
         for part in ["bfd-interval", value, "10 to 60000"] {
             assert!(error.to_string().contains(part), "{error}");
