@@ -29,6 +29,7 @@ use crate::networks;
 use crate::node::ovs::nbctl;
 use crate::objects::items;
 use crate::process::{self, Start};
+use crate::report;
 use crate::run::{each, slower, tool, until};
 use crate::state::{Lab, Node, text};
 use crate::up::{Steps, own_program};
@@ -72,19 +73,25 @@ pub(crate) fn adopt(lab: &mut Lab, wait: Duration, steps: Steps) -> Result<()> {
     }
     // Not earlier: the imitation's network would have been built as one that OVN-Kubernetes advertises itself.
     crate::unmanaged::apply(lab)?;
-    steps.say("our daemons run beside it ([ovn] topology = adopt)");
+    steps.say(
+        "adopted",
+        "started the noverlay daemons in adopt mode ([ovn] topology = adopt)",
+    );
     let last = until(wait, Duration::from_millis(200), || {
         unsteered(lab)
             .is_ok_and(|missing| missing.is_empty())
             .then_some(())
     });
     match last {
-        Some(()) => steps.say("every node leads pods past the tunnels"),
-        None => steps.say(&format!(
-            "not past the tunnels after {} s: {}",
-            wait.as_secs(),
-            unsteered(lab)?.join("; ")
-        )),
+        Some(()) => steps.say("steered", "all nodes send pod traffic over the underlay"),
+        None => steps.say(
+            "not-steered",
+            &format!(
+                "not in no-overlay mode after {} s: {}",
+                wait.as_secs(),
+                unsteered(lab)?.join("; ")
+            ),
+        ),
     }
     Ok(())
 }
@@ -111,7 +118,10 @@ fn hand_over(lab: &mut Lab, steps: Steps) -> Result<()> {
     kubectl(lab)
         .words("delete network-attachment-definitions -n ovn-kubernetes default --ignore-not-found")
         .run()?;
-    steps.say("the network of tunnels is an imitation of OVN-Kubernetes' now: no row, rule or field is our daemons'");
+    steps.say(
+        "simulator",
+        "handed the Geneve network over to the OVN-Kubernetes simulator",
+    );
     lab.adopted = Some("no-overlay".to_owned());
     lab.save()
 }
@@ -228,8 +238,12 @@ fn touched(lab: &Lab, node: &Node) -> Result<Option<String>> {
             some.join(" | ")
         )));
     }
-    Ok((!is_back(lab, node)?)
-        .then(|| format!("{}: it tells its peers that it is ready", node.name)))
+    Ok((!is_back(lab, node)?).then(|| {
+        format!(
+            "{}: the Node still has the underlay-ready annotation",
+            node.name
+        )
+    }))
 }
 
 /// What bears our marks on a node that is back: rows, routes, and rules but those that keep the host's packets in the tunnels for as long
@@ -264,7 +278,7 @@ fn marked(lab: &Lab, node: &Node) -> Result<Option<String>> {
         left.extend(routes.map(str::to_owned));
     }
     if !is_back(lab, node)? {
-        left.push("a rule, the packet filter or the word of its Node".to_owned());
+        left.push("an ip rule, the nftables table or the underlay-ready annotation".to_owned());
     }
     Ok((!left.is_empty()).then(|| format!("{}: {}", node.name, left.join(" | "))))
 }
@@ -319,7 +333,7 @@ pub(crate) fn follow(lab: &Lab) -> Result<()> {
     daemons::configure_managers(lab)?;
     daemons::configure_agents(lab)?;
     if lab.is_steered() {
-        return wait("not past the tunnels on each node", || {
+        return wait("not all nodes are in no-overlay mode", || {
             Ok(unsteered(lab)?.is_empty())
         });
     }
@@ -340,7 +354,7 @@ fn as_found(lab: &Lab) -> Result<()> {
     });
     done.with_context(|| {
         format!(
-            "not as it was found after {} s: {said}",
+            "the nodes are not back in their original state after {} s: {said}",
             patience().as_secs()
         )
     })
@@ -350,7 +364,7 @@ fn as_found(lab: &Lab) -> Result<()> {
 pub(crate) fn switch(lab: &mut Lab, transport: &str, steps: Steps) -> Result<()> {
     if lab.adopted.is_none() {
         bail!(
-            "its daemons build the topology: the transport may change beside OVN-Kubernetes only (up --adopt, up --ovn-kubernetes FOLDER)"
+            "the transport can change only in adopt mode; start the lab with --adopt or --ovn-kubernetes"
         );
     }
     lab.adopted = Some(transport.to_owned());
@@ -358,13 +372,13 @@ pub(crate) fn switch(lab: &mut Lab, transport: &str, steps: Steps) -> Result<()>
     follow(lab)?;
     if lab.ovn_kubernetes.is_some() {
         if !lab.is_steered() {
-            steps.say("nothing on the nodes bears our marks; what else there is was not compared: OVN-Kubernetes changes it by itself");
+            steps.say("unmarked", "no noverlay state is left on the nodes; other state was not compared, because OVN-Kubernetes changes it");
         }
         return Ok(());
     }
     if !lab.is_steered() {
-        steps.say(&format!(
-            "all {} nodes are as they were found: OVN_Northbound, switches, links, rules, routes, sysctls, packet filter, annotations",
+        steps.say("restored", &format!(
+            "all {} nodes are back in their original state: OVN_Northbound, bridges, links, rules, routes, sysctls, nftables, annotations",
             lab.nodes.len()
         ));
         return Ok(());
@@ -372,18 +386,23 @@ pub(crate) fn switch(lab: &mut Lab, transport: &str, steps: Steps) -> Result<()>
     for node in &lab.nodes {
         let difference = found::difference(lab, node)?;
         let strangers = found::strangers(&difference);
+        let fields = json!({"result": report::result(strangers.is_empty()), "details": {"changes": difference, "foreign": strangers}});
+        report::emit("difference", &node.name, fields);
         if !strangers.is_empty() {
             bail!(
-                "{}: changed and not our daemons': {}",
+                "{}: found changes that noverlay did not make: {}",
                 node.name,
                 strangers.join(" | ")
             );
         }
-        steps.say(&format!(
-            "{}: otherwise than it was found, all of it our daemons': {}",
-            node.name,
-            found::counted(&difference)
-        ));
+        steps.say(
+            "changed",
+            &format!(
+                "{}: changes from the original state, all made by noverlay: {}",
+                node.name,
+                found::counted(&difference)
+            ),
+        );
     }
     Ok(())
 }
@@ -425,7 +444,7 @@ fn lacking(lab: &Lab, node: &Node) -> Result<Option<String>> {
     let others = subnets.iter().filter(|(name, _)| **name != node.name);
     for subnet in others.flat_map(|(_, subnets)| subnets) {
         if !steered.contains(&subnet.to_string()) {
-            write!(text, " {subnet} is in no set")?;
+            write!(text, " {subnet} is missing from the steering address sets")?;
         }
     }
     Ok((!text.is_empty()).then(|| format!("{}: {}", node.name, text.trim())))

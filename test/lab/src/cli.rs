@@ -26,18 +26,26 @@ use crate::up::{Steps, Wanted, own_folder, up};
 use crate::values::Values;
 use crate::{
     beside, daemons, dataplane, down, failover, frr_k8s, measure, membership, object_to_route,
-    ovn_kubernetes, proof, status, supervisor,
+    ovn_kubernetes, proof, report, status, supervisor,
 };
 
 #[derive(Parser)]
 #[command(
     name = "lab",
-    about = "A cluster of real parts on one machine, and the proof that it works"
+    about = "Run a noverlay test cluster in network namespaces on this machine",
+    after_help = "Examples:
+  hack/lab up                       Start three nodes and run the checks
+  hack/lab noverlay status          Show the cluster's status
+  hack/lab --json prove --only routes
+  hack/lab down                     Remove the lab"
 )]
 struct Arguments {
-    /// Keeps two labs apart.
+    /// Name of the lab (1 to 8 lower-case letters or digits). Labs with different names can run at the same time.
     #[arg(long, global = true, default_value = "lab")]
     name: String,
+    /// Print results as JSON Lines on stdout, and the usual text on stderr.
+    #[arg(long, global = true)]
+    json: bool,
     #[command(subcommand)]
     command: Cmd,
 }
@@ -45,151 +53,195 @@ struct Arguments {
 #[derive(Subcommand)]
 #[expect(clippy::large_enum_variant, reason = "there is one of them, once")]
 enum Cmd {
-    /// Set everything up and prove that it works; a running lab is kept.
+    /// Start a lab and run the checks. A running lab with the same options is kept.
+    #[command(after_help = "Examples:
+  hack/lab up --no-prove
+  hack/lab up --families dual --gateway-mode local
+  hack/lab up --adopt
+  hack/lab up --nodes 5 --topology route-reflector
+  hack/lab up --network blue=layer2:10.160.0.0/16")]
     Up {
         /// Number of nodes, 1 to 24.
         #[arg(long, default_value_t = 3)]
         nodes: u32,
-        /// Draw other addresses, names and numbers from this.
+        /// Generate addresses, names and AS numbers from this seed instead of using the defaults.
         #[arg(long)]
         seed: Option<u64>,
-        /// Only set up.
+        /// Skip the checks: wait until the lab is healthy and print its status.
         #[arg(long)]
         no_prove: bool,
-        /// Leave out one of our daemons.
+        /// Do not start this noverlay daemon.
         #[arg(long, value_parser = crate::daemons::PROGRAMS)]
         without: Option<String>,
-        /// `[bgp-managed] profile` of the daemons' configuration.
+        /// Sets `[bgp-managed] profile`.
         #[arg(long, value_parser = crate::daemons::PROFILES, default_value = "resilient")]
         profile: String,
-        /// `[bgp-managed] topology` of the daemons' configuration.
+        /// Sets `[bgp-managed] topology`.
         #[arg(long, value_parser = crate::daemons::TOPOLOGIES, default_value = "full-mesh")]
         topology: String,
+        /// Sets `[bgp-managed] bfd-interval`. Use 2000 on a busy machine, so that BFD sessions do not time out.
+        #[arg(long, value_name = "MS", conflicts_with = "example")]
+        bfd_interval: Option<u32>,
         #[command(flatten)]
         auto: AutoTopology,
         #[command(flatten)]
         outward: Outward,
-        /// Networks of users, several by commas: NAME=SUBNET/HOST without an overlay, with managed routing (the kernel must have VRFs); NAME=vrf:SUBNET/HOST the same in a VRF of its own, over links of its own, where subnets may be another one's, too (local gateway mode); NAME=geneve:SUBNET/HOST over tunnels, not advertised; NAME=layer2:SUBNET of layer 2, over tunnels, advertised. Of both families: SUBNET/HOST+SUBNET/HOST, SUBNET+SUBNET.
+        /// User-defined networks, separated by commas.
+        ///
+        /// NAME=SUBNET/HOST          layer 3, no-overlay, managed routing (needs kernel VRF support)
+        /// NAME=vrf:SUBNET/HOST      the same with VRF-lite; subnets may overlap (needs local gateway mode)
+        /// NAME=geneve:SUBNET/HOST   layer 3 over Geneve, not advertised
+        /// NAME=layer2:SUBNET        layer 2 over Geneve, advertised
+        ///
+        /// HOST is the prefix length per node. For dual stack, join two subnets with "+".
         #[arg(
             long,
             value_name = "NETWORKS",
             value_delimiter = ',',
-            conflicts_with = "example"
+            conflicts_with = "example",
+            verbatim_doc_comment
         )]
         network: Vec<UserNetwork>,
-        /// Run this controller of frr-k8s on each node, in place of frr-agent.
+        /// Run this frr-k8s controller binary on each node instead of frr-agent.
         #[arg(long, value_name = "BINARY")]
         frr_k8s: Option<PathBuf>,
-        /// Run real OVN-Kubernetes, and our daemons beside it (`topology = adopt` of `[ovn]`): a folder with `ovnkube`, `ovn-k8s-cni-overlay`, its definitions in `crds`, and OVN 26.03 with its Open vSwitch installed in `ovn`.
-        #[arg(long, value_name = "FOLDER", conflicts_with_all = ["adopt", "example", "transport"])]
+        /// Run real OVN-Kubernetes, with noverlay in adopt mode.
+        ///
+        /// The directory contains `ovnkube`, `ovn-k8s-cni-overlay`, the CRDs in `crds`, and OVN 26.03 with its Open vSwitch installed in `ovn`.
+        #[arg(long, value_name = "DIR", conflicts_with_all = ["adopt", "example", "transport"])]
         ovn_kubernetes: Option<PathBuf>,
-        /// Another physical network: a folder like those in docs/examples/routing.
-        #[arg(long, value_name = "FOLDER", conflicts_with_all = ["seed", "profile", "topology"])]
+        /// Use the routers and configuration of an example directory, such as those in docs/examples/routing.
+        #[arg(long, value_name = "DIR", conflicts_with_all = ["seed", "profile", "topology"])]
         example: Option<PathBuf>,
-        /// Which addresses nodes, pods and the API server have.
+        /// IP families of the nodes, the pods and the API server.
         #[arg(long, value_enum, default_value = "ipv4", conflicts_with = "example")]
         families: Families,
-        /// Seconds to wait for the pods.
+        /// Seconds to wait for the pods to reach each other, and then for the lab to become healthy.
         #[arg(long, default_value_t = 120)]
         wait: u64,
     },
-    /// Nodes, sessions, routes and pods as a table.
+    /// Show each node's BGP sessions, routes and pod. Exits with 1 if the lab is unhealthy.
+    #[command(after_help = "Example:\n  hack/lab --json status")]
     Status,
-    /// Prove the lines, all or some.
+    /// Run the end-to-end checks. Exits with 1 if a check fails.
+    #[command(after_help = proof::help() + "\nExamples:\n  hack/lab prove --only pod-to-pod,routes\n  hack/lab prove --quiet 5")]
     Prove {
-        /// Numbers of lines, for example 1,5.
-        #[arg(long, value_delimiter = ',', value_parser = clap::value_parser!(u8).range(proof::NUMBERS))]
+        /// Run only these checks, given by name or number and separated by commas.
+        #[arg(long, value_name = "CHECKS", value_delimiter = ',', value_parser = proof::number_of)]
         only: Vec<u8>,
-        /// Length of line 7's quiet time in seconds.
+        /// Seconds for which the steady-state check watches for writes.
         #[arg(long, default_value_t = 60)]
         quiet: u64,
-        /// Seconds that line 6's node gets to join, and to be forgotten (default: by the number of nodes).
+        /// Seconds that the node-join check waits for the node to join or leave (default: depends on the number of nodes).
         #[arg(long)]
         patience: Option<u64>,
     },
-    /// Memory and processor time of the daemons, writes to the API and databases.
+    /// Measure the daemons' memory, CPU time, and writes to the API server and the databases.
+    #[command(
+        after_help = "Examples:\n  hack/lab measure --seconds 30\n  hack/lab measure --object-to-route --runs 5"
+    )]
     Measure {
-        /// Length of the measurement.
+        /// Duration of the measurement.
         #[arg(long, default_value_t = 60)]
         seconds: u64,
-        /// Instead: how long an object takes until it is a route on the other nodes.
+        /// Instead, measure the time from creating an FRRConfiguration until the other nodes have its route.
         #[arg(long)]
         object_to_route: bool,
-        /// How often that is measured.
+        /// Number of runs for --object-to-route.
         #[arg(long, default_value_t = 20)]
         runs: usize,
     },
-    /// Throughput, cost, round trips and headers of packets between pods on two nodes, of one lab or of several in turn.
+    /// Measure throughput, CPU cost, latency and header overhead between pods on two nodes.
+    #[command(after_help = "Example:\n  hack/lab dataplane")]
     Dataplane {
         #[command(flatten)]
         wanted: dataplane::Measure,
     },
-    /// Break something under pings between all pods and tell what it cost: bgpd dies and
-    /// comes back, an uplink is cut, zebra and bgpd are ended in good order, the fabric gets
-    /// route reflectors and becomes a mesh again, with topology `auto` nodes join and leave until
-    /// both have happened, the link of a router is cut, a route reflector dies, is cut off and
-    /// is drained, outbound SNAT is switched, agents and ovn-controllers start again, networks come and go, each component is killed and comes back while all others go on; beside an imitation of OVN-Kubernetes the way past its tunnels comes, goes and is broken (--only).
+    /// Inject failures under pod traffic and report the longest outage. Exits with 1 if an event fails.
+    #[command(after_help = failover::help())]
     Failover {
-        /// Only one of them.
-        #[arg(long, value_parser = failover::NAMES)]
-        only: Option<String>,
-        /// The node (router: the router) to break (default: the first).
-        #[arg(long)]
-        node: Option<String>,
-        /// frr-stop: how often each stop is repeated.
-        #[arg(long, default_value_t = 20)]
-        rounds: u32,
-        /// frr-stop: how many routes from outside stand beside those to the other nodes.
-        #[arg(long, default_value_t = 1)]
-        routes: u16,
+        #[command(flatten)]
+        wanted: failover::Wanted,
     },
-    /// A node joins or leaves.
+    /// Add or remove a node.
+    #[command(after_help = "Examples:\n  hack/lab node add n4\n  hack/lab node remove n4")]
     Node {
         #[command(subcommand)]
         change: Change,
     },
-    /// Lead pods past the tunnels of OVN-Kubernetes or its imitation or back (a lab that came up with --ovn-kubernetes or --adopt),
-    /// and wait until every node has followed.
+    /// Switch the default network between no-overlay and Geneve, and wait for all nodes (adopt mode only).
+    #[command(after_help = "Example:\n  hack/lab transport geneve")]
     Transport {
+        /// The transport to switch to.
         #[arg(value_parser = ["no-overlay", "geneve"])]
         transport: String,
     },
-    /// Adds foreign rows, rules and routes beside those of the imitation of OVN-Kubernetes, changes and deletes some of its own, and
-    /// compares what becomes of each with what was recorded of OVN-Kubernetes.
+    /// Compare the OVN-Kubernetes simulator with the recorded behavior of OVN-Kubernetes (needs `up --adopt`).
+    ///
+    /// Adds third-party rows, rules and routes, changes and deletes some of the simulator's own, and checks which changes survive.
+    #[command(
+        visible_alias = "check-simulator",
+        after_help = "Example:\n  hack/lab check-simulator"
+    )]
     CheckImitation,
-    /// Beside OVN-Kubernetes or its imitation: who reaches pods, and with which source address, in the tunnels, past them and as an
-    /// advertised overlay; with Services, a NetworkPolicy and an EgressIP. Of the networks of users where the lab has any.
-    CheckAccess,
-    /// kubectl as the cluster's admin.
+    /// Check which clients reach pods, and with which source address (adopt mode only).
+    ///
+    /// Runs the network in each form: no-overlay, advertised overlay and plain Geneve. Checks each form alone and with Services, a
+    /// NetworkPolicy and an EgressIP. If the lab has user-defined networks, checks those instead of the default network.
+    #[command(after_help = "Example:\n  hack/lab check-access --only no-overlay")]
+    CheckAccess {
+        /// Check only these forms, separated by commas.
+        #[arg(long, value_name = "FORMS", value_delimiter = ',', value_parser = beside::access::names())]
+        only: Vec<String>,
+    },
+    /// Run kubectl as the cluster administrator.
+    #[command(after_help = "Example:\n  hack/lab kubectl get noderoutes")]
     Kubectl {
+        /// Arguments for kubectl.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// `noverlay`, with the rights of the read-only account of the manifests and nothing else.
+    /// Run the `noverlay` command with the read-only ServiceAccount from the manifests.
+    #[command(after_help = "Example:\n  hack/lab noverlay status")]
     Noverlay {
+        /// Arguments for noverlay.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Run a command in a node's namespace (also: underlay, outside, NODE-pod).
+    /// Run a command in one of the lab's network namespaces.
+    #[command(
+        after_help = "Examples:\n  hack/lab exec n1 ovn-nbctl show\n  hack/lab exec n1-pod ip address"
+    )]
     Exec {
+        /// A node's name, NODE-pod, underlay or outside.
         node: String,
+        /// The command and its arguments.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
         command: Vec<String>,
     },
-    /// Logs of a node (or of underlay): the end of each, or one whole.
+    /// Print the last lines of every log on a node, or one daemon's full log.
+    #[command(after_help = "Examples:\n  hack/lab logs n1\n  hack/lab logs underlay cm-a")]
     Logs {
+        /// A node's name, or underlay for the control plane.
         node: String,
+        /// The daemon whose full log to print.
         daemon: Option<String>,
     },
-    /// Stop (SIGKILL), end (SIGTERM), start, freeze or thaw one daemon: no death, but a
-    /// failure to play with.
+    /// Stop, start, freeze or thaw a daemon. The lab does not report this as a crash.
+    #[command(
+        after_help = "Examples:\n  hack/lab daemon stop n1 bgpd\n  hack/lab daemon start n1 bgpd"
+    )]
     Daemon {
+        /// stop sends SIGKILL, end SIGTERM, freeze SIGSTOP and thaw SIGCONT.
         #[arg(value_parser = ["stop", "end", "start", "freeze", "thaw"])]
         action: String,
+        /// A node's name, or underlay for the control plane.
         node: String,
+        /// The daemon's name, such as bgpd or node-agent.
         daemon: String,
     },
-    /// Take everything away.
+    /// Remove the lab's processes, network namespaces and files.
+    #[command(after_help = "Example:\n  hack/lab --name second down")]
     Down,
     #[command(hide = true)]
     Supervise,
@@ -213,16 +265,35 @@ enum Cmd {
 
 #[derive(Subcommand)]
 enum Change {
-    /// Add a node and wait until its pod reaches all others.
+    /// Add a node and wait until its pod reaches all other pods.
     Add { node: String },
-    /// Delete the Node object and switch the node off.
+    /// Delete the Node object and shut the node down.
     Remove { node: String },
 }
 
 /// Runs the command of the command line.
 #[expect(clippy::too_many_lines, reason = "a list of commands")]
 pub(crate) fn run() -> Result<bool> {
-    let Arguments { name, command } = Arguments::parse();
+    let Arguments {
+        name,
+        json,
+        command,
+    } = Arguments::parse();
+    if json {
+        report::enable();
+        let has_no_records = matches!(
+            command,
+            Cmd::Measure { .. }
+                | Cmd::Dataplane { .. }
+                | Cmd::Kubectl { .. }
+                | Cmd::Noverlay { .. }
+                | Cmd::Exec { .. }
+                | Cmd::Logs { .. }
+        );
+        if has_no_records {
+            bail!("this command does not support --json");
+        }
+    }
     let steps = Steps::begin();
     match command {
         Cmd::Up {
@@ -232,6 +303,7 @@ pub(crate) fn run() -> Result<bool> {
             without,
             profile,
             topology,
+            bfd_interval,
             auto,
             outward,
             network,
@@ -266,6 +338,7 @@ pub(crate) fn run() -> Result<bool> {
                 without,
                 profile,
                 topology,
+                bfd_interval,
                 auto,
                 outward,
                 networks: network,
@@ -277,6 +350,7 @@ pub(crate) fn run() -> Result<bool> {
             };
             let mut lab = up(&wanted, steps)?;
             if no_prove {
+                status::settle(&lab, wait);
                 return status::print(&lab);
             }
             proof::prove(&mut lab, &proof::Wanted::default())
@@ -305,17 +379,7 @@ pub(crate) fn run() -> Result<bool> {
         }
         Cmd::Measure { seconds, .. } => measure::print(&Lab::running(&name)?, seconds),
         Cmd::Dataplane { wanted } => dataplane::print(&name, &wanted),
-        Cmd::Failover {
-            only,
-            node,
-            rounds,
-            routes,
-        } => {
-            let _lock = lock(&name)?;
-            let stops = failover::Stops { rounds, routes };
-            let lab = Lab::running(&name)?;
-            failover::demonstrate(&lab, only.as_deref(), node.as_deref(), stops)
-        }
+        Cmd::Failover { wanted } => locked(&name, |lab| failover::demonstrate(lab, &wanted)),
         Cmd::Node { change } => {
             let _lock = lock(&name)?;
             node(&mut Lab::running(&name)?, &change, steps)
@@ -323,11 +387,11 @@ pub(crate) fn run() -> Result<bool> {
         Cmd::Transport { transport } => {
             let _lock = lock(&name)?;
             beside::switch(&mut Lab::running(&name)?, &transport, steps)?;
-            steps.say(&format!("every node has followed: transport {transport}"));
+            steps.say("transport", &format!("all nodes use transport {transport}"));
             Ok(true)
         }
         Cmd::CheckImitation => locked(&name, beside::survival::demonstrate),
-        Cmd::CheckAccess => locked(&name, beside::access::check),
+        Cmd::CheckAccess { only } => locked(&name, |lab| beside::access::check(lab, &only)),
         Cmd::Kubectl { arguments } => kubectl(&Lab::running(&name)?, &arguments),
         Cmd::Noverlay { arguments } => noverlay(&Lab::running(&name)?, &arguments),
         Cmd::Exec { node, command } => exec(&Lab::running(&name)?, &node, &command),
@@ -340,7 +404,7 @@ pub(crate) fn run() -> Result<bool> {
         Cmd::Down => {
             let _lock = lock(&name)?;
             down::down(&name)?;
-            steps.say(&format!("lab {name} is gone"));
+            steps.say("down", &format!("removed lab {name}"));
             Ok(true)
         }
         Cmd::Container { file } => daemons::become_container(&file).map(|()| true),
@@ -369,14 +433,14 @@ fn record(name: &str) -> Result<Lab> {
 fn lock(name: &str) -> Result<UnixListener> {
     let address = SocketAddr::from_abstract_name(format!("noverlay-lab-{name}"))?;
     UnixListener::bind_addr(&address)
-        .with_context(|| format!("another command is at work on lab {name}"))
+        .with_context(|| format!("another command is already running on lab {name}"))
 }
 
 fn places() -> Result<Places> {
     let variable = |key: &str| {
         std::env::var_os(key)
             .map(PathBuf::from)
-            .with_context(|| format!("{key} is not set: call hack/lab"))
+            .with_context(|| format!("{key} is not set; run the lab through hack/lab"))
     };
     let daemons = match std::env::var_os("NOVERLAY_BIN_DIR") {
         Some(folder) => PathBuf::from(folder),
@@ -422,7 +486,7 @@ fn noverlay(lab: &Lab, arguments: &[String]) -> Result<bool> {
 }
 
 /// Does something with a lab that nobody else is at work on.
-fn locked(name: &str, job: fn(&Lab) -> Result<bool>) -> Result<bool> {
+fn locked(name: &str, job: impl FnOnce(&Lab) -> Result<bool>) -> Result<bool> {
     let _lock = lock(name)?;
     job(&Lab::running(name)?)
 }
@@ -469,7 +533,7 @@ fn tend(lab: &Lab, action: &str, node: &str, daemon: &str) -> Result<()> {
         "end" => process::stop(lab, node, daemon, Signal::SIGTERM),
         "freeze" => process::send(&record, Signal::SIGSTOP),
         "thaw" => process::send(&record, Signal::SIGCONT),
-        _ if record.alive() => bail!("{daemon} of {node} is running"),
+        _ if record.alive() => bail!("{daemon} on {node} is already running"),
         _ => process::start(lab, record.start, record.restarts).map(drop),
     }
 }
@@ -487,13 +551,16 @@ mod tests {
 
     #[test]
     fn the_proof_takes_the_numbers_of_its_lines_and_no_others() {
-        for good in ["1", "9", "1,5,8"] {
+        for good in ["1", "9", "1,5,8", "pod-to-pod,routes", "withdrawal,2"] {
             assert_eq!(only(good), Ok(()), "{good}");
         }
-        for bad in ["0", "10", "1,10", "", ","] {
+        for bad in ["0", "10", "1,10", "route", "", ","] {
             assert!(only(bad).is_err(), "--only {bad:?}");
         }
         let said = only("10").unwrap_err();
-        assert!(said.contains("'10'") && said.contains("1..=9"), "{said}");
+        assert!(
+            said.contains("'10'") && said.contains("routes (5)"),
+            "{said}"
+        );
     }
 }

@@ -112,15 +112,15 @@ impl Container {
     pub(crate) fn of(template: &Value, around: &Surroundings) -> Result<Self> {
         let spec = object(template.pointer("/spec"), "spec")?;
         let [container] = list(spec.get("containers")) else {
-            bail!("spec.containers: exactly one is understood");
+            bail!("spec.containers: the lab supports exactly one");
         };
         let container = object(Some(container), "spec.containers[0]")?;
         if spec.get("hostNetwork") != Some(&Value::Bool(true)) {
-            bail!("spec.hostNetwork: only true is understood");
+            bail!("spec.hostNetwork: the lab supports only true");
         }
         for field in ["hostPID", "hostIPC", "shareProcessNamespace", "hostUsers"] {
             if spec.contains_key(field) {
-                bail!("spec.{field} is not understood");
+                bail!("spec.{field} is not supported by the lab");
             }
         }
         let rights = rights(spec, container)?;
@@ -146,7 +146,7 @@ impl Container {
         Ok(Self {
             program: programs.join(program),
             image,
-            arguments: arguments.context("command: a word is no text")?,
+            arguments: arguments.context("command: an argument is not a string")?,
             env,
             mounts: mounts(spec, container, around)?,
             ..rights
@@ -155,10 +155,12 @@ impl Container {
 
     /// Becomes the container's program.
     pub(crate) fn run(&self, root: &Path) -> Result<()> {
-        self.enter(root).context("the container's root")?;
+        self.enter(root)
+            .context("setting up the container's root file system")?;
         let name = self.program.file_name().context("program")?;
         let programs = self.image.as_ref().map_or(PROGRAMS, |_| IN_IMAGE.0);
-        self.drop_rights().context("the container's rights")?;
+        self.drop_rights()
+            .context("setting the container's privileges")?;
         let error = Command::new(Path::new(programs).join(name))
             .env_clear()
             .envs(&self.env)
@@ -284,7 +286,10 @@ fn image(container: &Map<String, Value>, around: &Surroundings) -> Result<Option
     let last = name.rsplit('/').next().unwrap_or(name);
     let folder = images.join(last.split([':', '@']).next().unwrap_or(last));
     if !folder.is_dir() {
-        bail!("image {name}: there is no folder {}", folder.display());
+        bail!(
+            "image {name}: directory {} does not exist",
+            folder.display()
+        );
     }
     Ok(Some(folder))
 }
@@ -336,7 +341,7 @@ fn rights(spec: &Map<String, Value>, container: &Map<String, Value>) -> Result<C
     ]);
     for (what, context, known) in [("pod", &pod, pods), ("container", &own, owns)] {
         if let Some(field) = context.keys().find(|key| !known.contains(&key.as_str())) {
-            bail!("securityContext.{field} of the {what} is not understood");
+            bail!("securityContext.{field} of the {what} is not supported by the lab");
         }
     }
     let either = |field: &str| own.get(field).or_else(|| pod.get(field));
@@ -349,7 +354,7 @@ fn rights(spec: &Map<String, Value>, container: &Map<String, Value>) -> Result<C
     let profile = either("seccompProfile").and_then(|p| p.get("type")?.as_str());
     if !matches!(profile, None | Some("RuntimeDefault" | "Unconfined")) {
         bail!(
-            "securityContext.seccompProfile {profile:?}: only the engine's default is understood"
+            "securityContext.seccompProfile {profile:?}: the lab supports only the runtime's default"
         );
     }
     let words = |path: &str| -> Vec<String> {
@@ -358,7 +363,7 @@ fn rights(spec: &Map<String, Value>, container: &Map<String, Value>) -> Result<C
         words.map(str::to_owned).collect()
     };
     if words("drop") != ["ALL"] {
-        bail!("securityContext.capabilities.drop: only [ALL] is understood");
+        bail!("securityContext.capabilities.drop: the lab supports only [ALL]");
     }
     let groups = list(pod.get("supplementalGroups"));
     Ok(Container {
@@ -388,7 +393,7 @@ fn environment(
             Some(path) => around
                 .fields
                 .get(path)
-                .with_context(|| format!("env {name}: field {path} is not understood"))?
+                .with_context(|| format!("env {name}: field {path} is not supported by the lab"))?
                 .clone(),
             None => word(variable, "/value")?.to_owned(),
         };
@@ -420,7 +425,7 @@ fn mounts(
         let known = ["name", "mountPath", "readOnly"];
         let fields = object(Some(entry), "volumeMounts")?;
         if let Some(field) = fields.keys().find(|key| !known.contains(&key.as_str())) {
-            bail!("volumeMounts {name}: {field} is not understood");
+            bail!("volumeMounts {name}: {field} is not supported by the lab");
         }
         let volume = volumes
             .iter()
@@ -447,18 +452,18 @@ fn source(volume: &Value, around: &Surroundings) -> Result<Option<PathBuf>> {
     let folder = around
         .host
         .get(path)
-        .with_context(|| format!("hostPath {path}: no node of the lab has it"))?;
+        .with_context(|| format!("hostPath {path}: the lab's nodes do not provide this path"))?;
     match volume.pointer("/hostPath/type").and_then(Value::as_str) {
         // A kubelet refuses the pod then.
-        Some("Directory") if !folder.is_dir() => bail!("hostPath {path}: there is no such folder"),
+        Some("Directory") if !folder.is_dir() => bail!("hostPath {path}: no such directory"),
         Some("Directory" | "DirectoryOrCreate" | "") | None => Ok(Some(folder.clone())),
-        Some(other) => bail!("hostPath {path}: type {other} is not understood"),
+        Some(other) => bail!("hostPath {path}: type {other} is not supported by the lab"),
     }
 }
 
 fn object<'a>(value: Option<&'a Value>, what: &str) -> Result<&'a Map<String, Value>> {
     let object = value.and_then(Value::as_object);
-    object.with_context(|| format!("{what} is missing or no object"))
+    object.with_context(|| format!("{what} is missing or not an object"))
 }
 
 fn list(value: Option<&Value>) -> &[Value] {
@@ -467,7 +472,7 @@ fn list(value: Option<&Value>) -> &[Value] {
 
 fn word<'a>(value: &'a Value, path: &str) -> Result<&'a str> {
     let found = value.pointer(path).and_then(Value::as_str);
-    found.with_context(|| format!("{path} is missing or no text in {value}"))
+    found.with_context(|| format!("{path} is missing or not a string in {value}"))
 }
 
 /// An absolute path below a folder.
@@ -501,7 +506,7 @@ fn read_only(path: &Path) -> Result<()> {
 fn memory(path: &Path) -> Result<()> {
     let kind = Some("tmpfs");
     mount(kind, path, kind, MsFlags::empty(), Some("mode=755"))
-        .with_context(|| format!("a file system in memory at {}", path.display()))
+        .with_context(|| format!("mounting a tmpfs at {}", path.display()))
 }
 
 #[cfg(test)]

@@ -37,10 +37,10 @@ pub(crate) const TOPOLOGIES: [&str; 3] = ["full-mesh", "route-reflector", "auto"
 /// Where `topology = auto` changes it, if not at the usual numbers of nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Args, Serialize, Deserialize)]
 pub(crate) struct AutoTopology {
-    /// `[bgp-managed] auto-reflectors-above` of the daemons' configuration.
+    /// Sets `[bgp-managed] auto-reflectors-above`.
     #[arg(long, value_name = "NODES", conflicts_with = "example")]
     pub(crate) auto_reflectors_above: Option<u32>,
-    /// `[bgp-managed] auto-full-mesh-below` of the daemons' configuration.
+    /// Sets `[bgp-managed] auto-full-mesh-below`.
     #[arg(long, value_name = "NODES", conflicts_with = "example")]
     pub(crate) auto_full_mesh_below: Option<u32>,
 }
@@ -59,33 +59,33 @@ impl AutoTopology {
 /// Who routes what leaves pods, and with which address it leaves.
 #[derive(Debug, Clone, PartialEq, Eq, Args, Serialize, Deserialize)]
 pub(crate) struct Outward {
-    /// `[gateway] mode` of the daemons' configuration.
+    /// Sets `[gateway] mode`.
     #[arg(long, value_parser = ["shared", "local"], default_value = "shared", conflicts_with = "example")]
     pub(crate) gateway_mode: String,
-    /// `[default] transport` of the daemons' configuration.
+    /// Sets `[default] transport`.
     #[arg(long, value_parser = ["no-overlay", "geneve"], default_value = "no-overlay", conflicts_with = "example")]
     #[serde(default)]
     pub(crate) transport: String,
-    /// `[no-overlay] outbound-snat` of the daemons' configuration; disabled: the outside host knows the way to pods.
+    /// Sets `[no-overlay] outbound-snat`. If disabled, the external host gets routes to the pods.
     #[arg(long, value_parser = ["enabled", "disabled"], default_value = "enabled", conflicts_with = "example")]
     pub(crate) outbound_snat: String,
-    /// `[no-overlay] routing` of the daemons' configuration; unmanaged: an administrator writes that all nodes are neighbors, and
-    /// packets for a pod subnet without a route go to the default router.
+    /// Sets `[no-overlay] routing`. If unmanaged, the lab writes a full-mesh FRRConfiguration, and packets for a pod subnet
+    /// without a route go to the default router.
     #[arg(long, value_parser = ["managed", "unmanaged"], default_value = "managed", conflicts_with_all = ["example", "topology", "profile"])]
     #[serde(default = "managed")]
     pub(crate) routing: String,
-    /// Datapath of Open vSwitch: its own, or the kernel's module.
+    /// The Open vSwitch datapath. kernel needs the openvswitch module.
     #[arg(long, value_parser = ["userspace", "kernel"], default_value = "userspace")]
     pub(crate) datapath: String,
-    /// `[ovnkubernetesfeature] advertised-udn-isolation-mode` of the daemons' configuration.
+    /// Sets `[ovnkubernetesfeature] advertised-udn-isolation-mode`.
     #[arg(long, value_parser = ["strict", "loose"], default_value = "strict", conflicts_with = "example")]
     #[serde(default)]
     pub(crate) isolation: String,
-    /// Our daemons run beside an imitation of OVN-Kubernetes (`[ovn] topology = adopt`), which has made a network of tunnels; networks of users have to be over tunnels, too (NAME=geneve:SUBNET/HOST).
+    /// Run noverlay in adopt mode with the OVN-Kubernetes simulator. User-defined networks must use Geneve (NAME=geneve:SUBNET/HOST).
     #[arg(long, conflicts_with_all = ["example", "transport"])]
     #[serde(default)]
     pub(crate) adopt: bool,
-    /// MTU of the links between nodes, bytes; pods get it too, or with Geneve 100 less.
+    /// MTU of the links between nodes. Pods get the same MTU, or 100 bytes less with Geneve.
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(1380..=9216), default_value = "1500")]
     #[serde(default = "ethernet")]
     pub(crate) underlay_mtu: u32,
@@ -447,6 +447,7 @@ fn fabric_section(lab: &Lab) -> String {
     if !lab.outward.is_managed() && lab.networks.is_empty() {
         return String::new();
     }
+    let bfd = lab.bfd_interval.map(|ms| format!("bfd-interval = {ms}\n"));
     format!(
         "[bgp-managed]
 topology = {}
@@ -456,7 +457,7 @@ profile = {}
 
 ",
         lab.topology,
-        lab.auto.keys(),
+        lab.auto.keys() + &bfd.unwrap_or_default(),
         lab.values.as_number,
         lab.profile,
     )

@@ -32,16 +32,16 @@ const FRAMES: usize = 5;
 /// How long and how often.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Measure {
-    /// Labs to measure in turn (default: the one of --name).
+    /// Labs to measure in turn (default: the lab given by --name).
     #[arg(long, value_delimiter = ',', value_name = "NAMES")]
     labs: Vec<String>,
-    /// Rounds; the table has their medians.
+    /// Number of rounds. The table shows the medians.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..=100))]
     rounds: u32,
-    /// Length of each of a round's three streams (TCP, UDP, small packets), seconds.
+    /// Seconds for each of a round's three streams (TCP, UDP, small packets).
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=600))]
     seconds: u32,
-    /// Round trips of a round.
+    /// Number of latency probes per round.
     #[arg(long, default_value_t = 2000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
     trips: u32,
 }
@@ -114,7 +114,7 @@ pub(crate) fn print(name: &str, wanted: &Measure) -> Result<bool> {
         table.push(row(way, samples)?);
     }
     tell(&format!(
-        "\nload {}; {} rounds of {} s a stream, {} round trips, {} each; medians",
+        "\nload {}; {} rounds, {} s per stream, {} round trips, {} each; medians",
         std::fs::read_to_string("/proc/loadavg")?
             .split_whitespace()
             .next()
@@ -175,7 +175,7 @@ fn way(name: &str) -> Result<Way> {
     let pods = attached(&lab);
     let [(from, _), (to, pod), ..] = pods.as_slice() else {
         bail!(
-            "lab {name} has {} pods: two on two nodes are wanted",
+            "lab {name} has {} pods; the measurement needs two, on different nodes",
             pods.len()
         );
     };
@@ -238,7 +238,7 @@ fn stream(way: &Way, seconds: u32, datagrams: Option<u32>) -> Result<Stream> {
         drop(server.kill());
     }
     server.wait()?;
-    let said: Value = serde_json::from_str(&said?).context("what iperf3 printed")?;
+    let said: Value = serde_json::from_str(&said?).context("parsing iperf3's output")?;
     let number = |path: &str| {
         let value = said.pointer(path).and_then(Value::as_f64);
         value.with_context(|| format!("iperf3 printed no {path}"))

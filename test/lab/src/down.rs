@@ -75,5 +75,5 @@ pub(crate) fn node(lab: &Lab, node: &Node) -> Result<()> {
         }
     }
     std::fs::remove_dir_all(lab.node_dir(&node.name))
-        .with_context(|| format!("removing the folder of {}", node.name))
+        .with_context(|| format!("removing the directory of {}", node.name))
 }

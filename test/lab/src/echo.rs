@@ -76,13 +76,8 @@ pub(crate) fn tcp_from(namespace: &str, port: u16, to: SocketAddr) -> Result<Soc
 
 /// The same with UDP; asks three times, because UDP may lose.
 pub(crate) fn udp(namespace: &str, to: IpAddr) -> Result<SocketAddr> {
-    udp_from(namespace, 0, to)
-}
-
-/// The same from a port of this number; 0: from any.
-pub(crate) fn udp_from(namespace: &str, port: u16, to: IpAddr) -> Result<SocketAddr> {
     inside(namespace, || {
-        let socket = asking(port, (to, PORT))?;
+        let socket = asking(0, (to, PORT))?;
         let mut buffer = [0; 64];
         for _ in 0..3 {
             socket.send(b"?")?;
@@ -129,7 +124,7 @@ pub(crate) fn refused(namespace: &str, to: IpAddr) -> Result<()> {
                 return Ok(());
             }
         }
-        bail!("no ICMP message about the closed port")
+        bail!("no ICMP port unreachable message arrived")
     })
 }
 
@@ -146,4 +141,14 @@ fn asking(from: u16, (to, port): (IpAddr, u16)) -> Result<UdpSocket> {
     socket.connect((to, port))?;
     socket.set_read_timeout(Some(Duration::from_millis(700)))?;
     Ok(socket)
+}
+
+/// Sends one datagram from this port, and returns the non-blocking socket that the answer arrives at.
+pub(crate) fn ask_once(namespace: &str, port: u16, to: IpAddr) -> Result<UdpSocket> {
+    inside(namespace, || {
+        let socket = asking(port, (to, PORT))?;
+        socket.set_nonblocking(true)?;
+        socket.send(b"?")?;
+        Ok(socket)
+    })
 }

@@ -85,7 +85,7 @@ fn index(config: &str, values: &Values) -> Result<u32> {
     let id = config
         .lines()
         .find_map(|line| line.trim().strip_prefix("bgp router-id "));
-    let id = id.context("no line `bgp router-id ADDRESS`: it is the address of the router")?;
+    let id = id.context("missing `bgp router-id ADDRESS`, which sets the router's address")?;
     let address: IpAddr = id
         .trim()
         .parse()
@@ -96,7 +96,7 @@ fn index(config: &str, values: &Values) -> Result<u32> {
     found.with_context(|| {
         let first = values.address(INDEXES.start);
         let last = values.address(INDEXES.end.saturating_sub(1));
-        format!("bgp router-id {address}: {first} to {last} are possible")
+        format!("bgp router-id {address}: must be between {first} and {last}")
     })
 }
 
@@ -157,7 +157,7 @@ pub(crate) fn router<'a>(lab: &'a Lab, name: &str) -> Result<&'a Node> {
     all.clone()
         .find(|router| router.name == name)
         .with_context(|| match names.as_slice() {
-            [] => format!("no router {name}: only a lab of --example has routers"),
-            names => format!("no router {name}; there are {}", names.join(", ")),
+            [] => format!("no router {name}: only a lab started with --example has routers"),
+            names => format!("no router {name}; the routers are {}", names.join(", ")),
         })
 }

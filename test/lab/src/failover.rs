@@ -12,19 +12,23 @@ mod churn;
 mod components;
 mod frr_stop;
 mod outages;
+mod outcome;
 mod outside;
 mod pinger;
 mod reflector;
 mod router;
 mod stream;
 mod topology;
+mod traffic;
 mod watch;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use clap::Args;
 use nix::sys::signal::Signal;
+use serde_json::json;
 
 use crate::look::{Session, bfd_not_up, kernel_routes, last_reset, sessions};
 use crate::node::frr::boot;
@@ -35,8 +39,9 @@ use crate::run::{now, tell, until};
 use crate::state::{Lab, Node};
 
 pub(crate) use change::again;
+use outcome::{HITLESS, Outcome};
 use pinger::Pinger;
-use watch::{Gaps, Side, Watch};
+use watch::{Side, Watch};
 
 /// How long bgpd is away.
 const AWAY: Duration = Duration::from_secs(5);
@@ -47,50 +52,106 @@ const BFD_PATIENCE: Duration = Duration::from_secs(30);
 /// How long pings go on after the last session is back: routes follow their sessions.
 const AFTER: Duration = Duration::from_secs(8);
 
-/// What is demonstrated.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum What {
-    /// bgpd is killed and started again.
-    Bgpd,
-    /// The uplink is cut.
-    Cut,
+/// The scenarios and their descriptions. Only the first two run by default.
+const SCENARIOS: [(&str, &str); 12] = [
+    ("bgpd", "kill a node's bgpd and restart it"),
+    ("cut", "silently disconnect a node's uplink"),
+    (
+        "components",
+        "kill or freeze each component in turn, and print a table",
+    ),
+    (
+        "frr-stop",
+        "stop zebra and bgpd with SIGTERM and restart them",
+    ),
+    (
+        "change",
+        "switch outbound SNAT, restart agents, add and delete a network",
+    ),
+    (
+        "topology",
+        "change between full mesh and route reflectors (5 nodes or more)",
+    ),
+    (
+        "auto",
+        "add and remove nodes until --topology auto has switched both ways",
+    ),
+    (
+        "router",
+        "cut the link of one of several routers (needs up --example)",
+    ),
+    ("reflector", "kill, disconnect and drain a route reflector"),
+    ("adopt", "migration, rollback and faults in adopt mode"),
+    ("adopt-users", "the same for user-defined networks"),
+    (
+        "adopt-outages",
+        "long outages of the agents, FRR and a node in adopt mode",
+    ),
+];
+
+/// Parses a scenario's name; `beside` is an alias of `adopt` in each.
+fn scenario(word: &str) -> std::result::Result<String, String> {
+    let name = word.replacen("beside", "adopt", 1);
+    let names = SCENARIOS.map(|(name, _)| name);
+    if names.contains(&name.as_str()) {
+        return Ok(name);
+    }
+    Err(format!(
+        "no such scenario; the scenarios are {}",
+        names.join(", ")
+    ))
 }
 
-/// Names on the command line. All but the first two take their time and have to be asked for.
-pub(crate) const NAMES: [&str; 12] = [
-    "bgpd",
-    "cut",
-    "components",
-    "frr-stop",
-    "change",
-    "topology",
-    "auto",
-    "router",
-    "reflector",
-    "beside",
-    "beside-users",
-    "beside-outages",
-];
+/// The end of `failover --help`.
+pub(crate) fn help() -> String {
+    let scenarios = SCENARIOS.map(|(name, text)| format!("  {name:14} {text}\n"));
+    format!(
+        "Scenarios (beside is an alias of adopt):\n{}\n{}
+Examples:
+  hack/lab failover --only bgpd
+  hack/lab failover --only adopt --events rollback,agents-killed --state-only",
+        scenarios.concat(),
+        beside::help()
+    )
+}
+
+/// The options of `failover`.
+#[derive(Debug, Args)]
+pub(crate) struct Wanted {
+    /// The scenario to run (default: bgpd, then cut).
+    #[arg(long, value_name = "SCENARIO", value_parser = scenario)]
+    only: Option<String>,
+    /// For adopt and adopt-users: run only these events, separated by commas. rollback and migrate always run together.
+    #[arg(long, value_delimiter = ',')]
+    events: Vec<String>,
+    /// For change and the adopt scenarios: report outages without judging them. SNAT, broken connections, changed rows and lasting unreachability still fail.
+    #[arg(long)]
+    state_only: bool,
+    /// The node to break, or the router for the router scenario (default: the first).
+    #[arg(long)]
+    node: Option<String>,
+    /// For frr-stop: how many times to repeat each stop.
+    #[arg(long, default_value_t = 20)]
+    rounds: u32,
+    /// For frr-stop: how many external routes to add to the routes between nodes.
+    #[arg(long, default_value_t = 1)]
+    routes: u16,
+}
 
 /// How long pods may take to reach each other before anything is broken.
 const FIRST: Duration = Duration::from_secs(10);
 
-/// How often FRR is stopped in good order, and with how many more routes.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Stops {
-    pub(crate) rounds: u32,
-    pub(crate) routes: u16,
-}
-
-/// Demonstrates the first two, or one of them; `false` where a restart of FRR cost pings
-/// although the fabric is a resilient one, or an orderly one cost rows.
-pub(crate) fn demonstrate(
-    lab: &Lab,
-    only: Option<&str>,
-    node: Option<&str>,
-    stops: Stops,
-) -> Result<bool> {
-    frr_stop::check(stops.rounds, stops.routes)?;
+/// Runs a scenario, or the first two; `false` if an event fails.
+pub(crate) fn demonstrate(lab: &Lab, wanted: &Wanted) -> Result<bool> {
+    let (only, node) = (wanted.only.as_deref(), wanted.node.as_deref());
+    frr_stop::check(wanted.rounds, wanted.routes)?;
+    if !wanted.events.is_empty() && !matches!(only, Some("adopt" | "adopt-users")) {
+        bail!("--events needs --only adopt or --only adopt-users");
+    }
+    if wanted.state_only && !only.is_some_and(|name| name == "change" || name.starts_with("adopt"))
+    {
+        bail!("--state-only needs --only change, adopt, adopt-users or adopt-outages");
+    }
     if only == Some("router") {
         tell(&format!(
             "failover: {} nodes, load {}",
@@ -105,12 +166,12 @@ pub(crate) fn demonstrate(
         None => first,
     };
     if lab.nodes.len() < 2 {
-        bail!("a failure is seen from other nodes: at least two are needed");
+        bail!("failover needs at least two nodes");
     }
     let pods = attached(lab);
     // The first packet of a way may take longer than an answer is waited for, on a slow machine.
     if let Some((from, to)) = unreached(lab, &pods, now() + FIRST).first() {
-        bail!("before anything is broken, the pod on {from} does not reach that on {to}");
+        bail!("the pod on {from} cannot reach the pod on {to}, even before the failure");
     }
     tell(&format!(
         "failover: profile {}, {} nodes, load {}",
@@ -119,32 +180,22 @@ pub(crate) fn demonstrate(
         load()
     ));
     if only == Some("frr-stop") {
-        return frr_stop::demonstrate(lab, node, stops.rounds, stops.routes);
+        return frr_stop::demonstrate(lab, node, wanted.rounds, wanted.routes);
     }
     watched(lab)?;
     match only {
-        Some("components") => return components::demonstrate(lab, node),
-        Some("change") => return change::demonstrate(lab),
-        Some("beside") => return beside::demonstrate(lab, node, false),
-        Some("beside-users") => return beside::demonstrate(lab, node, true),
-        Some("beside-outages") => return outages::demonstrate(lab, node),
-        Some("topology") => return topology::demonstrate(lab),
-        Some("auto") => return auto::demonstrate(lab),
-        Some("reflector") => return reflector::demonstrate(lab),
-        _ => {}
+        Some("components") => components::demonstrate(lab, node),
+        Some("change") => change::demonstrate(lab, wanted.state_only),
+        Some("adopt") => beside::demonstrate(lab, node, false, wanted),
+        Some("adopt-users") => beside::demonstrate(lab, node, true, wanted),
+        Some("adopt-outages") => outages::demonstrate(lab, node, wanted.state_only),
+        Some("topology") => topology::demonstrate(lab),
+        Some("auto") => auto::demonstrate(lab),
+        Some("reflector") => reflector::demonstrate(lab),
+        Some("bgpd") => restart(lab, node),
+        Some("cut") => cut(lab, node),
+        _ => Ok(restart(lab, node)? & cut(lab, node)?),
     }
-    let wanted = |what: What| match what {
-        What::Bgpd => only.is_none_or(|name| name == "bgpd"),
-        What::Cut => only.is_none_or(|name| name == "cut"),
-    };
-    let mut good = true;
-    if wanted(What::Bgpd) {
-        good &= restart(lab, node)?;
-    }
-    if wanted(What::Cut) {
-        cut(lab, node)?;
-    }
-    Ok(good)
 }
 
 /// A session that has been up for less is one that comes and goes while FRR starts.
@@ -168,7 +219,7 @@ fn watched(lab: &Lab) -> Result<()> {
     });
     if up.is_none() {
         bail!(
-            "BFD or sessions are not up after {} s: {}",
+            "BFD or BGP sessions are not up after {} s: {}",
             BFD_PATIENCE.as_secs(),
             down.join(", ")
         );
@@ -195,7 +246,8 @@ pub(crate) fn load() -> String {
 /// bgpd dies, and comes back as watchfrr brings it back.
 fn restart(lab: &Lab, node: &Node) -> Result<bool> {
     let pods = attached(lab);
-    let peers = lab.nodes.len().saturating_sub(1);
+    // One session and one route per peer and family.
+    let peers = lab.nodes.len().saturating_sub(1) * lab.values.families().len();
     let pinger = Pinger::start(lab, &pods)?;
     std::thread::sleep(Duration::from_secs(2));
     let all: Vec<&str> = lab.nodes.iter().map(|n| n.name.as_str()).collect();
@@ -223,31 +275,34 @@ fn restart(lab: &Lab, node: &Node) -> Result<bool> {
     let gaps = watch.stop()?;
     let Some(back) = back else {
         bail!(
-            "bgpd of {}: not all of its {peers} sessions and routes were back after {} s",
+            "bgpd on {} has not restored all {peers} sessions and their routes after {} s",
             node.name,
             PATIENCE.as_secs()
         );
     };
-    tell(&format!(
-        "bgpd of {} killed, started again after {} s, all sessions and routes back after {back:.1} s:",
+    let text = format!(
+        "bgpd on {} killed and restarted after {} s",
         node.name,
         AWAY.as_secs()
-    ));
-    tell(&format!("    {}", lost.shown()));
-    let told = |g: &&Gaps| g.node == node.name || g.first().is_some();
-    for gaps in gaps.iter().filter(told) {
-        tell(&format!("    {}", gaps.shown()));
+    );
+    // Only the resilient profile has graceful restart, which keeps the routes on all nodes.
+    let is_graceful = lab.profile == "resilient";
+    let mut outcome = Outcome::new(
+        "bgpd-killed",
+        &text,
+        Duration::from_secs_f64(back),
+        is_graceful.then_some(HITLESS),
+    );
+    outcome.pings(&lost);
+    outcome.routes(&gaps, is_graceful);
+    for (peer, why) in &ended {
+        outcome.note(format!(
+            "last reset of {peer}'s session with {}: {why}",
+            node.name
+        ));
     }
-    let short: BTreeSet<&str> = (gaps.iter().filter(|g| g.first().is_some()))
-        .map(|gaps| gaps.node.as_str())
-        .collect();
-    for (peer, why) in ended
-        .iter()
-        .filter(|(peer, _)| short.contains(peer.as_str()))
-    {
-        tell(&format!("    {peer}'s session with {}: {why}", node.name));
-    }
-    Ok(lost.lost == 0 || lab.profile != "resilient")
+    outcome.detail("last_reset", json!(ended));
+    Ok(outcome.report())
 }
 
 /// Why the other nodes' sessions with this one ended, by node.
@@ -261,7 +316,7 @@ fn ends(lab: &Lab, node: &Node) -> Result<BTreeMap<String, String>> {
 }
 
 /// The uplink is cut and reconnected.
-fn cut(lab: &Lab, node: &Node) -> Result<()> {
+fn cut(lab: &Lab, node: &Node) -> Result<bool> {
     let others = lab.nodes.iter().filter(|other| *other != node);
     let others: Vec<&str> = others.map(|other| other.name.as_str()).collect();
     let watch = Watch::start(lab, &others, &[])?;
@@ -282,7 +337,7 @@ fn cut(lab: &Lab, node: &Node) -> Result<()> {
     let back = corrected.elapsed().as_secs_f64();
     if gone.is_none() {
         bail!(
-            "uplink of {} cut: others still have its routes after {} s",
+            "the uplink of {} was cut, but other nodes still have its routes after {} s",
             node.name,
             PATIENCE.as_secs()
         );
@@ -299,21 +354,26 @@ fn cut(lab: &Lab, node: &Node) -> Result<()> {
     let most = |all: &[f64]| all.iter().copied().fold(0.0, f64::max);
     let share = kernel.iter().zip(&ovn).map(|(k, o)| (o - k).max(0.0));
     let share: Vec<f64> = share.collect();
-    tell(&format!(
-        "uplink of {} cut: its routes gone from the kernel of the last other node after {:.2} s, from OVN after {:.2} s (the node-agent's share at most {:.2} s)",
-        node.name,
-        most(&kernel),
-        most(&ovn),
-        most(&share)
-    ));
+    let text = format!("the uplink of {} is cut and restored", node.name);
+    let mut outcome = Outcome::new("uplink-cut", &text, start.elapsed(), None);
+    let [kernel, ovn, share] = [&kernel, &ovn, &share].map(|times| (most(times) * 1000.0).round());
+    outcome.note(format!("the other nodes removed its routes from the kernel after {kernel} ms and from OVN after {ovn} ms (the node-agent took at most {share} ms)"));
+    outcome.detail(
+        "withdrawn_ms",
+        json!({"kernel": kernel, "ovn": ovn, "node_agent": share}),
+    );
     if missing.is_empty() {
-        tell(&format!(
-            "    all pods reach each other again {back:.1} s after it was repaired"
+        outcome.note(format!(
+            "all pods were reachable {back:.1} s after the uplink was restored"
         ));
-        return Ok(());
+    } else {
+        outcome.fail(
+            "unreachable",
+            format!(
+                "{} pod pairs are unreachable {back:.0} s after the uplink was restored",
+                missing.len()
+            ),
+        );
     }
-    bail!(
-        "{} pairs of pods do not reach each other {back:.0} s after the uplink was repaired",
-        missing.len()
-    )
+    Ok(outcome.report())
 }

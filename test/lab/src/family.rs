@@ -64,11 +64,11 @@ impl Family {
 /// What a lab's addresses are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Families {
-    /// IPv4 alone.
+    /// IPv4 only.
     Ipv4,
-    /// IPv6 alone.
+    /// IPv6 only.
     Ipv6,
-    /// Both, IPv4 first.
+    /// Dual stack, IPv4 first.
     Dual,
 }
 

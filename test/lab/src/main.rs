@@ -31,6 +31,7 @@ mod pods;
 mod process;
 mod proof;
 mod reach;
+mod report;
 mod run;
 mod services;
 mod state;
@@ -48,6 +49,8 @@ fn main() -> ExitCode {
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
             run::tell(&format!("lab: {error:#}"));
+            let fields = serde_json::json!({"result": "failed", "text": format!("{error:#}")});
+            report::emit("error", "error", fields);
             ExitCode::FAILURE
         }
     }

@@ -29,10 +29,10 @@ pub(crate) fn add(
 ) -> Result<f64> {
     check_name("node", name, 12)?;
     if lab.nodes.iter().any(|node| node.name == name) {
-        bail!("there is a node {name} already");
+        bail!("node {name} already exists");
     }
     let used: Vec<u32> = lab.nodes.iter().map(|node| node.index).collect();
-    let index = Values::free_index(&used).context("the underlay is full")?;
+    let index = Values::free_index(&used).context("the underlay has no free address")?;
     let node = Node {
         name: name.to_owned(),
         index,
@@ -40,10 +40,10 @@ pub(crate) fn add(
     lab.nodes.push(node.clone());
     lab.save()?;
     node::up(lab, &node)?;
-    steps.say(&format!(
-        "{name}: OVS, OVN and FRR run at {}",
-        lab.address(&node)
-    ));
+    steps.say(
+        "node-started",
+        &format!("{name}: started OVS, OVN and FRR at {}", lab.address(&node)),
+    );
     let start = now();
     objects::create_nodes(lab, std::slice::from_ref(&node))?;
     unmanaged::apply(lab)?;
@@ -78,8 +78,9 @@ pub(crate) fn remove(lab: &mut Lab, name: &str, steps: Steps) -> Result<()> {
     lab.save()?;
     unmanaged::apply(lab)?;
     services::of_default_network(lab)?;
-    steps.say(&format!(
-        "{name}: Node object, daemons and namespaces are gone"
-    ));
+    steps.say(
+        "node-removed",
+        &format!("{name}: removed the Node object, daemons and namespaces"),
+    );
     Ok(())
 }

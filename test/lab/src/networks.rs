@@ -78,7 +78,7 @@ impl FromStr for UserNetwork {
     /// `NAME=CIDR/HOST`, `NAME=vrf:CIDR/HOST`, `NAME=geneve:CIDR/HOST`, or `NAME=layer2:CIDR`; two families:
     /// `CIDR/HOST+CIDR/HOST` or `CIDR+CIDR`.
     fn from_str(text: &str) -> Result<Self> {
-        let form = "wanted is NAME=SUBNET/HOST, for example red=10.150.0.0/16/24 or, of both families, red=10.150.0.0/16/24+fd00:150::/48/64, NAME=vrf:SUBNET/HOST of IPv4, NAME=geneve:SUBNET/HOST, or NAME=layer2:SUBNET or NAME=layer2:SUBNET+SUBNET";
+        let form = "expected NAME=SUBNET/HOST, NAME=vrf:SUBNET/HOST (IPv4 only), NAME=geneve:SUBNET/HOST or NAME=layer2:SUBNET; for example red=10.150.0.0/16/24, or red=10.150.0.0/16/24+fd00:150::/48/64 for dual stack";
         let (name, ranges) = text.split_once('=').context(form)?;
         check_name("network", name, 8)?;
         let of_way = |(prefix, way)| Some((way, ranges.strip_prefix(prefix)?));
@@ -364,10 +364,13 @@ pub(crate) fn attach(lab: &Lab, wait: Duration, steps: Steps) -> Result<()> {
         });
         for (node, pod) in lab.nodes.iter().zip(attached) {
             let said = pod?.map_or_else(
-                || "no pod: its subnet and switch have not been made".to_owned(),
+                || "cannot attach the pod: its subnet and switch do not exist".to_owned(),
                 |pod| format!("pod attached at {}", pod.shown()),
             );
-            steps.say(&format!("{}: network {}: {said}", node.name, network.name));
+            steps.say(
+                "network-pod",
+                &format!("{}: network {}: {said}", node.name, network.name),
+            );
         }
         if network.is_layer2() {
             tell_each_other(lab, network)?;
@@ -376,7 +379,13 @@ pub(crate) fn attach(lab: &Lab, wait: Duration, steps: Steps) -> Result<()> {
             let left = wait.saturating_sub(start.elapsed());
             if !vrf::enslave(lab, network, node, left) {
                 let name = &network.name;
-                steps.say(&format!("{}: no VRF {name} for its link", node.name));
+                steps.say(
+                    "vrf-missing",
+                    &format!(
+                        "{}: VRF {name} does not exist, so its link cannot be attached",
+                        node.name
+                    ),
+                );
             }
         }
     }

@@ -179,7 +179,7 @@ pub(crate) fn object(lab: &Lab, node: &Node, prefix: Ipv4Net) -> Result<Value> {
         }
     }
     if neighbors.is_empty() {
-        bail!("no FRRConfiguration gives a node another one as a neighbor");
+        bail!("no FRRConfiguration makes two nodes BGP neighbors");
     }
     let neighbors: Vec<Value> = neighbors.into_values().collect();
     Ok(json!({
@@ -227,7 +227,7 @@ fn created(lab: &Lab) -> Result<Duration> {
         .filter(|line| line.contains(NAME))
         .filter_map(|line| serde_json::from_str::<Value>(line).ok())
         .find(|event| event.get("verb").and_then(Value::as_str) == Some("create"));
-    let event = event.context("the audit log does not tell of the object")?;
+    let event = event.context("the object is not in the audit log")?;
     let time = event
         .get("requestReceivedTimestamp")
         .and_then(Value::as_str);

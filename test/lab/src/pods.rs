@@ -145,7 +145,7 @@ pub(crate) fn attach_at(lab: &Lab, node: &Node, seat: Seat, place: &Place) -> Re
         .run()?;
     if !wait_port(lab, &node.name, device) {
         bail!(
-            "the pod's interface on {} got no port number from ovs-vswitchd",
+            "ovs-vswitchd assigned no port number to the pod's interface on {}",
             node.name
         );
     }

@@ -19,6 +19,9 @@ use serde::{Deserialize, Serialize};
 use crate::run::{tool, until};
 use crate::state::{Lab, text, write_whole};
 
+/// Daemons that get a higher CPU priority: if they are starved, packets are lost and BFD sessions time out.
+const TIME_CRITICAL: [&str; 3] = ["ovs-vswitchd", "bfdd", "bgpd"];
+
 /// How a daemon is started.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Start {
@@ -56,7 +59,7 @@ pub(crate) fn start(lab: &Lab, start: Start, restarts: u32) -> Result<Record> {
     let pid = launch(lab, &start)?;
     let Some(born) = born(pid) else {
         bail!(
-            "{} of {} ended at once:\n{}",
+            "{} on {} exited immediately:\n{}",
             start.name,
             start.node,
             tail(&start.log, 10)
@@ -76,7 +79,13 @@ pub(crate) fn start(lab: &Lab, start: Start, restarts: u32) -> Result<Record> {
 fn launch(lab: &Lab, start: &Start) -> Result<i32> {
     // setsid: a terminal's Ctrl-C or hang-up is not for the daemons.
     let namespace = lab.namespace(&start.node);
+    let nice: &[&str] = if TIME_CRITICAL.contains(&start.name.as_str()) {
+        &["nice", "-n", "-10"]
+    } else {
+        &[]
+    };
     let mut command = tool("setsid")
+        .args(nice)
         .args(["ip", "netns", "exec", &namespace])
         .args(&start.argv);
     for (key, value) in &start.env {
@@ -103,7 +112,7 @@ fn launch(lab: &Lab, start: &Start) -> Result<i32> {
     let status = child.wait()?;
     if !status.success() {
         bail!(
-            "{} of {}: {status}:\n{}",
+            "{} on {}: {status}:\n{}",
             start.name,
             start.node,
             tail(&start.log, 10)
@@ -114,7 +123,7 @@ fn launch(lab: &Lab, start: &Start) -> Result<i32> {
     });
     pid.with_context(|| {
         format!(
-            "{} of {} wrote no {}",
+            "{} on {} did not write {}",
             start.name,
             start.node,
             pidfile.display()
@@ -143,7 +152,7 @@ pub(crate) fn record(lab: &Lab, node: &str, name: &str) -> Result<Record> {
             .filter(|r| r.start.node == node);
         let names: Vec<String> = on_node.map(|r| r.start.name).collect();
         format!(
-            "no daemon {name} on {node}; there are: {}",
+            "no daemon {name} on {node}; the daemons are: {}",
             names.join(", ")
         )
     })
@@ -180,21 +189,21 @@ pub(crate) fn stop(lab: &Lab, node: &str, name: &str, signal: Signal) -> Result<
     let gone = until(Duration::from_secs(5), Duration::from_millis(5), || {
         (!record.alive()).then_some(())
     });
-    gone.with_context(|| format!("{name} of {node} did not end within 5 s of {signal}"))
+    gone.with_context(|| format!("{name} on {node} did not exit within 5 s of {signal}"))
 }
 
 /// Sends a signal to a daemon, if it still is the one of the record.
 pub(crate) fn send(record: &Record, signal: Signal) -> Result<()> {
     if !record.alive() {
         bail!(
-            "{} of {} is not running",
+            "{} on {} is not running",
             record.start.name,
             record.start.node
         );
     }
     kill(Pid::from_raw(record.pid), signal).with_context(|| {
         format!(
-            "{signal} for {} of {}",
+            "sending {signal} to {} on {}",
             record.start.name, record.start.node
         )
     })

@@ -19,15 +19,16 @@ mod services;
 mod withdraw;
 
 use std::fmt;
-use std::ops::RangeInclusive;
+
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use serde_json::{Map, Value, json};
 
 pub(crate) use self::capture::Capture;
 use crate::run::{now, tell};
 use crate::state::{Lab, Node};
-use crate::supervisor;
+use crate::{report, supervisor};
 
 /// Where a path from object to packet is broken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,6 +66,8 @@ struct Failure {
     layer: Layer,
     expected: String,
     seen: String,
+    /// A stable name for the failed step of a check that has several.
+    cause: Option<&'static str>,
 }
 
 impl Failure {
@@ -73,7 +76,13 @@ impl Failure {
             layer,
             expected: expected.into(),
             seen: seen.into(),
+            cause: None,
         }
+    }
+
+    fn caused_by(mut self, cause: &'static str) -> Self {
+        self.cause = Some(cause);
+        self
     }
 }
 
@@ -106,6 +115,8 @@ struct World<'a> {
     /// Lines 1 and 2 look at the same pings.
     pings: Option<pings::Pings>,
     wanted: &'a Wanted,
+    /// Structured findings of the running check, for `--json`.
+    details: Map<String, Value>,
 }
 
 /// Why a claim about pairs of nodes says nothing here; `None` where there are two.
@@ -126,55 +137,86 @@ fn in_families(lab: &Lab) -> String {
     }
 }
 
-/// Numbers of the lines.
-pub(crate) const NUMBERS: RangeInclusive<i64> = 1..=9;
-
-/// A line's number, what it claims, and how it is checked.
-type Line = (u8, &'static str, fn(&mut World<'_>) -> Result<Verdict>);
+/// A check's number, name, claim and function.
+type Line = (
+    u8,
+    &'static str,
+    &'static str,
+    fn(&mut World<'_>) -> Result<Verdict>,
+);
 
 const LINES: [Line; 9] = [
     (
         1,
-        "every pod pings every other pod and is seen with its own address",
+        "pod-to-pod",
+        "every pod can ping every other pod, without SNAT",
         pings::every_pair,
     ),
     (
         2,
-        "the underlay carries these packets as they are, and no Geneve (with an overlay: as Geneve alone)",
+        "encapsulation",
+        "pod traffic crosses the underlay unencapsulated (overlay network: only as Geneve)",
         pings::underlay,
     ),
     (
         3,
-        "every other path shows the right source address",
+        "source-addresses",
+        "traffic between pods, nodes and the external host has the expected source address",
         paths::table,
     ),
-    (4, "10 MB of TCP arrive whole, each way", bulk::whole),
+    (
+        4,
+        "bulk-tcp",
+        "a 10 MB TCP transfer arrives intact in each direction",
+        bulk::whole,
+    ),
     (
         5,
-        "OVN has one route per remote subnet, no transit switch, and the exempting SNAT row (beside OVN-Kubernetes: the policy, and the remote subnets in its sets)",
+        "routes",
+        "OVN has one route per remote subnet, the SNAT exemption and no transit switch (adopt mode: the steering policy and its address sets)",
         rows::right,
     ),
     (
         6,
-        "a further node joins, reaches all pods, leaves, and is gone everywhere",
+        "node-join",
+        "a new node joins, reaches all pods, leaves, and is removed from all other nodes",
         join::and_leave,
     ),
     (
         7,
-        "no node is its own neighbor, FRR runs its configuration, and nobody writes",
+        "steady-state",
+        "no node peers with itself, FRR runs the intended configuration, and an idle cluster makes no writes",
         quiet::time,
     ),
     (
         8,
-        "a withdrawn subnet is unreachable within 2 s (beside OVN-Kubernetes: reached by the tunnels within 10 s), and back as it was",
+        "withdrawal",
+        "a withdrawn subnet is unreachable within 2 s (adopt mode: falls back to Geneve within 10 s) and is then restored",
         withdraw::and_restore,
     ),
     (
         NETWORKS,
-        "pods of each network reach their own network, the outside host, and no other network",
+        "network-isolation",
+        "pods of each network reach their own network and the external host, but no other network",
         networks::apart,
     ),
 ];
+
+/// Parses a check's name or number on the command line.
+pub(crate) fn number_of(word: &str) -> std::result::Result<u8, String> {
+    let is_it = |(number, name, ..): &&Line| word == *name || word.parse() == Ok(*number);
+    let found = LINES.iter().find(is_it).map(|(number, ..)| *number);
+    found.ok_or_else(|| {
+        let all = LINES.map(|(number, name, ..)| format!("{name} ({number})"));
+        format!("no such check; the checks are {}", all.join(", "))
+    })
+}
+
+/// The list of checks for `--help`.
+pub(crate) fn help() -> String {
+    let all = LINES.map(|(number, name, claim, _)| format!("  {number}  {name:18} {claim}\n"));
+    format!("Checks:\n{}", all.concat())
+}
 
 /// The line that only a lab with networks of users has.
 const NETWORKS: u8 = 9;
@@ -193,10 +235,11 @@ pub(crate) fn prove(lab: &mut Lab, wanted: &Wanted) -> Result<bool> {
         lab,
         pings: None,
         wanted,
+        details: Map::new(),
     };
     let note = world.lab.applier_note();
     let (mut held, mut failed) = (0, 0);
-    for (number, claim, check) in LINES {
+    for line @ (number, name, ..) in LINES {
         if !wanted.only.is_empty() && !wanted.only.contains(&number) {
             continue;
         }
@@ -204,71 +247,75 @@ pub(crate) fn prove(lab: &mut Lab, wanted: &Wanted) -> Result<bool> {
             continue;
         }
         if let Some(why) = left_out(world.lab, number) {
-            tell(&format!("line {number}  --  {why}"));
-            continue;
-        }
-        let begin = now();
-        let state = check(&mut world).unwrap_or_else(|error| {
-            Err(Failure::new(
-                Layer::Lab,
-                "the line can be checked",
-                format!("{error:#}"),
-            ))
-        });
-        let seconds = begin.elapsed().as_secs_f64();
-        match state {
-            Ok(remark) => {
-                held += 1;
-                tell(&format!(
-                    "line {number}  ok    {seconds:5.1} s  {claim} ({remark})"
-                ));
-            }
-            Err(failure) => {
-                failed += 1;
-                tell(&format!("line {number}  FAIL  {seconds:5.1} s  {claim}"));
-                print_failure(&failure);
-            }
+            tell(&format!("line {number}  --  {name}: skipped, {why}"));
+            report::emit(
+                "check",
+                name,
+                json!({"number": number, "result": "skipped", "text": why}),
+            );
+        } else if run(&mut world, line) {
+            held += 1;
+        } else {
+            failed += 1;
         }
     }
     if held + failed == 0 {
-        bail!(
-            "no line was checked: {:?} names none of {} to {}",
-            wanted.only,
-            NUMBERS.start(),
-            NUMBERS.end()
-        );
+        bail!("none of the selected checks applies to this lab");
     }
-    failed += of_the_supervisor(&name);
+    failed += usize::from(supervisor::report_deaths(&name));
     let seconds = start.elapsed().as_secs_f64();
     tell(&format!(
         "proof: {held} ok, {failed} failed, {seconds:.1} s{note}"
     ));
+    let details = json!({"ok": held, "failed": failed, "frr_applier": world.lab.applier()});
+    let fields =
+        json!({"result": report::result(failed == 0), "seconds": seconds, "details": details});
+    report::emit("summary", "prove", fields);
     Ok(failed == 0)
+}
+
+/// Runs one check and reports it; returns whether it passed.
+fn run(world: &mut World<'_>, (number, name, claim, check): Line) -> bool {
+    let begin = now();
+    let state = check(world).unwrap_or_else(|error| {
+        Err(Failure::new(
+            Layer::Lab,
+            "the check runs to its end",
+            format!("{error:#}"),
+        ))
+    });
+    let seconds = begin.elapsed().as_secs_f64();
+    match &state {
+        Ok(remark) => tell(&format!(
+            "line {number}  ok    {seconds:5.1} s  {name}: {claim} ({remark})"
+        )),
+        Err(failure) => {
+            tell(&format!(
+                "line {number}  FAIL  {seconds:5.1} s  {name}: {claim}"
+            ));
+            print_failure(failure);
+        }
+    }
+    let failure = state.as_ref().err();
+    let fields = json!({
+        "number": number, "result": report::result(state.is_ok()), "seconds": seconds,
+        "text": state.as_ref().ok(), "details": std::mem::take(&mut world.details),
+        "layer": failure.map(|failure| failure.layer.to_string()),
+        "cause": failure.and_then(|failure| failure.cause),
+        "expected": failure.map(|failure| &failure.expected),
+        "seen": failure.map(|failure| &failure.seen),
+    });
+    report::emit("check", name, fields);
+    state.is_ok()
 }
 
 /// Why a line says nothing of this lab.
 fn left_out(lab: &Lab, number: u8) -> Option<&'static str> {
     if ROUTED.contains(&number) && lab.outward.is_overlay() && !lab.is_steered() {
-        return Some("of networks without an overlay");
+        return Some("applies only to no-overlay networks");
     }
     let writes = number == QUIET && lab.ovn_kubernetes.is_some();
-    writes.then_some("OVN-Kubernetes writes by itself")
-}
-
-/// What the supervisor has to tell; returns how many more lines that makes.
-fn of_the_supervisor(name: &str) -> usize {
-    let early = supervisor::early(name);
-    if !early.is_empty() {
-        tell(&format!("note: {}", early.trim_end()));
-    }
-    let deaths = supervisor::deaths(name);
-    if deaths.is_empty() {
-        return 0;
-    }
-    tell(&format!(
-        "deaths  FAIL  daemons that died since the lab came up:\n{deaths}"
-    ));
-    1
+    writes.then_some("OVN-Kubernetes makes writes of its own")
 }
 
 /// Whether what translates on a node is what the lab's configuration asks for.

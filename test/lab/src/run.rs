@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-use crate::netns;
+use crate::{netns, report};
 
 /// A command in the making.
 pub(crate) struct Tool {
@@ -125,7 +125,11 @@ impl Tool {
 
 /// Prints a line. That nobody reads it any more is no reason to stop half way.
 pub(crate) fn tell(text: &str) {
-    drop(writeln!(std::io::stdout(), "{text}"));
+    if report::is_enabled() {
+        drop(writeln!(std::io::stderr(), "{text}"));
+    } else {
+        drop(writeln!(std::io::stdout(), "{text}"));
+    }
 }
 
 /// Whether a message of `ip monitor` is about another namespace than the one it follows: it gives each file of

@@ -125,6 +125,9 @@ pub(crate) struct Lab {
     pub(crate) topology: String,
     /// `[bgp-managed] auto-reflectors-above` and `auto-full-mesh-below`.
     pub(crate) auto: AutoTopology,
+    /// `[bgp-managed] bfd-interval` in milliseconds, if not the default.
+    #[serde(default)]
+    pub(crate) bfd_interval: Option<u32>,
     /// `[gateway] mode` and `[no-overlay] outbound-snat`.
     pub(crate) outward: Outward,
     /// Networks of users.
@@ -162,8 +165,8 @@ impl Lab {
     /// A phrase that names whom our daemons run beside, or are to.
     pub(crate) fn beside_note(&self) -> &'static str {
         match self.ovn_kubernetes {
-            Some(_) => ", beside OVN-Kubernetes",
-            None if self.outward.adopt => ", beside an imitation of OVN-Kubernetes",
+            Some(_) => ", adopt mode with OVN-Kubernetes",
+            None if self.outward.adopt => ", adopt mode with the OVN-Kubernetes simulator",
             None => "",
         }
     }
@@ -267,7 +270,7 @@ impl Lab {
         let found = self.nodes.iter().find(|node| node.name == name);
         found.with_context(|| {
             let names: Vec<&str> = self.nodes.iter().map(|node| node.name.as_str()).collect();
-            format!("no node {name}; there are {}", names.join(", "))
+            format!("no node {name}; the nodes are {}", names.join(", "))
         })
     }
 
@@ -295,7 +298,7 @@ impl Lab {
     pub(crate) fn running(name: &str) -> Result<Self> {
         match Self::load(name) {
             Some(lab) if lab.complete => Ok(lab),
-            Some(_) => bail!("lab {name} did not come up whole; `hack/lab up` rebuilds it"),
+            Some(_) => bail!("lab {name} did not finish starting; run `hack/lab up` to rebuild it"),
             None => bail!("no lab {name} is running; `hack/lab up` starts it"),
         }
     }

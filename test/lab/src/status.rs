@@ -3,15 +3,18 @@
 //! In: a running lab. Out: a line per node with sessions, routes at each layer and the
 //! pod; `false` where a daemon has died or something is missing.
 
+use std::time::Duration;
+
 use anyhow::Result;
+use serde_json::{Map, Value, json};
 
 use crate::beside::steered;
 use crate::look::{frr_routes, imported, kernel_routes, sessions};
 use crate::objects::{frr_node_states, reflectors};
 use crate::process::records;
-use crate::run::{each, tell};
+use crate::run::{each, tell, until};
 use crate::state::{Lab, Node};
-use crate::supervisor;
+use crate::{report, supervisor};
 
 const HEADINGS: [&str; 8] = [
     "NODE",
@@ -24,8 +27,10 @@ const HEADINGS: [&str; 8] = [
     "FRRNODESTATE",
 ];
 
-/// Prints the table; says whether everything is as it should be.
-pub(crate) fn print(lab: &Lab) -> Result<bool> {
+/// One node's cells, and whether the node is healthy.
+type Line = (Vec<String>, bool);
+
+fn lines(lab: &Lab) -> Vec<Line> {
     let states = frr_node_states(lab).unwrap_or_default();
     let state = |node: &Node| {
         states
@@ -34,41 +39,66 @@ pub(crate) fn print(lab: &Lab) -> Result<bool> {
             .unwrap_or_else(|| "(none)".to_owned())
     };
     let reflecting = reflectors(lab).unwrap_or_default();
-    let lines: Vec<(Vec<String>, bool)> =
-        each(&lab.nodes, |node| line(lab, node, state(node), &reflecting));
+    each(&lab.nodes, |node| line(lab, node, state(node), &reflecting))
+}
+
+/// Waits until all nodes are healthy, unless the lab cannot become healthy by waiting.
+pub(crate) fn settle(lab: &Lab, limit: Duration) {
+    let lacks_a_pod = lab.nodes.iter().any(|node| lab.pod(&node.name).is_none());
+    if lab.without.is_some() || lacks_a_pod {
+        return;
+    }
+    until(limit, Duration::from_millis(300), || {
+        let has_died = !supervisor::deaths(&lab.name).is_empty();
+        (has_died || lines(lab).iter().all(|(_, good)| *good)).then_some(())
+    });
+}
+
+/// Prints the table; says whether everything is as it should be.
+pub(crate) fn print(lab: &Lab) -> Result<bool> {
+    let lines = lines(lab);
     let mut table = vec![HEADINGS.map(str::to_owned).to_vec()];
     table.extend(lines.iter().map(|(cells, _)| cells.clone()));
     tell(aligned(&table).trim_end());
+    for (node, (cells, good)) in lab.nodes.iter().zip(&lines) {
+        let columns = HEADINGS.iter().zip(cells).skip(1);
+        let details: Map<String, Value> = columns
+            .map(|(heading, cell)| (heading.to_lowercase(), json!(cell)))
+            .collect();
+        report::emit(
+            "node",
+            &node.name,
+            json!({"result": report::result(*good), "details": details}),
+        );
+    }
     if lab.frr_k8s.is_some() {
         tell(lab.applier_note().trim_start_matches(", "));
     }
     let mut good = lines.iter().all(|(_, good)| *good);
-    let early = supervisor::early(&lab.name);
-    if !early.is_empty() {
-        tell(&format!("\nnote: {}", early.trim_end()));
-    }
-    let deaths = supervisor::deaths(&lab.name);
-    if !deaths.is_empty() {
-        tell(&format!("\nDied since the start:\n{deaths}"));
+    good &= !supervisor::report_deaths(&lab.name);
+    for record in records(&lab.dir())
+        .iter()
+        .filter(|record| !record.at_work())
+    {
+        let (name, node) = (&record.start.name, &record.start.node);
+        tell(&format!("{name} on {node} is stopped or frozen"));
+        report::emit(
+            "daemon",
+            name,
+            json!({"result": "failed", "details": {"node": node}}),
+        );
         good = false;
-    }
-    for record in records(&lab.dir()) {
-        if !record.at_work() {
-            tell(&format!(
-                "{} of {} does not run, or is frozen",
-                record.start.name, record.start.node
-            ));
-            good = false;
-        }
     }
     if supervisor::running(&lab.name).is_none() {
-        tell("the supervisor does not run");
+        tell("the lab's supervisor is not running");
+        report::emit("daemon", "supervisor", json!({"result": "failed"}));
         good = false;
     }
+    report::emit("summary", "status", json!({"result": report::result(good)}));
     Ok(good)
 }
 
-fn line(lab: &Lab, node: &Node, state: String, reflecting: &[String]) -> (Vec<String>, bool) {
+fn line(lab: &Lab, node: &Node, state: String, reflecting: &[String]) -> Line {
     let families = lab.values.families().len();
     let others = lab.nodes.len().saturating_sub(1) * families;
     let peers = if reflecting.is_empty() || reflecting.contains(&node.name) {

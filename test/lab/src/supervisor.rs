@@ -15,9 +15,11 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use serde_json::json;
 
 use crate::process::{self, Record, Start, born, records, tail};
-use crate::run::tool;
+use crate::report;
+use crate::run::{tell, tool};
 use crate::state::{Lab, text, write_whole};
 
 /// How long a death may stay unnoticed.
@@ -59,7 +61,7 @@ pub(crate) fn launch(lab: &Lab) -> Result<()> {
         })
         .spawn()?;
     let pid = i32::try_from(child.id())?;
-    let born = born(pid).context("the supervisor ended at once")?;
+    let born = born(pid).context("the supervisor exited immediately")?;
     write_whole(&pid_file(&lab.name), &format!("{pid} {born}\n"))
 }
 
@@ -126,7 +128,7 @@ pub(crate) fn tell_early(lab: &Lab, start: &Start) -> Result<()> {
         .open(Lab::folder(&lab.name).join("early.log"))?;
     writeln!(
         file,
-        "{} of {} ended right after its start, started again; its last words:",
+        "{} of {} exited right after starting and was restarted; last log lines:",
         start.name, start.node
     )?;
     write!(file, "{}", tail(&start.log, 10))?;
@@ -143,18 +145,49 @@ fn report(lab: &Lab, record: &Record) -> Result<()> {
         .create(true)
         .append(true)
         .open(deaths_file(&lab.name))?;
-    let what = if again { "started again, once" } else { "died" };
+    let what = if again {
+        "died and was restarted once"
+    } else {
+        "died"
+    };
     writeln!(
         file,
-        "{name} of {node} (process {}): {what}; its last words:",
+        "{name} of {node} (process {}): {what}; last log lines:",
         record.pid
     )?;
     write!(file, "{}", tail(&record.start.log, 10))?;
     if again && let Err(error) = process::start(lab, record.start.clone(), 1) {
-        writeln!(
-            file,
-            "{name} of {node}: could not be started again: {error:#}"
-        )?;
+        writeln!(file, "{name} of {node}: restart failed: {error:#}")?;
     }
     Ok(())
+}
+
+/// Prints the daemons that exited unexpectedly; returns whether there are any.
+pub(crate) fn report_deaths(name: &str) -> bool {
+    let early = early(name);
+    if !early.is_empty() {
+        tell(&format!("note: {}", early.trim_end()));
+        report::emit("note", "restarted-at-startup", json!({"text": early}));
+    }
+    let deaths = deaths(name);
+    if deaths.is_empty() {
+        return false;
+    }
+    tell(&format!(
+        "deaths  FAIL  daemons that died since the lab started:\n{deaths}"
+    ));
+    let daemons = deaths
+        .lines()
+        .filter(|line| !line.starts_with(' '))
+        .filter_map(|line| {
+            let (daemon, node) = line.split_once(" (process ")?.0.split_once(" of ")?;
+            Some(json!({"daemon": daemon, "node": node}))
+        });
+    let daemons: Vec<_> = daemons.collect();
+    report::emit(
+        "deaths",
+        "deaths",
+        json!({"result": "failed", "text": deaths, "details": {"daemons": daemons}}),
+    );
+    true
 }

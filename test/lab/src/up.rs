@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use serde_json::json;
 
 use crate::daemons::{AutoTopology, Outward};
 use crate::example::{self, Example};
@@ -17,6 +18,7 @@ use crate::node::link;
 use crate::process::{self, records, tail};
 use crate::proof::diagnose;
 use crate::reach::{attached, unreached};
+use crate::report;
 use crate::run::{each, now, tell, tool};
 use crate::state::{Lab, Node, Places, check_name};
 use crate::supervisor;
@@ -47,6 +49,8 @@ pub(crate) struct Wanted {
     pub(crate) topology: String,
     /// Where `auto` changes that.
     pub(crate) auto: AutoTopology,
+    /// `[bgp-managed] bfd-interval` in milliseconds, if not the default.
+    pub(crate) bfd_interval: Option<u32>,
     /// Who routes what leaves pods, and with which address it leaves.
     pub(crate) outward: Outward,
     /// Networks of users.
@@ -73,12 +77,11 @@ impl Steps {
         Self(now())
     }
 
-    /// One line.
-    pub(crate) fn say(self, text: &str) {
-        tell(&format!(
-            "lab: {:6.2} s  {text}",
-            self.0.elapsed().as_secs_f64()
-        ));
+    /// Reports a step by its stable name and its text.
+    pub(crate) fn say(self, name: &str, text: &str) {
+        let seconds = self.elapsed();
+        tell(&format!("lab: {seconds:6.2} s  {text}"));
+        report::emit("step", name, json!({"seconds": seconds, "text": text}));
     }
 
     /// Seconds since the command began.
@@ -91,28 +94,37 @@ impl Steps {
 pub(crate) fn up(wanted: &Wanted, steps: Steps) -> Result<Lab> {
     check(wanted)?;
     if let Some(lab) = kept(wanted) {
-        steps.say(&format!(
-            "lab {} is up with these values already and is kept",
-            lab.name
-        ));
+        steps.say(
+            "kept",
+            &format!(
+                "lab {} is already running with these options and is kept",
+                lab.name
+            ),
+        );
         return Ok(lab);
     }
     if down::anything(&wanted.name) {
-        steps.say("taking down what is left of an earlier lab of this name");
+        steps.say("cleanup", "removing an earlier lab with this name");
         down::down(&wanted.name)?;
     }
     let mut lab = begin(wanted)?;
     daemons::check(&lab).inspect_err(|_| drop(down::down(&lab.name)))?;
     let (values, outward) = (lab.values.shown(), lab.outward.shown());
-    steps.say(&format!("{values}; {outward}{}", lab.beside_note()));
+    steps.say(
+        "options",
+        &format!("{values}; {outward}{}", lab.beside_note()),
+    );
     modules(&lab);
     supervisor::launch(&lab)?;
     link::up_underlay(&lab).context("underlay")?;
     example::start_routers(&lab)?;
-    steps.say(&format!(
-        "underlay and outside host are there{}",
-        lab.routers_note()
-    ));
+    steps.say(
+        "underlay",
+        &format!(
+            "created the underlay and the external host{}",
+            lab.routers_note()
+        ),
+    );
     if lab.ovn_kubernetes.is_some() {
         ovn_kubernetes::prepare(&lab)?;
     }
@@ -126,13 +138,19 @@ pub(crate) fn up(wanted: &Wanted, steps: Steps) -> Result<Lab> {
     services::create(&lab)?;
     if let Some(folder) = &lab.ovn_kubernetes {
         ovn_kubernetes::start(&lab, folder)?;
-        steps.say("Node objects are there, OVN-Kubernetes runs");
+        steps.say(
+            "daemons",
+            "created the Node objects and started OVN-Kubernetes",
+        );
     } else {
         daemons::start_all(&lab)?;
-        steps.say(&format!(
-            "Node objects are there, our daemons run{}",
-            lab.applier_note()
-        ));
+        steps.say(
+            "daemons",
+            &format!(
+                "created the Node objects and started the noverlay daemons{}",
+                lab.applier_note()
+            ),
+        );
     }
     attach(&lab, &lab.nodes, wanted.wait, steps)?;
     networks::attach(&lab, wanted.wait, steps)?;
@@ -147,11 +165,11 @@ pub(crate) fn up(wanted: &Wanted, steps: Steps) -> Result<Lab> {
 
 fn check(wanted: &Wanted) -> Result<()> {
     if !nix::unistd::geteuid().is_root() {
-        bail!("must run as root: the lab makes network namespaces");
+        bail!("must run as root: the lab creates network namespaces");
     }
     check_name("lab", &wanted.name, 8)?;
     if !(1..=24).contains(&wanted.nodes) {
-        bail!("--nodes {}: 1 to 24 are possible", wanted.nodes);
+        bail!("--nodes {}: must be between 1 and 24", wanted.nodes);
     }
     if wanted.values.has(Family::V6) && !Path::new("/proc/net/if_inet6").exists() {
         bail!("--families: this machine's kernel has no IPv6");
@@ -176,6 +194,7 @@ fn kept(wanted: &Wanted) -> Option<Lab> {
         && lab.profile == wanted.profile
         && lab.topology == wanted.topology
         && lab.auto == wanted.auto
+        && lab.bfd_interval == wanted.bfd_interval
         && lab.outward == wanted.outward
         && lab.networks == wanted.networks
         && lab.frr_k8s == wanted.frr_k8s
@@ -205,6 +224,7 @@ fn begin(wanted: &Wanted) -> Result<Lab> {
         profile: wanted.profile.clone(),
         topology: wanted.topology.clone(),
         auto: wanted.auto,
+        bfd_interval: wanted.bfd_interval,
         outward: wanted.outward.clone(),
         networks: wanted.networks.clone(),
         frr_k8s: wanted.frr_k8s.clone(),
@@ -255,7 +275,7 @@ fn bare(lab: &Lab, steps: Steps) -> Result<()> {
     std::thread::scope(|scope| {
         let api = scope.spawn(|| -> Result<()> {
             apiserver::up(lab)?;
-            steps.say("etcd and kube-apiserver are ready");
+            steps.say("api-server", "etcd and kube-apiserver are ready");
             objects::install(lab)?;
             if lab.frr_k8s.is_some() {
                 frr_k8s::install(lab)?;
@@ -263,16 +283,19 @@ fn bare(lab: &Lab, steps: Steps) -> Result<()> {
             if let Some(folder) = &lab.ovn_kubernetes {
                 ovn_kubernetes::install(lab, folder)?;
             }
-            steps.say("CRDs, roles and accounts are installed");
+            steps.say("manifests", "installed the CRDs, roles and ServiceAccounts");
             Ok(())
         });
         let nodes = each(&lab.nodes, |node| {
             node::up(lab, node)?;
-            steps.say(&format!(
-                "{}: OVS, OVN and FRR run at {}",
-                node.name,
-                lab.address(node)
-            ));
+            steps.say(
+                "node-started",
+                &format!(
+                    "{}: started OVS, OVN and FRR at {}",
+                    node.name,
+                    lab.address(node)
+                ),
+            );
             Ok(())
         });
         let api = api
@@ -312,7 +335,10 @@ pub(crate) fn attach(lab: &Lab, nodes: &[Node], wait: Duration, steps: Steps) ->
                 .pod(&node.name)
                 .map(|pod| pod.shown())
                 .unwrap_or_default();
-            steps.say(&format!("{}: pod attached at {pod}", node.name));
+            steps.say(
+                "pod-attached",
+                &format!("{}: pod attached at {pod}", node.name),
+            );
         }
         open = rest;
         if !open.is_empty() {
@@ -323,22 +349,28 @@ pub(crate) fn attach(lab: &Lab, nodes: &[Node], wait: Duration, steps: Steps) ->
     let pods = attached(lab);
     let missing = unreached(lab, &pods, deadline);
     if open.is_empty() && missing.is_empty() {
-        steps.say(&format!(
-            "all {} pods reach each other: {:.1} s after the command, {:.1} s after {} started",
-            pods.len(),
-            steps.elapsed(),
-            start.elapsed().as_secs_f64(),
-            match lab.ovn_kubernetes {
-                Some(_) => "OVN-Kubernetes",
-                None => "our daemons",
-            }
-        ));
+        steps.say(
+            "pods-reachable",
+            &format!(
+                "all {} pods reach each other: {:.1} s after the command, {:.1} s after {} started",
+                pods.len(),
+                steps.elapsed(),
+                start.elapsed().as_secs_f64(),
+                match lab.ovn_kubernetes {
+                    Some(_) => "OVN-Kubernetes",
+                    None => "the noverlay daemons",
+                }
+            ),
+        );
     } else {
         let waited = start.elapsed().as_secs();
-        steps.say(&format!(
-            "{} pairs of pods do not reach each other after {waited} s",
-            missing.len()
-        ));
+        steps.say(
+            "pods-unreachable",
+            &format!(
+                "{} pod pairs are still unreachable after {waited} s",
+                missing.len()
+            ),
+        );
     }
     Ok(())
 }
@@ -355,10 +387,13 @@ fn say_why(lab: &Lab, node: &Node, steps: Steps) {
     let log = log
         .map(|record| tail(&record.start.log, 15))
         .unwrap_or_default();
-    steps.say(&format!(
-        "{}: no pod: {why}; what its {maker} said last:\n{log}",
-        node.name
-    ));
+    steps.say(
+        "pod-missing",
+        &format!(
+            "{}: cannot attach the pod: {why}; last log lines of {maker}:\n{log}",
+            node.name
+        ),
+    );
 }
 
 /// The lab program itself.

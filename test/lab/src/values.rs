@@ -91,7 +91,7 @@ impl Values {
     /// The pod network that every cluster has.
     pub(crate) fn default_network(&self) -> Result<&Network> {
         let network = self.networks.get(DEFAULT);
-        network.context("these values are of no lab: there is no default network")
+        network.context("the lab's values have no default network")
     }
 
     /// The demonstration's values.

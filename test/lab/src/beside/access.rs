@@ -28,6 +28,7 @@ use crate::node::link::BRIDGE;
 use crate::node::ovs::{appctl, nbctl};
 use crate::process;
 use crate::proof::Capture;
+use crate::report;
 use crate::run::{each, now, tell, until};
 use crate::state::Lab;
 
@@ -96,38 +97,80 @@ impl Form {
         matches!(self, Self::Advertised { .. })
     }
 
+    /// Its name on the command line and in records.
+    fn name(self) -> &'static str {
+        match self {
+            Self::Tunnels => "geneve",
+            Self::NoOverlay {
+                outbound_snat: true,
+            } => "no-overlay",
+            Self::NoOverlay {
+                outbound_snat: false,
+            } => "no-overlay-no-snat",
+            Self::Advertised {
+                outbound_snat: true,
+            } => "advertised",
+            Self::Advertised {
+                outbound_snat: false,
+            } => "advertised-no-snat",
+        }
+    }
+
     fn shown(self) -> String {
         let snat = self.snat_word();
         match self {
-            Self::Tunnels => "in the tunnels".to_owned(),
-            Self::NoOverlay { .. } => format!("past the tunnels, outbound SNAT {snat}"),
+            Self::Tunnels => "Geneve overlay".to_owned(),
+            Self::NoOverlay { .. } => format!("no-overlay, outbound SNAT {snat}"),
             Self::Advertised { .. } => format!("advertised overlay, outbound SNAT {snat}"),
         }
     }
 }
 
-/// Goes through all forms. The first line that does not hold is an error, and the lab stays as it is then, to be looked at.
-pub(crate) fn check(lab: &Lab) -> Result<bool> {
+/// The names of all forms.
+pub(crate) fn names() -> [&'static str; 5] {
+    OF_DEFAULT.map(Form::name)
+}
+
+/// Goes through the forms named in `only`, or through all. The first line that does not hold is an error, and the lab stays as it is then, to be looked at.
+pub(crate) fn check(lab: &Lab, only: &[String]) -> Result<bool> {
     ensure!(
         lab.is_steered() && lab.outward.is_translated(),
-        "check-access needs a lab that came up with --adopt or --ovn-kubernetes, and with --outbound-snat enabled"
+        "check-access needs a lab started with --adopt or --ovn-kubernetes, and with --outbound-snat enabled"
     );
     let all = networks::members(lab);
+    let forms = if all.len() == 1 {
+        &OF_DEFAULT[..]
+    } else {
+        &OF_USERS
+    };
+    for name in only {
+        ensure!(
+            forms.iter().any(|form| form.name() == name),
+            "--only {name} does not apply to a lab with user-defined networks"
+        );
+    }
+    let selected = |form: &&Form| only.is_empty() || only.iter().any(|name| name == form.name());
     paths::serve(lab, &all)?;
     router::start(lab, &all)?;
-    match all.as_slice() {
-        [default] => OF_DEFAULT
-            .into_iter()
-            .try_for_each(|form| of_default(lab, default, form))?,
-        _ => OF_USERS
-            .into_iter()
-            .try_for_each(|form| of_users(lab, &all, form))?,
+    for form in forms.iter().filter(selected) {
+        match all.as_slice() {
+            [default] => of_default(lab, default, *form)?,
+            _ => of_users(lab, &all, *form)?,
+        }
+    }
+    // The last form is the one that the lab started in.
+    if let Some(last) = forms.last().filter(|last| !selected(last)) {
+        match all.as_slice() {
+            [default] => drop(configure_default(lab, default, *last)?),
+            _ => configure_users(lab, *last)?,
+        }
     }
     router::stop(lab, &all)?;
     Ok(true)
 }
 
-fn of_default(lab: &Lab, network: &Members, form: Form) -> Result<()> {
+/// Switches the default network to a form; returns the lab with that configuration.
+fn configure_default(lab: &Lab, network: &Members, form: Form) -> Result<Lab> {
     let mut configured = lab.clone();
     form.snat_word()
         .clone_into(&mut configured.outward.outbound_snat);
@@ -145,7 +188,7 @@ fn of_default(lab: &Lab, network: &Members, form: Form) -> Result<()> {
     }
     if form.is_advertised() {
         for node in &lab.nodes {
-            wait("pods do not take the tunnels", || {
+            wait("pod traffic has not returned to Geneve", || {
                 Ok(steered(lab, &node.name)?.is_empty())
             })?;
         }
@@ -153,6 +196,11 @@ fn of_default(lab: &Lab, network: &Members, form: Form) -> Result<()> {
         follow(&configured)?;
     }
     router::has_pods(lab, network, form != Form::Tunnels)?;
+    Ok(configured)
+}
+
+fn of_default(lab: &Lab, network: &Members, form: Form) -> Result<()> {
+    let configured = configure_default(lab, network, form)?;
     if form.is_advertised() && form.outbound_snat() {
         gives_way(lab)?;
     }
@@ -171,11 +219,13 @@ fn of_default(lab: &Lab, network: &Members, form: Form) -> Result<()> {
                 })
         {
             let all = [plain.clone(), paths].concat();
-            throughout("the same while the daemons restart", &all, || restart(lab))?;
+            throughout(("the same while the daemons restart", form), &all, || {
+                restart(lab)
+            })?;
             // In local gateway mode no row has the nodes' addresses.
             if lab.ovn_kubernetes.is_none() && !lab.outward.is_local() {
-                let name = "the same while a write is due and OVN_Northbound is away";
-                throughout(name, &all, || without_database(lab))?;
+                let name = "the same while OVN_Northbound is down and a write is pending";
+                throughout((name, form), &all, || without_database(lab))?;
             }
         }
         if feature == Feature::EgressIp && !configured.is_steered() {
@@ -186,7 +236,8 @@ fn of_default(lab: &Lab, network: &Members, form: Form) -> Result<()> {
     Ok(())
 }
 
-fn of_users(lab: &Lab, all: &[Members], form: Form) -> Result<()> {
+/// Switches the user-defined networks to a form.
+fn configure_users(lab: &Lab, form: Form) -> Result<()> {
     let word = match form {
         Form::NoOverlay { outbound_snat } => {
             let snat = if outbound_snat { "Enabled" } else { "Disabled" };
@@ -202,6 +253,11 @@ fn of_users(lab: &Lab, all: &[Members], form: Form) -> Result<()> {
     if form == Form::Tunnels {
         users::lead(lab, false)?;
     }
+    Ok(())
+}
+
+fn of_users(lab: &Lab, all: &[Members], form: Form) -> Result<()> {
+    configure_users(lab, form)?;
     let (mut paths, mut pods) = (Vec::new(), Vec::new());
     for network in all.iter().skip(1) {
         router::has_pods(lab, network, form != Form::Tunnels)?;
@@ -214,7 +270,7 @@ fn of_users(lab: &Lab, all: &[Members], form: Form) -> Result<()> {
     }
     hold(
         lab,
-        &format!("networks of users, {}", form.shown()),
+        &format!("user-defined networks, {}", form.shown()),
         &paths,
         (&pods, form),
     )?;
@@ -241,7 +297,7 @@ fn gives_way(lab: &Lab) -> Result<()> {
         ("destroy address_set theirs", false),
     ] {
         nbctl(lab, node).words(words).run()?;
-        wait(&format!("{node} has not followed `{words}`"), || {
+        wait(&format!("{node} has not reacted to `{words}`"), || {
             let policies = rows(
                 lab,
                 node,
@@ -283,7 +339,7 @@ fn without_database(lab: &Lab) -> Result<()> {
     process::start(lab, record.start, record.restarts)?;
     came?;
     let is_in_a_set = |is: bool| {
-        wait("the sets have not followed", || {
+        wait("the address sets were not updated", || {
             let sets = nbctl(lab, node).words("list address_set").run()?;
             Ok(sets.contains("198.18.0.9") == is)
         })
@@ -293,31 +349,48 @@ fn without_database(lab: &Lab) -> Result<()> {
     is_in_a_set(false)
 }
 
-/// Tries all paths again and again while something happens, and right after: none may be wrong twice in a row.
-fn throughout(name: &str, paths: &[Path], job: impl FnOnce() -> Result<()> + Send) -> Result<()> {
-    let (mut before, mut rounds, mut wrong) = (Vec::new(), 0, BTreeSet::new());
+/// Probes all paths repeatedly during a job and right after it; every probe must give the expected result.
+fn throughout(
+    (name, form): (&str, Form),
+    paths: &[Path],
+    job: impl FnOnce() -> Result<()> + Send,
+) -> Result<()> {
+    let (start, mut rounds, mut wrong) = (now(), 0, BTreeSet::new());
     std::thread::scope(|scope| {
         let job = scope.spawn(job);
         // Two rounds more, for what begins at its end.
         let mut left = 2;
         while left > 0 {
             left -= u8::from(job.is_finished());
-            let round = each(paths, Path::complaint);
-            let twice = round.iter().zip(&before);
-            wrong.extend(
-                twice.filter_map(|(now, before)| Option::and(Option::clone(before), now.clone())),
-            );
-            (before, rounds) = (round, rounds + 1);
+            wrong.extend(each(paths, Path::complaint).into_iter().flatten());
+            rounds += 1;
             std::thread::sleep(Duration::from_millis(500));
         }
-        job.join().ok().context("it has panicked")?
+        job.join().ok().context("the job panicked")?
     })?;
     let wrong: Vec<String> = wrong.into_iter().collect();
-    ensure!(wrong.is_empty(), "{name}:\n    {}", wrong.join("\n    "));
+    judge((name, form), paths, start.elapsed(), &wrong)?;
     tell(&format!(
         "access  ok  {rounds:5} x  {name} ({} paths)",
         paths.len()
     ));
+    Ok(())
+}
+
+/// Emits the record of one set of paths; wrong paths are an error.
+fn judge(
+    (name, form): (&str, Form),
+    paths: &[Path],
+    took: Duration,
+    wrong: &[String],
+) -> Result<()> {
+    let refused = paths.iter().filter(|path| path.is_refused()).count();
+    let fields = json!({
+        "result": report::result(wrong.is_empty()), "seconds": took.as_secs_f64(), "text": name,
+        "details": {"paths": paths.len(), "blocked": refused, "wrong": wrong},
+    });
+    report::emit("access", form.name(), fields);
+    ensure!(wrong.is_empty(), "{name}:\n    {}", wrong.join("\n    "));
     Ok(())
 }
 
@@ -334,8 +407,8 @@ fn round(lab: &Lab, paths: &[Path], (pods, form): (&[IpAddr], Form)) -> Result<V
     let mut lines = said.lines();
     let tunneled = lines.find(|line| line.split(' ').filter(is_pod).count() == 2);
     match (tunneled, matches!(form, Form::NoOverlay { .. })) {
-        (Some(line), true) => wrong.push(format!("between pods in a tunnel: {line}")),
-        (None, false) => wrong.push("nothing between pods was in a tunnel".to_owned()),
+        (Some(line), true) => wrong.push(format!("pod-to-pod traffic used Geneve: {line}")),
+        (None, false) => wrong.push("no pod-to-pod traffic used Geneve".to_owned()),
         (Some(_), false) | (None, true) => {}
     }
     Ok(wrong)
@@ -345,7 +418,7 @@ fn round(lab: &Lab, paths: &[Path], (pods, form): (&[IpAddr], Form)) -> Result<V
 fn hold(lab: &Lab, name: &str, paths: &[Path], pods: (&[IpAddr], Form)) -> Result<()> {
     let start = now();
     let (mut wrong, mut rounds) = (Vec::new(), 0);
-    let held = until(patience(), Duration::from_millis(500), || {
+    until(patience(), Duration::from_millis(500), || {
         wrong = round(lab, paths, pods).unwrap_or_else(|error| vec![format!("{error:#}")]);
         rounds += 1;
         if !wrong.is_empty() && !lab.outward.by_kernel() && lab.ovn_kubernetes.is_none() {
@@ -357,11 +430,11 @@ fn hold(lab: &Lab, name: &str, paths: &[Path], pods: (&[IpAddr], Form)) -> Resul
         }
         wrong.is_empty().then_some(())
     });
-    ensure!(held.is_some(), "{name}:\n    {}", wrong.join("\n    "));
+    judge((name, pods.1), paths, start.elapsed(), &wrong)?;
     let refused = paths.iter().filter(|path| path.is_refused()).count();
     let (seconds, count) = (start.elapsed().as_secs_f64(), paths.len());
     tell(&format!(
-        "access  ok  {seconds:5.1} s  {name} ({count} paths, {refused} of them refused; try {rounds})"
+        "access  ok  {seconds:5.1} s  {name} ({count} paths, {refused} of them blocked as intended; converged in round {rounds})"
     ));
     Ok(())
 }

@@ -112,7 +112,10 @@ pub(crate) fn sync(lab: &Lab, node: &str) -> Result<()> {
     let _alone = lock(lab, node)?;
     spoil(lab, node)?;
     let changes = found(lab, node)?.north.write(lab, node, Moment::Sync)?;
-    ensure!(changes > 0, "{node}: a sync of the gateway writes nothing");
+    ensure!(
+        changes > 0,
+        "{node}: the simulator's gateway sync wrote nothing"
+    );
     Ok(())
 }
 
@@ -151,7 +154,7 @@ pub(crate) fn make_translations_anew(lab: &Lab, node: &str) -> Result<()> {
     let changes = found.north.write(lab, node, Moment::Sync)?;
     ensure!(
         changes > 0,
-        "{node}: no row of address translation came back"
+        "{node}: the simulator did not re-create its NAT rows"
     );
     Ok(())
 }
@@ -173,7 +176,7 @@ pub(crate) fn route_itself(lab: &Lab, node: &str, itself: bool) -> Result<()> {
         let changed = found.north.lead(&from, &to) > 0;
         ensure!(
             changed || !itself,
-            "{node}: its gateway router does not lead to {from}"
+            "{node}: the gateway router has no route to {from}"
         );
     }
     write_whole(&file(lab, node), &serde_json::to_string(&found)?)?;

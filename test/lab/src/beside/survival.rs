@@ -13,12 +13,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use nix::sys::signal::Signal;
+use serde_json::json;
 
 use self::lines::{Group, Line};
 use self::scene::Scene;
 use super::player::{Done, done};
 use super::{KEEPER, found, unsteered};
 use crate::process;
+use crate::report;
 use crate::run::{each, tell, tool, until};
 use crate::state::{Lab, Node, text};
 
@@ -29,17 +31,20 @@ const LOOK: Duration = Duration::from_millis(200);
 const ADDRESS: &str = "198.18.0.9/32";
 /// A route of BGP that comes and goes.
 const ROUTE: &str = "198.18.9.0/24";
-const MOMENTS: [&str; 4] = ["nothing happened", "gateway sync", "BGP routes", "start"];
+const MOMENTS: [&str; 4] = ["idle", "gateway sync", "BGP routes", "start"];
 
 /// All lines, those that need each other's rows whole on nodes of their own; `false` where something became of one of them that was
 /// not recorded.
 pub(crate) fn demonstrate(lab: &Lab) -> Result<bool> {
     if lab.adopted.is_none() || lab.ovn_kubernetes.is_some() {
-        bail!("only a lab that came up with --adopt has an imitation of OVN-Kubernetes");
+        bail!("check-simulator needs a lab started with --adopt");
     }
     let groups: Vec<(&Node, Group)> = lab.nodes.iter().zip(lines::GROUPS).collect();
     if groups.len() < lines::GROUPS.len() {
-        bail!("it takes {} nodes", lines::GROUPS.len());
+        bail!(
+            "check-simulator needs at least {} nodes",
+            lines::GROUPS.len()
+        );
     }
     let (mut count, mut wrong) = (0, 0);
     for told in each(&groups, |(node, group)| on_node(lab, node, *group)) {
@@ -48,7 +53,7 @@ pub(crate) fn demonstrate(lab: &Lab) -> Result<bool> {
         wrong += failed;
     }
     tell(&format!(
-        "{count} foreign or changed rows, rules, routes and the like; {wrong} not as recorded"
+        "checked {count} third-party or modified rows, rules and routes; {wrong} differ from the recording"
     ));
     Ok(wrong == 0)
 }
@@ -68,7 +73,7 @@ fn on_node(lab: &Lab, node: &Node, group: Group) -> Result<(usize, usize)> {
     let strangers = found::strangers(&difference);
     if !strangers.is_empty() {
         bail!(
-            "{}: not as it was found: {}",
+            "{}: not in its original state: {}",
             node.name,
             strangers.join(" | ")
         );
@@ -86,7 +91,7 @@ fn under(lab: &Lab, node: &Node, lines: &[Line]) -> Result<Vec<String>> {
                 run(lab, node, &line.put).with_context(|| line.what.clone())?;
             }
             if !is_there(lab, node, line)? {
-                bail!("{}: cannot be put: {}", line.what, line.put);
+                bail!("{}: setup had no effect: {}", line.what, line.put);
             }
         }
         happen(lab, node, moment).with_context(|| (*name).to_owned())?;
@@ -95,7 +100,10 @@ fn under(lab: &Lab, node: &Node, lines: &[Line]) -> Result<Vec<String>> {
         }
         let missing = unsteered(lab)?;
         if !missing.is_empty() {
-            bail!("{name}: our daemons' part: {}", missing.join("; "));
+            bail!(
+                "{name}: noverlay's steering is incomplete: {}",
+                missing.join("; ")
+            );
         }
     }
     let mut wrong = Vec::new();
@@ -105,9 +113,16 @@ fn under(lab: &Lab, node: &Node, lines: &[Line]) -> Result<Vec<String>> {
             .into_iter()
             .all(|(of, seen)| of.is_none_or(|of| of == *seen));
         let verdict = if as_recorded { "  ok  " } else { "  FAIL" };
+        let details = json!({"node": node.name, "recorded": line.stands, "present": seen});
+        report::emit(
+            "simulator",
+            &line.what,
+            json!({"result": report::result(as_recorded), "details": details}),
+        );
         let moments = MOMENTS.iter().zip(seen);
-        let moments = moments
-            .map(|(moment, seen)| format!("{moment}: {}", if *seen { "stands" } else { "gone" }));
+        let moments = moments.map(|(moment, seen)| {
+            format!("{moment}: {}", if *seen { "present" } else { "removed" })
+        });
         let moments: Vec<String> = moments.collect();
         tell(&format!(
             "{verdict} {}: {}: {}",
@@ -157,7 +172,7 @@ fn waited(lab: &Lab, node: &Node, has: impl Fn(&Done) -> bool) -> Result<()> {
     let seen = until(PATIENCE, LOOK, || {
         done(lab, &node.name).ok().filter(|now| has(now)).map(drop)
     });
-    seen.context("the imitation has not done its work: see `hack/lab logs`")
+    seen.context("timed out waiting for the simulator; see `hack/lab logs NODE`")
 }
 
 fn is_there(lab: &Lab, node: &Node, line: &Line) -> Result<bool> {

@@ -77,7 +77,7 @@ pub(crate) fn lead(lab: &Lab, past: bool) -> Result<()> {
             format!("now: {}", now.join("; "))
         });
     }
-    wait("networks of users are not back", || {
+    wait("the user-defined networks have not rolled back", || {
         let left = each(&lab.nodes, |node| left(lab, node));
         let left = left.into_iter().collect::<Result<Vec<_>>>()?;
         Ok(left.iter().all(Vec::is_empty))
@@ -95,9 +95,10 @@ pub(crate) fn translation(lab: &Lab, node: &Node) -> Result<()> {
             || -> Result<usize> { Ok(of_router()?.iter().filter(|row| is_ours(row)).count()) };
         let all = of_router()?;
         let theirs = all.iter().find(|row| !is_ours(row));
-        let theirs = theirs.with_context(|| format!("{router}: no row of others"))?;
+        let theirs =
+            theirs.with_context(|| format!("{router}: the simulator's NAT row is missing"))?;
         let before = ours()?;
-        ensure!(before > 0, "{router} has no row of ours");
+        ensure!(before > 0, "{router} has no noverlay NAT row");
         let uuid = word(theirs, "_uuid");
         let columns = ["type", "external_ip", "logical_ip", "logical_port"];
         let columns = columns.map(|column| format!("{column}={:?}", word(theirs, column)));
@@ -105,7 +106,10 @@ pub(crate) fn translation(lab: &Lab, node: &Node) -> Result<()> {
             .args(["remove", "logical_router", &router, "nat", &uuid])
             .run()?;
         std::thread::sleep(std::time::Duration::from_secs(3));
-        ensure!(ours()? == before, "{router}: ours have gone with theirs");
+        ensure!(
+            ours()? == before,
+            "{router}: noverlay's NAT rows were deleted together with the simulator's"
+        );
         let row = nbctl(lab, &node.name)
             .args(["--id=@row", "create", "nat"])
             .args(columns)
@@ -122,11 +126,13 @@ pub(crate) fn translation(lab: &Lab, node: &Node) -> Result<()> {
             let ours = all.iter().filter(|row| is_ours(row)).count();
             ensure!(
                 ours == *before && all.len() > ours,
-                "{router}: {ours} of {} rows of NAT are ours, {before} were",
+                "{router}: {ours} of {} NAT rows are noverlay's, expected {before}",
                 all.len()
             );
         }
-        wait("networks are not led", || Ok(unled(lab)?.is_empty()))
+        wait("the networks have not switched to no-overlay", || {
+            Ok(unled(lab)?.is_empty())
+        })
     };
     led()?;
     // The imitation knows its rows by their UUIDs, and would put them back beside these; so does the comparison with what was found.
@@ -158,11 +164,14 @@ pub(crate) fn passing(lab: &Lab) -> Result<()> {
     };
     networks::create(&more)?;
     lead(&more, true)?;
-    ensure!(is_announced()? && ours()? != before, "nothing was added");
+    ensure!(
+        is_announced()? && ours()? != before,
+        "noverlay has added nothing for the new network"
+    );
     kubectl(lab)
         .words("delete clusteruserdefinednetwork passing")
         .run()?;
-    let gone = wait("something of it is left", || {
+    let gone = wait("state of the deleted network remains", || {
         Ok(ours()? == before && !is_announced()?)
     });
     gone.with_context(|| format!("before: {before:?}; now: {:?}", ours()))
@@ -181,7 +190,10 @@ fn unled(lab: &Lab) -> Result<Vec<String>> {
             let others = subnets.iter().filter(|(name, _)| **name != node.name);
             for subnet in others.flat_map(|(_, subnets)| subnets) {
                 if !led.contains(&subnet.to_string()) {
-                    missing.push(format!("{}: {subnet} is in no set", node.name));
+                    missing.push(format!(
+                        "{}: {subnet} is missing from the steering address sets",
+                        node.name
+                    ));
                 }
             }
         }
@@ -265,7 +277,7 @@ pub(crate) fn carried(lab: &Lab, past: bool) -> Result<()> {
         let mut words = String::new();
         write!(
             words,
-            "network {}: of {sent} echo requests {plain} on the wire as they are, {tunneled} in tunnels",
+            "network {}: of {sent} echo requests, {plain} were unencapsulated and {tunneled} used Geneve",
             network.name
         )?;
         ensure!(is_so, "{words}");

@@ -23,32 +23,32 @@ pub(super) fn demonstrate(lab: &Lab) -> Result<bool> {
     ];
     if lab.topology != "auto" || both != [nodes, nodes] || lab.nodes.len() < REFLECTORS + 2 {
         bail!(
-            "topology auto shows in a lab of N nodes, at least five, with --topology auto --auto-reflectors-above N --auto-full-mesh-below N"
+            "this scenario needs a lab with N nodes (at least five), started with --topology auto --auto-reflectors-above N --auto-full-mesh-below N"
         );
     }
     let (mut lab, stay) = (lab.clone(), attached(lab));
     stands(&lab, None, None)?;
     let used: Vec<u32> = lab.nodes.iter().map(|node| node.index).collect();
-    let index = Values::free_index(&used).context("the underlay is full")?;
+    let index = Values::free_index(&used).context("the underlay has no free address")?;
     let name = lab.values.node_name(index);
-    let joins = format!("{name} joins the largest mesh, which gets route reflectors");
-    let mut good = step((&lab.clone(), &stay), &joins, || {
+    let joins = format!("{name} joins, and the full mesh changes to route reflectors");
+    let mut good = step((&lab.clone(), &stay), "mesh-grows", &joins, || {
         membership::add(&mut lab, &name, None, Steps::begin())?;
         stands(&lab, Some(REFLECTORS), None)
     })?;
-    let leaves = format!("{name} leaves, the route reflectors stay");
-    good &= step((&lab.clone(), &stay), &leaves, || {
+    let leaves = format!("{name} leaves, and the route reflectors stay");
+    good &= step((&lab.clone(), &stay), "node-leaves", &leaves, || {
         membership::remove(&mut lab, &name, Steps::begin())?;
         stands(&lab, Some(REFLECTORS), None)
     })?;
     // Still, after the manager has seen it.
     stands(&lab, Some(REFLECTORS), None)?;
     let reflector = reflectors(&lab)?.into_iter().next();
-    let reflector = reflector.context("no node reflects")?;
+    let reflector = reflector.context("no node is a route reflector")?;
     let others = stay.into_iter().filter(|(node, _)| node.name != reflector);
     let others: Vec<Attached> = others.collect();
-    let mesh = format!("reflector {reflector} leaves, the others become a mesh");
-    good &= step((&lab.clone(), &others), &mesh, || {
+    let mesh = format!("reflector {reflector} leaves, and the other nodes form a full mesh");
+    good &= step((&lab.clone(), &others), "reflector-leaves", &mesh, || {
         membership::remove(&mut lab, &reflector, Steps::begin())?;
         stands(&lab, None, None)
     })?;

@@ -2,17 +2,20 @@
 //! and back, and when something of it is changed under them.
 //!
 //! In: a lab that was brought up with `--adopt` or `--ovn-kubernetes`. Out: for each event what `change` tells: pings lost, the longest silence of
-//! a TCP connection, flows between pods that bore another address. The tunnels are there: it should cost nothing, and no more is tolerated than of other changes.
+//! a TCP connection, flows between pods that bore another address. The tunnels remain available, so no event may interrupt forwarding.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use nix::sys::signal::Signal;
+use serde_json::{Value, json};
 
-use super::change::{PINGS_LOST, again, complaints};
+use super::Wanted;
+use super::change::again;
 use super::churn::{Chance, advertised_by_others, attachments, pods};
-use super::stream::{Way, serve, ways};
-use super::topology::is_tolerable;
+use super::outcome::HITLESS;
+use super::stream::{serve, ways};
+use super::traffic::Traffic;
 use crate::apiserver::{get, kubectl};
 use crate::beside::player::{self, replace_flows};
 use crate::beside::{KEEPER, follow, found, is_back, unsteered, users, wait};
@@ -23,79 +26,103 @@ use crate::networks;
 use crate::node::ovs::nbctl;
 use crate::ovn_kubernetes;
 use crate::process;
-use crate::run::{each, tell, tool};
-use crate::state::{Lab, Node};
+use crate::run::{each, tool};
+use crate::state::{Lab, Node, text};
 
-/// An event: what it is called, and what makes it.
-type Event = (&'static str, fn(&Lab, &Node) -> Result<()>);
-
-const BACK: &str = "all nodes back to the tunnels";
-const PAST: &str = "all nodes past the tunnels";
-const USERS_BACK: &str = "networks of users back to the tunnels";
-const PASSING: &str = "another network created, led, and deleted while it is";
-const USERS_PAST: &str = "networks of users past the tunnels";
+/// An event's name, its description, and the function that causes it.
+type Event = (&'static str, &'static str, fn(&Lab, &Node) -> Result<()>);
 
 const EVENTS: [Event; 13] = [
-    (BACK, |lab, _| all(lab, "geneve")),
-    (PAST, |lab, _| all(lab, "no-overlay")),
+    ("rollback", "all nodes roll back to Geneve", |lab, _| {
+        all(lab, "geneve")
+    }),
+    ("migrate", "all nodes switch to no-overlay", |lab, _| {
+        all(lab, "no-overlay")
+    }),
     (
-        "one node after the other back to the tunnels, and past them",
+        "rolling",
+        "nodes roll back to Geneve one by one, then return to no-overlay",
         one_by_one,
     ),
-    ("all node-agents killed and started again", |lab, _| {
-        again(lab, "node-agent", Signal::SIGKILL)
-    }),
     (
-        "all node-agents ended by SIGTERM and started again",
+        "agents-killed",
+        "every node-agent killed and restarted",
+        |lab, _| again(lab, "node-agent", Signal::SIGKILL),
+    ),
+    (
+        "agents-terminated",
+        "every node-agent stopped with SIGTERM and restarted",
         |lab, _| again(lab, "node-agent", Signal::SIGTERM),
     ),
-    ("all ovn-controllers killed and started again", |lab, _| {
-        again(lab, "ovn-controller", Signal::SIGKILL)
-    }),
-    ("an address comes to a node's bridge and goes", address),
     (
-        "all node-agents stopped for ten seconds (SIGSTOP)",
+        "ovn-controllers-killed",
+        "every ovn-controller killed and restarted",
+        |lab, _| again(lab, "ovn-controller", Signal::SIGKILL),
+    ),
+    (
+        "bridge-address",
+        "an address is added to a node's bridge and removed",
+        address,
+    ),
+    (
+        "agents-frozen",
+        "every node-agent frozen for 10 s (SIGSTOP)",
         |lab, _| still(lab, 10),
     ),
-    ("the policy of a node deleted by hand", |lab, node| {
-        by_hand(lab, node, "logical_router_policy", "priority=1010")
-    }),
-    ("the access lists of a node deleted by hand", |lab, node| {
-        by_hand(lab, node, "port_group", "name=noverlay_mp_default")
-    }),
-    ("an ip rule of a node deleted by hand", rule),
     (
-        "the packet filter of a node deleted, others' tables and ours",
+        "policy-deleted",
+        "a node's steering policy deleted by hand",
+        |lab, node| by_hand(lab, node, "logical_router_policy", "priority=1010"),
+    ),
+    (
+        "acls-deleted",
+        "a node's port group and its ACLs deleted by hand",
+        |lab, node| by_hand(lab, node, "port_group", "name=noverlay_mp_default"),
+    ),
+    ("ip-rule-deleted", "a node's ip rule deleted by hand", rule),
+    (
+        "nftables-flushed",
+        "a node's nftables ruleset flushed",
         filter,
     ),
     (
-        "a node drained, its bgpd killed and started, and back",
+        "drain",
+        "a node is drained, has its bgpd restarted, and returns",
         drain,
     ),
 ];
 
 /// What the imitation does.
 const OF_IMITATION: [Event; 7] = [
-    ("pods added and deleted on all nodes", pods),
+    ("pod-churn", "pods added and deleted on all nodes", pods),
     (
+        "attachments-rewritten",
         "NetworkAttachmentDefinitions rewritten at random",
         attachments,
     ),
-    ("the bridge's flows replaced on all nodes, ten times", flows),
     (
-        "gateway rows of the imitation changed and written again on all nodes, ten times",
+        "flows-replaced",
+        "the bridge's flows replaced ten times on all nodes",
+        flows,
+    ),
+    (
+        "gateway-sync",
+        "the simulator rewrites its gateway rows ten times on all nodes",
         syncs,
     ),
     (
-        "the imitation killed and started again on all nodes",
+        "simulator-killed",
+        "the simulator killed and restarted on all nodes",
         restart,
     ),
     (
-        "NAT rows of the imitation deleted and re-created on nodes at random",
+        "nat-recreated",
+        "the simulator re-creates its NAT rows on random nodes",
         anew,
     ),
     (
-        "OVN-Kubernetes' no-overlay mode and its route advertisements switched on and off at random",
+        "two-writers",
+        "OVN-Kubernetes' own no-overlay mode and route advertisements toggled at random",
         two_writers,
     ),
 ];
@@ -103,11 +130,13 @@ const OF_IMITATION: [Event; 7] = [
 /// What the real one does.
 const OF_OVN_KUBERNETES: [Event; 2] = [
     (
-        "OVN-Kubernetes ended and started again on all nodes",
+        "ovnkube-terminated",
+        "OVN-Kubernetes stopped with SIGTERM and restarted on all nodes",
         |lab, _| start_again(lab, Signal::SIGTERM),
     ),
     (
-        "OVN-Kubernetes killed and started again on all nodes",
+        "ovnkube-killed",
+        "OVN-Kubernetes killed and restarted on all nodes",
         |lab, _| start_again(lab, Signal::SIGKILL),
     ),
 ];
@@ -115,104 +144,195 @@ const OF_OVN_KUBERNETES: [Event; 2] = [
 /// After its gateway's rows OVN-Kubernetes writes the bridge's flows and the host's part.
 const STARTED: Duration = Duration::from_secs(20);
 
-/// An event that only the imitation can have.
-const TRANSLATION: &str = "the row that others translate by deleted on a node, and made again";
-
 /// With networks of users over tunnels.
 const OF_USERS: [Event; 7] = [
-    (USERS_PAST, |lab, _| {
-        users::carried(lab, false)?;
-        users::lead(lab, true)?;
-        users::carried(lab, true)
-    }),
     (
-        "all node-agents killed and started again while they are",
+        "migrate",
+        "user-defined networks switch to no-overlay",
+        |lab, _| {
+            users::carried(lab, false)?;
+            users::lead(lab, true)?;
+            users::carried(lab, true)
+        },
+    ),
+    (
+        "agents-killed",
+        "every node-agent killed and restarted",
         |lab, _| {
             again(lab, "node-agent", Signal::SIGKILL)?;
             users::carried(lab, true)
         },
     ),
     (
+        "attachments-rewritten",
         "NetworkAttachmentDefinitions rewritten at random",
         |lab, node| {
             attachments(lab, node)?;
             users::carried(lab, true)
         },
     ),
-    (TRANSLATION, |lab, node| {
-        users::translation(lab, node)?;
-        users::carried(lab, true)
-    }),
-    (PASSING, |lab, _| {
-        users::passing(lab)?;
-        users::carried(lab, true)
-    }),
     (
-        "the packet filter of a node deleted while they are",
+        "nat-recreated",
+        "the simulator's SNAT row deleted on a node and re-created",
+        |lab, node| {
+            users::translation(lab, node)?;
+            users::carried(lab, true)
+        },
+    ),
+    (
+        "network-churn",
+        "another network is created, switched to no-overlay, and deleted",
+        |lab, _| {
+            users::passing(lab)?;
+            users::carried(lab, true)
+        },
+    ),
+    (
+        "nftables-flushed",
+        "a node's nftables ruleset flushed",
         |lab, node| {
             filter(lab, node)?;
             users::carried(lab, true)
         },
     ),
-    (USERS_BACK, |lab, _| {
-        users::lead(lab, false)?;
-        users::carried(lab, false)
-    }),
+    (
+        "rollback",
+        "user-defined networks roll back to Geneve",
+        |lab, _| {
+            users::lead(lab, false)?;
+            users::carried(lab, false)
+        },
+    ),
 ];
 
-/// All events on the first node or on all; `false` where one of them cost something. `of_users`: those of networks of users.
-pub(super) fn demonstrate(lab: &Lab, node: &Node, of_users: bool) -> Result<bool> {
-    if !lab.is_steered() {
+/// Each of these two events starts from the state that the other leaves.
+const SWITCHES: [&str; 2] = ["rollback", "migrate"];
+
+/// Events during which no node may modify, delete or re-create a steering row of the default network.
+const ROWS_STAY: [&str; 7] = [
+    "agents-killed",
+    "agents-terminated",
+    "ovn-controllers-killed",
+    "agents-frozen",
+    "pod-churn",
+    "flows-replaced",
+    "gateway-sync",
+];
+
+/// The list of events for `--help`.
+pub(super) fn help() -> String {
+    let list = |events: &[Event]| -> String {
+        events
+            .iter()
+            .map(|(name, text, _)| format!("  {name:23} {text}\n"))
+            .collect()
+    };
+    format!(
+        "Events of adopt:\n{}With the simulator:\n{}With real OVN-Kubernetes:\n{}\nEvents of adopt-users:\n{}",
+        list(&EVENTS),
+        list(&OF_IMITATION),
+        list(&OF_OVN_KUBERNETES),
+        list(&OF_USERS)
+    )
+}
+
+/// The events with these names, or all, in the order of their tables.
+fn select(is_real: bool, of_users: bool, names: &[String]) -> Result<Vec<&'static Event>> {
+    let mut events: Vec<&Event> = match (of_users, is_real) {
+        // Its own row comes back when it starts, not before.
+        (true, true) => OF_USERS
+            .iter()
+            .filter(|event| event.0 != "nat-recreated")
+            .collect(),
+        // The imitation makes no networks.
+        (true, false) => OF_USERS
+            .iter()
+            .filter(|event| event.0 != "network-churn")
+            .collect(),
+        (false, true) => EVENTS.iter().chain(&OF_OVN_KUBERNETES).collect(),
+        (false, false) => EVENTS.iter().chain(&OF_IMITATION).collect(),
+    };
+    let known: Vec<&str> = events.iter().map(|event| event.0).collect();
+    if let Some(name) = names.iter().find(|name| !known.contains(&name.as_str())) {
         bail!(
-            "events beside OVN-Kubernetes need a lab that came up with --adopt or --ovn-kubernetes"
+            "--events {name}: no such event in this lab; the events are {}",
+            known.join(", ")
         );
+    }
+    let is_named = |event: &str| names.is_empty() || names.iter().any(|name| name == event);
+    let switches = of_users || SWITCHES.into_iter().any(is_named);
+    events.retain(|(name, ..)| is_named(name) || (switches && SWITCHES.contains(name)));
+    Ok(events)
+}
+
+/// The selected events on one node or on all; `false` if one of them fails. `of_users`: those of user-defined networks.
+pub(super) fn demonstrate(lab: &Lab, node: &Node, of_users: bool, wanted: &Wanted) -> Result<bool> {
+    if !lab.is_steered() {
+        bail!("this scenario needs a no-overlay lab started with --adopt or --ovn-kubernetes");
     }
     if of_users && users::over_tunnels(lab).is_empty() {
         bail!(
-            "events of networks of users need some over tunnels (up --adopt or --ovn-kubernetes FOLDER, --network red=geneve:10.150.0.0/16/24)"
+            "this scenario needs a user-defined network over Geneve; start the lab with --network red=geneve:10.150.0.0/16/24"
         );
     }
-    let all: Vec<Way> = ways(&networks::members(lab));
-    serve(&all)?;
+    let events = select(lab.ovn_kubernetes.is_some(), of_users, &wanted.events)?;
+    let ways = &ways(&networks::members(lab));
+    serve(ways)?;
+    let traffic = Traffic {
+        lab,
+        ways,
+        state_only: wanted.state_only,
+    };
     let mut good = true;
-    let theirs = match lab.ovn_kubernetes {
-        Some(_) => &OF_OVN_KUBERNETES[..],
-        None => &OF_IMITATION,
-    };
-    let impossible = match lab.ovn_kubernetes {
-        // Its own row comes back when it starts, not before.
-        Some(_) => TRANSLATION,
-        // The imitation makes no networks.
-        None => PASSING,
-    };
-    let is_possible = |(name, _): &&Event| *name != impossible;
-    let events: Vec<&Event> = if of_users {
-        OF_USERS.iter().filter(is_possible).collect()
-    } else {
-        EVENTS.iter().chain(theirs).collect()
-    };
-    for (name, event) in &events {
-        let costs = || complaints((lab, &all), name, is_tolerable, || event(lab, node));
-        let mut wrong = costs()?;
-        if wrong == [PINGS_LOST] {
-            tell(&format!(
-                "tried again: {name}: {PINGS_LOST}, and nothing else was wrong"
-            ));
-            let undoing = events.iter().filter(|(other, _)| undoes(other, name));
-            undoing
-                .into_iter()
-                .try_for_each(|(_, undo)| undo(lab, node))?;
-            wrong = costs()?;
+    for (name, text, event) in events {
+        let before = ROWS_STAY
+            .contains(name)
+            .then(|| steering_rows(lab))
+            .transpose()?;
+        let mut outcome = traffic.measure(name, text, HITLESS, || event(lab, node))?;
+        if let Some(before) = before {
+            let after = steering_rows(lab)?;
+            outcome.detail("rows_kept", before.len().into());
+            if before.is_empty() || before != after {
+                outcome.fail(
+                    "rows-changed",
+                    format!("steering rows changed from {before:?} to {after:?}"),
+                );
+            }
         }
-        good &= wrong.is_empty();
+        good &= outcome.report();
+        if of_users || *name != "rollback" {
+            steered(lab)?;
+        }
     }
     Ok(good)
 }
 
-/// Whether one event brings about what the other begins with; most end as they began.
-fn undoes(one: &str, other: &str) -> bool {
-    let mut pairs = [[BACK, PAST], [USERS_BACK, USERS_PAST]].into_iter();
-    pairs.any(|pair| pair == [one, other] || pair == [other, one])
+/// The steering policies and their address sets on all nodes. Each has its `_version`, which changes at every write.
+fn steering_rows(lab: &Lab) -> Result<Vec<String>> {
+    let query = json!([
+        "OVN_Northbound",
+        {"op": "select", "table": "Logical_Router_Policy", "where": [["priority", "==", 1010]], "columns": ["_version", "match"]},
+        {"op": "select", "table": "Address_Set", "where": [], "columns": ["_version", "name"]},
+    ]);
+    let mut all = Vec::new();
+    for Node { name, .. } in &lab.nodes {
+        let socket = format!("unix:{}", text(&lab.ovs_dir(name).join("ovnnb_db.sock")));
+        let answer = tool("ovsdb-client")
+            .args(["query", &socket, &query.to_string()])
+            .run()?;
+        let tables: Vec<Value> = serde_json::from_str(&answer).context("ovsdb-client's answer")?;
+        let rows = tables
+            .iter()
+            .filter_map(|table| table.get("rows")?.as_array())
+            .flatten();
+        let ours = rows
+            .map(Value::to_string)
+            .filter(|row| row.contains("noverlay_routed_default_"));
+        all.extend(ours.map(|row| format!("{name}: {row}")));
+    }
+    all.sort();
+    Ok(all)
 }
 
 /// Configures all daemons with a transport and waits until every node has followed.
@@ -225,7 +345,7 @@ fn all(lab: &Lab, transport: &str) -> Result<()> {
 }
 
 pub(super) fn steered(lab: &Lab) -> Result<()> {
-    wait("not past the tunnels on each node", || {
+    wait("not all nodes are in no-overlay mode", || {
         Ok(unsteered(lab)?.is_empty())
     })
 }
@@ -237,18 +357,23 @@ fn one_by_one(lab: &Lab, _: &Node) -> Result<()> {
     };
     for node in &lab.nodes {
         configure_node_agent(&back, node)?;
-        wait("it is not back", || is_back(lab, node))?;
+        wait("the node has not rolled back to Geneve", || {
+            is_back(lab, node)
+        })?;
     }
     // One node is steered, then two, then three: each to those before it, and they to it.
     let families = lab.values.families().len();
     for (before, node) in lab.nodes.iter().enumerate() {
         configure_node_agent(lab, node)?;
         for Node { name, .. } in lab.nodes.iter().take(before + 1) {
-            wait(&format!("{name} does not lead to {before} others"), || {
-                let policies = rows(lab, name, "logical_router_policy", &["priority=1010"])?;
-                Ok(!policies.is_empty()
-                    && crate::beside::steered(lab, name)?.len() == before * families)
-            })?;
+            wait(
+                &format!("{name} does not steer traffic to {before} other nodes"),
+                || {
+                    let policies = rows(lab, name, "logical_router_policy", &["priority=1010"])?;
+                    Ok(!policies.is_empty()
+                        && crate::beside::steered(lab, name)?.len() == before * families)
+                },
+            )?;
         }
     }
     steered(lab)
@@ -280,7 +405,7 @@ fn restart(lab: &Lab, _: &Node) -> Result<()> {
         let record = process::record(lab, &node.name, KEEPER)?;
         process::stop(lab, &node.name, KEEPER, Signal::SIGKILL)?;
         process::start(lab, record.start, record.restarts)?;
-        wait("its start is not done", || {
+        wait("the simulator has not finished starting", || {
             Ok(player::done(lab, &node.name)?.starts > before)
         })
     });
@@ -294,12 +419,12 @@ fn start_again(lab: &Lab, signal: Signal) -> Result<()> {
         // It writes this again when it starts.
         player::spoil(lab, &node.name)?;
         let started = process::start(lab, record.start, record.restarts)?;
-        wait("its gateway's rows are not written", || {
+        wait("OVN-Kubernetes has not written its gateway rows", || {
             Ok(!player::is_spoiled(lab, &node.name)?)
         })?;
         std::thread::sleep(STARTED);
         if !started.alive() {
-            bail!("{}: OVN-Kubernetes has ended", node.name);
+            bail!("{}: OVN-Kubernetes exited", node.name);
         }
         Ok(())
     });
@@ -322,14 +447,19 @@ fn given_way(lab: &Lab, node: &Node, stays: bool, rest: Duration) -> Result<()> 
         std::thread::sleep(rest);
         return Ok(());
     }
-    wait("two write", || is_back(lab, node))?;
+    wait("the node has not yielded to OVN-Kubernetes", || {
+        is_back(lab, node)
+    })?;
     let path = format!("/apis/noverlay.io/v1alpha1/noderoutes/{}", node.name);
-    wait("it is not said why", || {
+    wait("NodeRoutes does not report OvnKubernetesRoutes", || {
         Ok(get(lab, &path)?.to_string().contains("OvnKubernetesRoutes"))
     })?;
     std::thread::sleep(rest);
     if !is_back(lab, node)? {
-        bail!("{}: ours is there while OVN-Kubernetes routes", node.name);
+        bail!(
+            "{}: noverlay still steers traffic while OVN-Kubernetes routes the network",
+            node.name
+        );
     }
     Ok(())
 }
@@ -363,7 +493,7 @@ fn two_writers(lab: &Lab, _: &Node) -> Result<()> {
         let strangers = found::strangers(&found::difference(lab, node)?);
         if !strangers.is_empty() {
             bail!(
-                "{}: not as it was found: {}",
+                "{}: not in its original state: {}",
                 node.name,
                 strangers.join(" | ")
             );
@@ -427,7 +557,7 @@ fn by_hand(lab: &Lab, node: &Node, table: &str, condition: &str) -> Result<()> {
             ),
         }
     }
-    wait("it has not come back", || {
+    wait("the node-agent has not restored what was deleted", || {
         let now = found()?;
         Ok(now.len() == before.len() && now.iter().all(|uuid| !before.contains(uuid)))
     })
@@ -447,7 +577,7 @@ fn rule(lab: &Lab, node: &Node) -> Result<()> {
     let has_ipv4 = lab.values.families().contains(&Family::V4);
     let ip = if has_ipv4 { "ip -4" } else { "ip -6" };
     inside(lab, node, &format!("{ip} rule del preference 2898"))?;
-    wait("it has not come back", || {
+    wait("the node-agent has not restored what was deleted", || {
         Ok(inside(lab, node, &format!("{ip} rule show"))?.contains("2898:"))
     })
 }
@@ -458,7 +588,7 @@ fn filter(lab: &Lab, node: &Node) -> Result<()> {
     let listing = inside(lab, node, "nft -s list ruleset inet")?;
     let (_, others) = found::split_table(&listing);
     inside(lab, node, "nft flush ruleset inet")?;
-    wait("it has not come back", || {
+    wait("the node-agent has not restored what was deleted", || {
         Ok(inside(lab, node, "nft list tables")?.contains("table inet noverlay"))
     })?;
     let nft = tool("nft").words("-f -").input(others);
@@ -472,7 +602,9 @@ fn drain(lab: &Lab, node: &Node) -> Result<()> {
         .args(["annotate", "node", name, "noverlay.io/drain=maintenance"])
         .run()?;
     kubectl(lab).args(["cordon", name]).run()?;
-    wait("it is not back", || is_back(lab, node))?;
+    wait("the node has not rolled back to Geneve", || {
+        is_back(lab, node)
+    })?;
     let record = process::record(lab, name, "bgpd")?;
     process::stop(lab, name, "bgpd", Signal::SIGKILL)?;
     std::thread::sleep(Duration::from_secs(3));
@@ -482,4 +614,37 @@ fn drain(lab: &Lab, node: &Node) -> Result<()> {
         .args(["annotate", "node", name, "noverlay.io/drain-"])
         .run()?;
     steered(lab)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn selected(of_users: bool, names: &[&str]) -> Result<Vec<&'static str>> {
+        let names: Vec<String> = names.iter().map(ToString::to_string).collect();
+        Ok(select(false, of_users, &names)?
+            .iter()
+            .map(|event| event.0)
+            .collect())
+    }
+
+    #[test]
+    fn a_selection_leaves_the_lab_in_the_transport_that_it_started_in() {
+        assert_eq!(selected(false, &[]).unwrap().len(), 20);
+        assert_eq!(selected(false, &["drain"]).unwrap(), ["drain"]);
+        assert_eq!(
+            selected(false, &["drain", "rollback"]).unwrap(),
+            ["rollback", "migrate", "drain"]
+        );
+        assert_eq!(
+            selected(true, &["agents-killed"]).unwrap(),
+            ["migrate", "agents-killed", "rollback"]
+        );
+    }
+
+    #[test]
+    fn an_event_that_this_lab_cannot_have_is_rejected() {
+        let error = selected(false, &["ovnkube-killed"]).unwrap_err();
+        assert!(error.to_string().contains("ovnkube-killed"), "{error}");
+    }
 }

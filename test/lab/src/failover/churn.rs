@@ -116,12 +116,18 @@ pub(super) fn advertised_by_others(lab: &Lab, node: &Node, rest: Duration) -> Re
          external_ids:k8s.ovn.org/owner-controller=RouteImport -- add logical_router {router} static_routes @row"
     );
     nbctl(lab, &node.name).words(&rows).run()?;
-    wait("the cluster-manager has not stepped back", || {
-        let metrics = answers(lab, "underlay", "/metrics").into_iter();
-        let metrics: String = metrics.filter_map(|(_, text)| text).collect();
-        let mut lines = metrics.lines();
-        Ok(lines.any(|line| line.contains("AdvertisedByOvnKubernetes") && line.ends_with(" 1")))
-    })?;
+    wait(
+        "the cluster-manager does not report AdvertisedByOvnKubernetes",
+        || {
+            let metrics = answers(lab, "underlay", "/metrics").into_iter();
+            let metrics: String = metrics.filter_map(|(_, text)| text).collect();
+            let mut lines = metrics.lines();
+            Ok(
+                lines
+                    .any(|line| line.contains("AdvertisedByOvnKubernetes") && line.ends_with(" 1")),
+            )
+        },
+    )?;
     let nothing = json!({"matchLabels": {"nothing": "has-this"}});
     let asked = [
         json!({"apiVersion": "k8s.ovn.org/v1", "kind": "RouteAdvertisements", "metadata": {"name": "meanwhile"},
@@ -134,12 +140,15 @@ pub(super) fn advertised_by_others(lab: &Lab, node: &Node, rest: Duration) -> Re
         Ok(object.pointer("/status/conditions/0").is_some())
     };
     std::thread::sleep(Duration::from_secs(2) + rest);
-    ensure!(!is_answered()?, "two answer a RouteAdvertisements");
+    ensure!(
+        !is_answered()?,
+        "the cluster-manager wrote the status of a RouteAdvertisements that OVN-Kubernetes serves"
+    );
     let gone =
         format!("destroy address_set theirs -- --if-exists lr-route-del {router} {subnet} {hop}");
     nbctl(lab, &node.name).words(&gone).run()?;
     set_objects(lab, &[default], false)?;
-    wait("nobody answers a RouteAdvertisements", is_answered)?;
+    wait("the RouteAdvertisements has no status", is_answered)?;
     set_objects(lab, &asked, false)
 }
 

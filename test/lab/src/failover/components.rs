@@ -24,6 +24,7 @@ use crate::node::link::{attach_port, detach_port};
 use crate::object_to_route::{NAME, PATH, object, unused};
 use crate::process;
 use crate::reach::{attached, unreached};
+use crate::report;
 use crate::run::{each, now, tell, until};
 use crate::state::{Lab, Node};
 
@@ -63,11 +64,8 @@ enum Fault {
 const FRR: [&str; 4] = ["zebra", "bgpd", "bfdd", "staticd"];
 
 const FAULTS: [(&str, Fault); 25] = [
-    ("cluster-manager, the one that leads", Fault::Leader),
-    (
-        "cluster-manager, the one that leads, hangs",
-        Fault::LeaderHangs,
-    ),
+    ("cluster-manager leader", Fault::Leader),
+    ("cluster-manager leader hangs", Fault::LeaderHangs),
     ("cluster-manager, both", Fault::Control(&MANAGERS)),
     ("kube-apiserver", Fault::Control(&["kube-apiserver"])),
     (
@@ -131,10 +129,10 @@ impl Effect {
 
 /// What is changed under each fault.
 const CHANGED: [&str; 4] = [
-    "A route comes, in OVN after",
-    "A route goes, from OVN after",
-    "An FRRConfiguration, a route in another node's kernel after",
-    "A RouteAdvertisements, its condition after",
+    "New route reaches OVN",
+    "Withdrawn route leaves OVN",
+    "New FRRConfiguration reaches another node's kernel",
+    "New RouteAdvertisements gets a status",
 ];
 
 /// All of them; `false` where something did not come back.
@@ -156,7 +154,7 @@ pub(super) fn demonstrate(lab: &Lab, node: &Node) -> Result<bool> {
     };
     let all: Vec<&str> = CHANGED.into_iter().collect();
     tell(&format!(
-        "\n{} nodes, load {}; away for {} s on {}\n\n| Component | Pings lost | Longest silence | {} | All well again after | What our daemons say meanwhile |\n|---|---|---|---|---|---|---|---|---|",
+        "\n{} nodes, load {}; each component is down for {} s on {}\n\n| Component | Pings lost | Longest outage | {} | Healthy again after | Reported during the fault |\n|---|---|---|---|---|---|---|---|---|",
         lab.nodes.len(),
         load(),
         AWAY.as_secs(),
@@ -177,6 +175,12 @@ pub(super) fn demonstrate(lab: &Lab, node: &Node) -> Result<bool> {
         scene.prefixes.reverse();
         good &= row.whole();
         tell(&row.shown(name));
+        let details = json!({"pings": {"pairs": row.lost.pairs, "sent": row.lost.sent, "lost": row.lost.lost}, "recovery_seconds": row.well.map(|time| time.as_secs_f64())});
+        report::emit(
+            "component",
+            name,
+            json!({"result": report::result(row.whole()), "outage_ms": row.lost.outage().as_millis(), "details": details}),
+        );
     }
     Ok(good)
 }
@@ -230,7 +234,7 @@ impl Scene<'_> {
     /// One fault, from a lab where all is well to one where all is well.
     fn row(&self, fault: &Fault) -> Result<Row> {
         if !self.is_well_within(PATIENCE) {
-            bail!("all is not well before the fault");
+            bail!("the lab is unhealthy before the fault");
         }
         watched(self.lab)?;
         self.announced()?;
@@ -411,7 +415,7 @@ impl Scene<'_> {
                     .is_some_and(|text| text.lines().any(|line| line == LEADS))
             });
             if place == "underlay" && !leads {
-                said.push("nobody leads".to_owned());
+                said.push("no leader".to_owned());
             }
             if !said.is_empty() {
                 all.push(format!("{place}: {}", said.join(", ")));

@@ -9,15 +9,16 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use nix::sys::signal::Signal;
 
+use super::outcome::Outcome;
 use super::outside::{self, Outside};
 use super::pinger::Pinger;
-use super::watch::{Side, Watch};
+use super::watch::Watch;
 use super::{PATIENCE, watched};
 use crate::look::{kernel_routes, sessions};
 use crate::node::frr::boot;
 use crate::process;
 use crate::reach::attached;
-use crate::run::{each, tell, until};
+use crate::run::{each, now, until};
 use crate::state::{Lab, Node};
 
 /// How long the daemons are away.
@@ -29,6 +30,7 @@ pub(crate) const MOST: u16 = 10_000;
 
 /// What is ended together.
 struct Stop {
+    name: &'static str,
     daemons: &'static [&'static str],
     /// Ended when those are started again: watchfrr does so after zebra, because bgpd does
     /// not tell a new zebra what it sent to the old one.
@@ -39,21 +41,25 @@ struct Stop {
 
 const STOPS: [Stop; 4] = [
     Stop {
+        name: "zebra-terminated",
         daemons: &["zebra"],
         after: &["bgpd"],
         agent: false,
     },
     Stop {
+        name: "bgpd-terminated",
         daemons: &["bgpd"],
         after: &[],
         agent: false,
     },
     Stop {
+        name: "frr-terminated",
         daemons: &["zebra", "bgpd"],
         after: &[],
         agent: false,
     },
     Stop {
+        name: "frr-and-agent-terminated",
         daemons: &["zebra", "bgpd"],
         after: &[],
         agent: true,
@@ -80,7 +86,7 @@ fn rounds_of(lab: &Lab, node: &Node, stop: &Stop, rounds: u32, more: &[String]) 
     watched(lab)?;
     let pinger = Pinger::start(lab, &attached(lab))?;
     let watch = Watch::start(lab, &[&node.name], more)?;
-    let mut back = Ok(());
+    let (start, mut back) = (now(), Ok(()));
     for _ in 0..rounds {
         back = round(lab, node, stop).and_then(|()| complete(lab, node, more.len()));
         if back.is_err() {
@@ -91,30 +97,24 @@ fn rounds_of(lab: &Lab, node: &Node, stop: &Stop, rounds: u32, more: &[String]) 
     let lost = pinger.stop()?;
     back?;
     watch.control(lab, &node.name)?;
-    let gaps = watch.stop()?;
-    let short = |side: Side| {
-        let of_side = gaps.iter().find(|gaps| gaps.side == side);
-        of_side.map_or(0, |gaps| gaps.times())
-    };
     let routes = lab.nodes.len() - 1 + more.len();
-    tell(&format!(
-        "{}{} of {} ended and started {rounds} times with {routes} routes: the kernel was short of routes {} times",
+    let agent = if stop.agent {
+        ", then the node-agent,"
+    } else {
+        ""
+    };
+    let text = format!(
+        "{}{agent} on {} stopped with SIGTERM and restarted {rounds} times, with {routes} routes",
         stop.daemons.join(" and "),
-        if stop.agent {
-            ", then the node-agent,"
-        } else {
-            ""
-        },
-        node.name,
-        short(Side::Kernel),
-    ));
-    tell(&format!("    {}", lost.shown()));
-    for gaps in gaps.iter().filter(|gaps| gaps.side == Side::Ovn) {
-        tell(&format!("    {}", gaps.shown()));
-    }
+        node.name
+    );
     // Pings are reported and not evaluated: with zebra, BFD ends too, and then the others take
     // their routes to this node away.
-    Ok(short(Side::Ovn) == 0)
+    let mut outcome = Outcome::new(stop.name, &text, start.elapsed(), None);
+    outcome.pings(&lost);
+    outcome.routes(&watch.stop()?, true);
+    outcome.detail("routes", routes.into());
+    Ok(outcome.report())
 }
 
 fn round(lab: &Lab, node: &Node, stop: &Stop) -> Result<()> {
@@ -165,7 +165,7 @@ fn complete(lab: &Lab, node: &Node, more: usize) -> Result<()> {
 /// Refuses what cannot be done.
 pub(super) fn check(rounds: u32, more: u16) -> Result<()> {
     if rounds == 0 || more > MOST {
-        bail!("--rounds {rounds} --routes {more}: allowed: from 1; to {MOST}");
+        bail!("--rounds must be at least 1 and --routes at most {MOST}, not {rounds} and {more}");
     }
     Ok(())
 }

@@ -72,7 +72,7 @@ impl<'a> Outside<'a> {
         until(Duration::from_secs(10), Duration::from_millis(20), || {
             socket.exists().then_some(())
         })
-        .context("bgpd of the outside host opens no socket")?;
+        .context("bgpd on the external host did not open its socket")?;
         let own = lab.values.outside_address(Family::V4)?;
         let (peer, asn) = (lab.address(node), lab.values.as_number);
         let mut config = format!(
@@ -146,7 +146,7 @@ impl Drop for Outside<'_> {
         let words = "delete frrconfiguration --ignore-not-found -n frr-k8s-system";
         let deleted = kubectl(self.lab).words(words).args([OBJECT]).run();
         if let Err(error) = deleted {
-            tell(&format!("{OBJECT} stays: {error:#}"));
+            tell(&format!("cannot delete {OBJECT}: {error:#}"));
         }
     }
 }

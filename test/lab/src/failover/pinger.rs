@@ -22,8 +22,8 @@ use crate::state::{Lab, PodAddress};
 const PACE: f64 = 0.01;
 /// Up to so many pods ping one another; more would measure the machine.
 const ALL_PAIRS: usize = 6;
-/// How long an answer may take: on a busy machine the last ones of a pair are late together.
-const LATE: Duration = Duration::from_secs(2);
+/// How long to wait for the last answers; later ones count as lost.
+const LATE: Duration = Duration::from_secs(1);
 
 /// Pings under way.
 pub(super) struct Pinger {
@@ -39,7 +39,8 @@ pub(super) struct Losses {
     pub(super) sent: u64,
     /// Those that were never answered.
     pub(super) lost: u64,
-    /// The longest time between two answers, in seconds, and whose.
+    /// The longest outage in seconds, and its pair: the longest time between two answers, the latest answer, or the time that
+    /// all lost pings of the pair stand for, whichever is greatest.
     pub(super) longest: (f64, String),
     /// Losses of each pair that has any.
     pub(super) by_pair: Vec<(String, u64)>,
@@ -108,7 +109,7 @@ impl Pinger {
             let answers = answers.join().unwrap_or_default();
             let sums = sums.join().unwrap_or_default();
             all.add(&pair, &answers, &sums)
-                .with_context(|| format!("what ping {pair} printed"))?;
+                .with_context(|| format!("parsing the output of ping {pair}"))?;
         }
         Ok(all)
     }
@@ -116,7 +117,7 @@ impl Pinger {
     fn tell(&self, signal: Signal) -> Result<()> {
         for (_, child, _) in &self.pairs {
             let pid = i32::try_from(child.id()).context("process number")?;
-            kill(Pid::from_raw(pid), signal).context("ending a ping")?;
+            kill(Pid::from_raw(pid), signal).context("stopping ping")?;
             std::thread::sleep(Duration::from_millis(1));
         }
         Ok(())
@@ -148,7 +149,7 @@ impl Losses {
         let sum = sums.lines().find(|line| line.contains(" packets, "));
         let sent = sum.and_then(|line| line.trim().split_once('/'));
         let sent = sent.and_then(|(_, rest)| rest.split(' ').next());
-        let sent: u64 = sent.context("how many it has sent")?.parse()?;
+        let sent: u64 = sent.context("no count of sent packets")?.parse()?;
         let mut answered = std::collections::BTreeSet::new();
         let (mut first, mut began) = (None, 0);
         let (mut last, mut longest) = (None, 0.0_f64);
@@ -163,7 +164,9 @@ impl Losses {
             answered.insert(sequence);
             let time = after("[").and_then(|rest| rest.split(']').next());
             let time: f64 = time.context("time")?.parse()?;
-            longest = last.map_or(0.0, |last| longest.max(time - last));
+            longest = last.map_or(longest, |last| longest.max(time - last));
+            let delay = after("time=").and_then(|rest| rest.split(' ').next()?.parse::<f64>().ok());
+            longest = longest.max(delay.unwrap_or(0.0) / 1000.0);
             self.note(sequence.saturating_sub(previous + 1), last, time);
             if first.is_none() {
                 (first, began) = (Some(time), sequence);
@@ -177,8 +180,8 @@ impl Losses {
         let pace = first.zip(last).map_or(PACE, |(first, last)| {
             (last - first) / end.saturating_sub(began).max(1) as f64
         });
-        longest = longest.max(missing as f64 * pace.max(PACE));
         let lost = sent.saturating_sub(u64::try_from(answered.len())?);
+        longest = longest.max(lost as f64 * if missing > 0 { pace.max(PACE) } else { PACE });
         self.pairs += 1;
         self.sent += sent;
         self.lost += lost;
@@ -198,10 +201,15 @@ impl Losses {
         }
     }
 
+    /// The longest outage of any pair.
+    pub(super) fn outage(&self) -> Duration {
+        Duration::from_secs_f64(self.longest.0)
+    }
+
     /// One line.
     pub(super) fn shown(&self) -> String {
         let mut text = format!(
-            "{} of {} pings lost between all {} pairs of pods (one each 10 ms at most); longest time without an answer {:.0} ms ({})",
+            "ping: {} of {} lost on {} paths, outage {:.0} ms ({})",
             self.lost,
             self.sent,
             self.pairs,
@@ -220,7 +228,7 @@ impl Losses {
         let list: Vec<String> = pairs.map(|(pair, lost)| format!("{pair} {lost}")).collect();
         let (most, from, to) = self.worst;
         format!(
-            "{}; most in a row {most}, from {} to {} UTC",
+            "{}; longest run {most}, from {} to {} UTC",
             list.join(", "),
             of_day(from),
             of_day(to)
@@ -265,6 +273,21 @@ mod tests {
     }
 
     #[test]
+    fn late_answers_early_loss_and_scattered_loss_count_as_outage() {
+        let outage = |list: &[(u64, f64)], sent| (count(list, sent).longest.0 * 1000.0).round();
+        assert_eq!(outage(&[(1, 10.0), (2, 11.5), (3, 11.5)], 3), 1500.0);
+        assert_eq!(outage(&[(61, 10.0), (62, 10.01)], 62), 600.0);
+        let every_other: Vec<(u64, f64)> = (1_u32..=80)
+            .map(|n| ((2 * n).into(), 0.02 * f64::from(n)))
+            .collect();
+        assert_eq!(outage(&every_other, 160), 800.0);
+        let mut slow = Losses::default();
+        let text = answers(&[(1, 10.0)]).replace("time=0.3", "time=750");
+        slow.add("a -> b", &text, "1/1 packets, 0% loss").unwrap();
+        assert_eq!(slow.outage(), Duration::from_millis(750));
+    }
+
+    #[test]
     fn what_is_sent_after_the_end_is_not_counted_and_a_gap_is_counted_and_timed() {
         assert_eq!(count(&[(1, 10.0), (2, 10.01), (4, 10.03)], 2).lost, 0);
         // An answer that comes late is one.
@@ -275,7 +298,7 @@ mod tests {
         assert_eq!(gap.lost, 2);
         assert!((gap.longest.0 - 0.49).abs() < 0.001);
         assert_eq!(gap.by_pair, [("a -> b".to_owned(), 2)]);
-        let told = "a -> b 2; most in a row 2, from 00:00:10.010 to 00:00:10.500 UTC";
+        let told = "a -> b 2; longest run 2, from 00:00:10.010 to 00:00:10.500 UTC";
         assert_eq!(gap.losses(), told);
         assert_eq!(count(&[(1, 10.0)], 40).lost, 39);
         // Those after the last answer were no shorter a time.

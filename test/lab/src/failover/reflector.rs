@@ -26,19 +26,17 @@ const CUT: Duration = Duration::from_secs(15);
 /// All three, each with the first of the reflectors.
 pub(super) fn demonstrate(lab: &Lab) -> Result<bool> {
     if lab.topology != "route-reflector" || lab.nodes.len() < REFLECTORS + 2 {
-        bail!(
-            "a reflector is missed in a lab of at least five nodes with --topology route-reflector"
-        );
+        bail!("this scenario needs at least five nodes and --topology route-reflector");
     }
     stands(lab, Some(REFLECTORS), None)?;
     let mut good = true;
     let (node, others) = first(lab)?;
     let killed = format!(
-        "bgpd of reflector {} killed, started again after {} s",
+        "bgpd on reflector {} killed and restarted after {} s",
         node.name,
         AWAY.as_secs()
     );
-    good &= step((lab, &others), &killed, || {
+    good &= step((lab, &others), "reflector-killed", &killed, || {
         let record = process::record(lab, &node.name, "bgpd")?;
         process::stop(lab, &node.name, "bgpd", Signal::SIGKILL)?;
         std::thread::sleep(AWAY);
@@ -53,7 +51,7 @@ pub(super) fn demonstrate(lab: &Lab) -> Result<bool> {
         node.name,
         CUT.as_secs()
     );
-    good &= step((lab, &others), &cut, || {
+    good &= step((lab, &others), "reflector-cut-off", &cut, || {
         detach_port(lab, node)?;
         std::thread::sleep(CUT);
         attach_port(lab, node)?;
@@ -61,8 +59,8 @@ pub(super) fn demonstrate(lab: &Lab) -> Result<bool> {
     })?;
     watched(lab)?;
     let (node, others) = first(lab)?;
-    let drained = format!("another reflector for {}, which is drained", node.name);
-    good &= step((lab, &others), &drained, || {
+    let drained = format!("reflector {} is drained and replaced", node.name);
+    good &= step((lab, &others), "reflector-drained", &drained, || {
         kubectl(lab).args(["cordon", &node.name]).run()?;
         stands(lab, Some(REFLECTORS), Some(&node.name))
     })?;
@@ -73,7 +71,7 @@ pub(super) fn demonstrate(lab: &Lab) -> Result<bool> {
 /// A reflector, and the pods of all nodes but it.
 fn first(lab: &Lab) -> Result<(&Node, Vec<Attached>)> {
     let all = reflectors(lab)?;
-    let node = lab.node(all.first().context("no node reflects")?)?;
+    let node = lab.node(all.first().context("no node is a route reflector")?)?;
     let pods = attached(lab).into_iter();
     Ok((node, pods.filter(|(other, _)| other != node).collect()))
 }

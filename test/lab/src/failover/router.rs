@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
+use super::outcome::{DETECTED, Outcome};
 use super::pinger::Pinger;
 use super::{AFTER, PATIENCE, watched};
 use crate::example;
 use crate::look::sessions;
 use crate::node::link::{attach_port, detach_port};
 use crate::reach::{attached, unreached};
-use crate::run::{now, tell, until};
+use crate::run::{now, until};
 use crate::state::Lab;
 
 /// How long the link is away.
@@ -32,11 +33,11 @@ pub(super) fn demonstrate(lab: &Lab, name: Option<&str>) -> Result<bool> {
         Some(name) => example::router(lab, name)?,
         None => routers
             .first()
-            .context("only a lab of --example has routers")?,
+            .context("only a lab started with --example has routers")?,
     };
     if routers.len() < 2 {
         bail!(
-            "the link of a router is cut where there is another: {} is the only one",
+            "this scenario needs two routers, but {} is the only one",
             router.name
         );
     }
@@ -59,26 +60,27 @@ pub(super) fn demonstrate(lab: &Lab, name: Option<&str>) -> Result<bool> {
         all.then(|| mended.elapsed().as_secs_f64())
     });
     std::thread::sleep(AFTER);
-    let lost = pinger.stop()?;
-    tell(&format!(
-        "link of router {} cut for {:.1} s:",
+    let text = format!(
+        "the link of router {} is cut for {} s",
         router.name,
-        mended.duration_since(start).as_secs_f64()
-    ));
-    tell(&format!("    {}", lost.shown()));
-    for (from, to) in &missing {
-        tell(&format!(
-            "    the pod on {from} did not reach that on {to} meanwhile"
-        ));
+        AWAY.as_secs()
+    );
+    let mut outcome = Outcome::new("router-cut-off", &text, start.elapsed(), Some(DETECTED));
+    outcome.pings(&pinger.stop()?);
+    for (from, to) in missing.iter().chain(&unreached(lab, &pods, now() + SOON)) {
+        outcome.fail(
+            "unreachable",
+            format!("the pod on {from} did not reach the pod on {to}"),
+        );
     }
-    match back {
-        Some(seconds) => tell(&format!(
-            "    all sessions back {seconds:.1} s after it was mended"
-        )),
-        None => bail!(
-            "not all sessions were back {} s after the link was mended",
+    let back = back.with_context(|| {
+        format!(
+            "BGP sessions are still down {} s after the link was restored",
             PATIENCE.as_secs()
-        ),
-    }
-    Ok(missing.is_empty() && unreached(lab, &pods, now() + SOON).is_empty())
+        )
+    })?;
+    outcome.note(format!(
+        "all BGP sessions were up {back:.1} s after the link was restored"
+    ));
+    Ok(outcome.report())
 }

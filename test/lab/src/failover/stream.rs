@@ -7,21 +7,21 @@
 
 use std::collections::BTreeSet;
 use std::io::{ErrorKind, Read, Write};
-use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::ops::Range;
 use std::panic::resume_unwind;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
 use crate::echo;
 use crate::netns::inside;
 use crate::networks::Members;
-use crate::run::{now, slower, tell, tool};
+use crate::run::{now, slower};
 use crate::state::Lab;
 
 /// Where the lasting connections go.
@@ -32,6 +32,9 @@ const PORTS: Range<u16> = 10_000..60_000;
 const EACH: u16 = 500;
 /// Between two flows, and between two exchanges of a connection.
 const PACE: Duration = Duration::from_millis(20);
+/// A flow without an answer for this long counts as unanswered.
+const EXPIRY: Duration = Duration::from_secs(2);
+
 /// A connection that brings nothing for so long is broken.
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -78,6 +81,8 @@ pub(super) struct Seen {
     pub(super) flows: u64,
     /// Those that were not answered: whom the other pod saw of them is not known.
     pub(super) unanswered: u64,
+    /// The longest outage of a way: its latest answer, or the time that its unanswered flows stand for.
+    pub(super) outage: Duration,
     /// Ways on which none was answered.
     pub(super) silent: usize,
     /// Those that the other pod saw with another address than the pod's own.
@@ -180,11 +185,35 @@ impl Drop for Streams {
 }
 
 impl Seen {
+    /// Counts a flow of this age if it has been answered or has expired; returns whether it did.
+    fn is_settled(&mut self, way: &Way, socket: &UdpSocket, age: Duration) -> bool {
+        let mut buffer = [0; 64];
+        let source = socket.recv(&mut buffer).ok().and_then(|length| {
+            std::str::from_utf8(buffer.get(..length)?)
+                .ok()?
+                .parse::<SocketAddr>()
+                .ok()
+        });
+        let Some(source) = source else {
+            let has_expired = age >= EXPIRY * slower();
+            self.unanswered += u64::from(has_expired);
+            return has_expired;
+        };
+        self.outage = self.outage.max(age);
+        if source.ip() != way.from {
+            self.translated += 1;
+            self.example
+                .get_or_insert(format!("{} has source address {}", way.name, source.ip()));
+        }
+        true
+    }
+
     fn add(&mut self, other: Self) {
         self.flows += other.flows;
         self.unanswered += other.unanswered;
         self.silent += usize::from(other.flows <= other.unanswered);
         self.translated += other.translated;
+        self.outage = self.outage.max(other.outage);
         self.example = self.example.take().or(other.example);
     }
 
@@ -199,8 +228,8 @@ impl Seen {
         } = self;
         let example = example.as_deref().map(|text| format!(": {text}"));
         format!(
-            "{translated} of {} new UDP flows that were answered seen with another address than the pod's{}; {unanswered} more not answered",
-            flows - unanswered,
+            "UDP: {unanswered} of {flows} new flows unanswered, outage {} ms, {translated} SNATed{}",
+            self.outage.as_millis(),
             example.unwrap_or_default()
         )
     }
@@ -210,7 +239,7 @@ impl Exchanges {
     /// One line.
     pub(super) fn shown(&self) -> String {
         let mut text = format!(
-            "{} messages over lasting TCP connections, the longest took {} ms, and {} ms over one that leaves no pod",
+            "TCP: {} round trips, longest stall {} ms (control connection inside one pod: {} ms)",
             self.count,
             self.longest.as_millis(),
             self.inside.as_millis()
@@ -258,22 +287,28 @@ fn flows(way: &Way, ports: &Mutex<Ports>, over: &AtomicBool) -> Seen {
         let mut ports = ports.lock().unwrap_or_else(PoisonError::into_inner);
         ports.block()
     };
-    for port in std::iter::repeat_with(block).flatten() {
-        if over.load(Ordering::Relaxed) {
+    let mut ports = std::iter::repeat_with(block).flatten();
+    // Flows do not wait for each other, so that a lost one does not hide what happens to the next.
+    let mut open: Vec<(UdpSocket, Instant)> = Vec::new();
+    let (begun, mut sending) = (now(), Duration::ZERO);
+    loop {
+        if !over.load(Ordering::Relaxed)
+            && let Some(port) = ports.next()
+        {
+            seen.flows += 1;
+            match echo::ask_once(&way.namespaces.0, port, way.to) {
+                Ok(socket) => open.push((socket, now())),
+                Err(_) => seen.unanswered += 1,
+            }
+            sending = begun.elapsed();
+        } else if open.is_empty() {
             break;
         }
-        seen.flows += 1;
-        match echo::udp_from(&way.namespaces.0, port, way.to) {
-            Ok(by) if by.ip() != way.from => {
-                seen.translated += 1;
-                let text = format!("{} is seen as {}", way.name, by.ip());
-                seen.example.get_or_insert(text);
-            }
-            Ok(_) => {}
-            Err(_) => seen.unanswered += 1,
-        }
         std::thread::sleep(PACE * slower());
+        open.retain(|(socket, sent)| !seen.is_settled(way, socket, sent.elapsed()));
     }
+    let lost = sending.mul_f64(seen.unanswered as f64 / seen.flows.max(1) as f64);
+    seen.outage = seen.outage.max(lost);
     seen
 }
 
@@ -297,37 +332,16 @@ fn mirror(namespace: &str, address: IpAddr) -> Result<()> {
     Ok(())
 }
 
-/// A connection by a way. Before anything is broken: what is refused once on a slow machine is tried again, and told.
+/// Opens a connection over a way, before the event starts.
 fn connect(way: &Way) -> Result<TcpStream> {
-    let begin = now();
-    loop {
-        let refused = match connect_once(way) {
-            Ok(stream) => return Ok(stream),
-            Err(error) => error.context(way.name.clone()),
-        };
-        if begin.elapsed() >= PATIENCE {
-            return Err(refused);
-        }
-        tell(&format!("    once more: {refused:#}; {}", neighbors(way)));
-        std::thread::sleep(Duration::from_secs(1));
-    }
-}
-
-fn connect_once(way: &Way) -> Result<TcpStream> {
     let to = SocketAddr::from((way.to, PORT));
-    inside(&way.namespaces.0, || {
+    let stream = inside(&way.namespaces.0, || {
         let stream = TcpStream::connect_timeout(&to, PATIENCE)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(PATIENCE))?;
         Ok(stream)
-    })
-}
-
-/// What the pod knows of its neighbors, on one line.
-fn neighbors(way: &Way) -> String {
-    let shown = tool("ip").words("neigh show").inside(&way.namespaces.0);
-    let shown = shown.run().unwrap_or_default();
-    shown.lines().collect::<Vec<_>>().join(", ")
+    });
+    stream.with_context(|| format!("cannot connect before the event: {}", way.name))
 }
 
 fn exchange(mut stream: TcpStream, name: &str, over: &AtomicBool) -> Exchanges {
@@ -339,8 +353,7 @@ fn exchange(mut stream: TcpStream, name: &str, over: &AtomicBool) -> Exchanges {
         match done.and_then(|()| stream.read_exact(&mut back)) {
             Ok(()) if back == message => all.count += 1,
             Ok(()) => {
-                all.broken
-                    .push(format!("{name}: another message came back"));
+                all.broken.push(format!("{name}: received the wrong reply"));
                 return all;
             }
             Err(error) => {
@@ -351,6 +364,7 @@ fn exchange(mut stream: TcpStream, name: &str, over: &AtomicBool) -> Exchanges {
                     error.to_string()
                 };
                 all.broken.push(format!("{name}: {why}"));
+                all.longest = all.longest.max(begun.elapsed());
                 return all;
             }
         }

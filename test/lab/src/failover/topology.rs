@@ -3,21 +3,22 @@
 //!
 //! In: a running lab of at least five nodes, with either topology. Out: after each step its time, and how many pings between all pods were lost.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use nix::sys::signal::Signal;
 
-use super::pinger::{Losses, Pinger};
-use super::watch::{Gaps, Side, Watch};
+use super::outcome::{HITLESS, Outcome};
+use super::pinger::Pinger;
+use super::watch::Watch;
 use crate::apiserver::kubectl;
 use crate::daemons::{MANAGERS, configure_managers, start_managers};
 use crate::look::{bfd_downs, sessions};
 use crate::objects::reflectors;
 use crate::process;
 use crate::reach::{Attached, attached};
-use crate::run::{now, tell, until};
+use crate::run::{now, until};
 use crate::state::{Lab, Node};
 
 /// BFD sessions that went down, by the node that counts and the one at the other end.
@@ -27,23 +28,13 @@ type Downs = BTreeMap<(String, String), u64>;
 pub(super) const PATIENCE: Duration = Duration::from_secs(120);
 /// How long pings go on after a step.
 const AFTER: Duration = Duration::from_secs(3);
-/// A pair of pods that loses more pings than this, of a hundred a second, has lost its way, and not to a busy machine alone:
-/// such a machine costs a pair a tenth of a second, a session that ends or a route that is missing costs more.
-const TOLERATED: u64 = 10;
-/// All pairs together, in one step: three that lost as much as one may. Where each loses a little, it is not one busy moment.
-const TOLERATED_IN_ALL: u64 = 30;
-/// Pairs, each in one direction, that lose any ping at all: both directions between a node and two others. A node that has
-/// lost its way to all others shows in twice as many with five nodes, in six with four.
-const TOLERATED_PAIRS: usize = 4;
-/// Said of a step that failed where sessions of those pods' nodes are named that BFD ended in it.
-const LOST_BY_BFD: &str = "pods lost their way by sessions that BFD ended";
 /// So many reflectors are chosen.
 pub(super) const REFLECTORS: usize = 3;
 
 /// All steps under pings; `false` where one of them cost a pair of pods its way.
 pub(super) fn demonstrate(lab: &Lab) -> Result<bool> {
     if lab.nodes.len() < REFLECTORS + 2 {
-        bail!("a change of topology shows with at least five nodes");
+        bail!("this scenario needs at least five nodes");
     }
     let pods = attached(lab);
     // First by another file, then by managers that start with what they had.
@@ -58,22 +49,27 @@ pub(super) fn demonstrate(lab: &Lab) -> Result<bool> {
             reflected(lab, &pods, restart)?,
             drained(lab, &pods)?,
         ],
-        other => bail!("--topology {other}: full-mesh and route-reflector are changed by hand"),
+        other => bail!("this scenario needs --topology full-mesh or route-reflector, not {other}"),
     };
     Ok(steps.iter().all(|good| *good))
 }
 
 fn reflected(lab: &Lab, pods: &[Attached], configure: fn(&Lab) -> Result<()>) -> Result<bool> {
-    step((lab, pods), "from a mesh to route reflectors", || {
-        configure(&with(lab, "route-reflector"))?;
-        stands(lab, Some(REFLECTORS), None)
-    })
+    step(
+        (lab, pods),
+        "to-reflectors",
+        "the full mesh changes to route reflectors",
+        || {
+            configure(&with(lab, "route-reflector"))?;
+            stands(lab, Some(REFLECTORS), None)
+        },
+    )
 }
 
 fn drained(lab: &Lab, pods: &[Attached]) -> Result<bool> {
     let drained = reflectors(lab)?.into_iter().next().context("a reflector")?;
-    let name = format!("another reflector for {drained}, which is drained");
-    let good = step((lab, pods), &name, || {
+    let name = format!("reflector {drained} is drained and replaced");
+    let good = step((lab, pods), "reflector-drained", &name, || {
         kubectl(lab).args(["cordon", &drained]).run()?;
         stands(lab, Some(REFLECTORS), Some(&drained))
     })?;
@@ -82,64 +78,41 @@ fn drained(lab: &Lab, pods: &[Attached]) -> Result<bool> {
 }
 
 fn meshed(lab: &Lab, pods: &[Attached], configure: fn(&Lab) -> Result<()>) -> Result<bool> {
-    step((lab, pods), "from route reflectors to a mesh", || {
-        configure(&with(lab, "full-mesh"))?;
-        stands(lab, None, None)
-    })
+    step(
+        (lab, pods),
+        "to-mesh",
+        "route reflectors change to a full mesh",
+        || {
+            configure(&with(lab, "full-mesh"))?;
+            stands(lab, None, None)
+        },
+    )
 }
 
 /// One step, under pings between these pods; `false` where one of them lost its way, or OVN on a node of theirs a route to
 /// another one's pods.
 pub(super) fn step(
     (lab, pods): (&Lab, &[Attached]),
-    name: &str,
+    name: &'static str,
+    text: &str,
     change: impl FnOnce() -> Result<()>,
 ) -> Result<bool> {
     let names: Vec<&str> = pods.iter().map(|(node, _)| node.name.as_str()).collect();
     let before = downs(lab, &names)?;
     let pinger = Pinger::start(lab, pods)?;
-    std::thread::sleep(Duration::from_secs(2));
     let watch = Watch::between(lab, &names)?;
     let start = now();
-    change().with_context(|| name.to_owned())?;
-    let seconds = start.elapsed().as_secs_f64();
-    tell(&format!("{name}: done after {seconds:.1} s"));
+    change().with_context(|| format!("{name}: {text}"))?;
+    let mut outcome = Outcome::new(name, text, start.elapsed(), Some(HITLESS));
     std::thread::sleep(AFTER);
-    let lost = pinger.stop()?;
-    tell(&format!("    {}", lost.shown()));
-    let gaps = watch.stop()?;
-    let short: Vec<&Gaps> = gaps.iter().filter(|gaps| gaps.first().is_some()).collect();
-    for gaps in &short {
-        tell(&format!("    {}", gaps.shown()));
+    outcome.pings(&pinger.stop()?);
+    outcome.routes(&watch.stop()?, true);
+    for (one, other) in ended(&before, &downs(lab, &names)?) {
+        outcome.note(format!(
+            "the BFD session between {one} and {other} went down"
+        ));
     }
-    let ended = ended(&before, &downs(lab, &names)?);
-    for (one, other) in &ended {
-        tell(&format!("    BFD down between {one} and {other}"));
-    }
-    let rows_stayed = short.iter().all(|gaps| gaps.side != Side::Ovn);
-    let good = is_tolerable(&lost) && rows_stayed;
-    let short_of_rows = short.iter().filter(|gaps| gaps.side == Side::Ovn);
-    let short_of_rows: Vec<&str> = short_of_rows.map(|gaps| gaps.node.as_str()).collect();
-    if !good && is_by_bfd(&lost, &short_of_rows, &ended) {
-        tell(&format!("    {LOST_BY_BFD}"));
-    } else if !good {
-        tell("    pods lost their way");
-    }
-    Ok(good)
-}
-
-/// Whether sessions that BFD has ended in a step are at one end of all pairs that lost more than a busy machine costs, and their
-/// nodes are those that OVN was short of rows on.
-fn is_by_bfd(lost: &Losses, short_of_rows: &[&str], ended: &[(String, String)]) -> bool {
-    let nodes: BTreeSet<&str> = ended
-        .iter()
-        .flat_map(|(one, other)| [one.as_str(), other.as_str()])
-        .collect();
-    let mut heavy = lost.by_pair.iter().filter(|(_, lost)| *lost > TOLERATED);
-    let mut short = short_of_rows.iter();
-    !nodes.is_empty()
-        && heavy.all(|(pair, _)| pair.split(' ').any(|word| nodes.contains(word)))
-        && short.all(|node| nodes.contains(node))
+    Ok(outcome.report())
 }
 
 /// How often each BFD session between these nodes has gone down, by the node that counts and the one at the other end.
@@ -172,13 +145,6 @@ fn ended(before: &Downs, after: &Downs) -> Vec<(String, String)> {
             && is_down(&(other.clone(), one.clone()))
     });
     pairs.cloned().collect()
-}
-
-/// Whether so much may be lost without anybody's way having been lost.
-pub(super) fn is_tolerable(losses: &Losses) -> bool {
-    losses.lost <= TOLERATED_IN_ALL
-        && losses.by_pair.len() <= TOLERATED_PAIRS
-        && losses.by_pair.iter().all(|(_, lost)| *lost <= TOLERATED)
 }
 
 /// The lab with another topology in its configuration.
@@ -227,15 +193,6 @@ pub(super) fn stands(lab: &Lab, reflecting: Option<usize>, without: Option<&str>
 mod tests {
     use super::*;
 
-    fn losses(lost: &[u64]) -> Losses {
-        let by_pair = lost.iter().enumerate();
-        Losses {
-            lost: lost.iter().sum(),
-            by_pair: by_pair.map(|(at, lost)| (at.to_string(), *lost)).collect(),
-            ..Losses::default()
-        }
-    }
-
     #[test]
     fn bfd_ended_a_session_where_both_ends_kept_it_and_count_once_more() {
         let counts = |of: &[(&str, &str, u64)]| -> Downs {
@@ -258,45 +215,5 @@ mod tests {
         }
         // Young sessions have no earlier count.
         assert_eq!(ended(&Downs::new(), &down), []);
-    }
-
-    #[test]
-    fn what_is_lost_elsewhere_is_not_lost_by_sessions_that_bfd_ended() {
-        let lost = |pairs: &[(&str, u64)]| {
-            let pairs = pairs.iter();
-            Losses {
-                by_pair: pairs
-                    .map(|(pair, lost)| ((*pair).to_owned(), *lost))
-                    .collect(),
-                ..Losses::default()
-            }
-        };
-        let ended = [("n1".to_owned(), "n2".to_owned())];
-        for (pairs, short, is) in [
-            (
-                &[("n1 -> n2", 40), ("n3 -> n2", 11), ("n4 -> n5", 10)][..],
-                &["n1"][..],
-                true,
-            ),
-            (&[("n1 -> n3 fd00:1::5", 40)], &[], true),
-            (&[("n1 -> n2", 40), ("n3 -> n4", 11)], &[], false),
-            (&[("n11 -> n3", 11)], &[], false),
-            // OVN's rows alone were short.
-            (&[], &["n1", "n2"], true),
-            (&[], &["n1", "n3"], false),
-        ] {
-            assert_eq!(is_by_bfd(&lost(pairs), short, &ended), is, "{pairs:?}");
-            assert!(!is_by_bfd(&lost(pairs), short, &[]), "{pairs:?}");
-        }
-    }
-
-    #[test]
-    fn few_pings_of_few_pairs_are_tolerated_and_neither_many_of_one_nor_one_of_many() {
-        for good in [&[][..], &[10, 10, 10], &[9, 9, 9, 3]] {
-            assert!(is_tolerable(&losses(good)), "{good:?}");
-        }
-        for bad in [&[11][..], &[10, 10, 10, 1], &[1, 1, 1, 1, 1]] {
-            assert!(!is_tolerable(&losses(bad)), "{bad:?}");
-        }
     }
 }

@@ -91,11 +91,11 @@ impl Gaps {
         };
         let side = self.side;
         if self.spans.is_empty() {
-            return format!("{side} of {} was never short of routes", self.node);
+            return format!("{side} on {} always had all routes", self.node);
         }
         let spans: Vec<String> = self.spans.iter().map(span).collect();
         format!(
-            "{side} of {} was short of routes {}",
+            "{side} on {} was missing routes {}",
             self.node,
             spans.join(", ")
         )
@@ -220,7 +220,7 @@ impl Watch {
         if complete.is_none() {
             let short = watch.0.iter().find(|(_, gaps)| !whole(gaps));
             let text = short.map(|(_, gaps)| locked(gaps).shown());
-            bail!("before anything is broken: {}", text.unwrap_or_default());
+            bail!("before the failure: {}", text.unwrap_or_default());
         }
         for (_, gaps) in &watch.0 {
             let mut gaps = locked(gaps);
@@ -241,7 +241,11 @@ impl Watch {
             let gaps = locked(gaps);
             gaps.node == node && gaps.side == Side::Ovn
         };
-        let (_, gaps) = self.0.iter().find(of_rows).context("rows are followed")?;
+        let (_, gaps) = self
+            .0
+            .iter()
+            .find(of_rows)
+            .context("the node's OVN routes are not monitored")?;
         let (before, short, prefix) = {
             let gaps = locked(gaps);
             let first = gaps.wanted.first().cloned();
@@ -261,9 +265,9 @@ impl Watch {
         let mut gaps = locked(gaps);
         if seen.is_none() || gaps.times() != before + 1 {
             let spans = gaps.times() - before;
-            let now = if gaps.short() { "away" } else { "there" };
+            let now = if gaps.short() { "missing" } else { "present" };
             bail!(
-                "{prefix} was deleted from the OVN of {node}: seen to go {spans} times, and it is {now} {} s later",
+                "control failed: {prefix} was deleted from OVN on {node}; the monitor saw {spans} deletions, and the route is {now} {} s later",
                 CONTROL.as_secs()
             );
         }
@@ -276,12 +280,12 @@ impl Watch {
         let mut reported = Vec::new();
         for (child, gaps) in &mut self.0 {
             let gaps = locked(gaps).clone();
-            let what = format!("whoever follows {} of {}", gaps.side, gaps.node);
+            let what = format!("the monitor of {} on {}", gaps.side, gaps.node);
             if let Some(status) = child.try_wait()? {
-                bail!("{what} has ended: {status}");
+                bail!("{what} exited: {status}");
             }
             if let Some(line) = &gaps.unread {
-                bail!("{what} says what cannot be read: {line}");
+                bail!("{what} printed an unexpected line: {line}");
             }
             reported.push(gaps);
         }

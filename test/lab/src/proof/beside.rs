@@ -33,7 +33,7 @@ pub(super) fn join_and_leave(lab: &mut Lab) -> Result<Verdict> {
         return leave_and_join(lab);
     }
     let used: Vec<u32> = lab.nodes.iter().map(|node| node.index).collect();
-    let index = Values::free_index(&used).context("the underlay is full")?;
+    let index = Values::free_index(&used).context("the underlay has no free address")?;
     let (name, steps) = (lab.values.node_name(index), Steps::begin());
     let node = Node { name, index };
     let joined = membership::add(lab, &node.name, None, steps).and_then(|_| joined(lab, &node));
@@ -64,7 +64,7 @@ fn leave_and_join(lab: &Lab) -> Result<Verdict> {
     let (left, name) = (left?, &node.name);
     let remark = |joined| {
         format!(
-            "the imitation builds no node, so Node {name} is deleted and made again: {left}; {joined}"
+            "Node {name} deleted and re-created, because the simulator cannot add nodes: {left}; {joined}"
         )
     };
     Ok(joined(lab, &node)?.map(remark))
@@ -74,7 +74,7 @@ fn leave_and_join(lab: &Lab) -> Result<Verdict> {
 fn joined(lab: &Lab, node: &Node) -> Result<Verdict> {
     let start = now();
     if wait("", || Ok(unsteered(lab)?.is_empty())).is_err() {
-        let expected = "all remote subnets in the sets of each node";
+        let expected = "every node has all remote subnets in its steering address sets";
         return Ok(Err(Failure::new(
             Layer::Ovn,
             expected,
@@ -87,7 +87,9 @@ fn joined(lab: &Lab, node: &Node) -> Result<Verdict> {
             return Ok(Err(failure));
         }
     }
-    Ok(Ok(format!("reached past the tunnels after {seconds:.1} s")))
+    Ok(Ok(format!(
+        "reachable over the underlay after {seconds:.1} s"
+    )))
 }
 
 /// Waits until no node of the lab has anything of this one.
@@ -101,7 +103,7 @@ fn forgotten(lab: &Lab, gone: &Node, pod: &Pod) -> Result<String> {
     for node in &lab.nodes {
         wait(
             &format!(
-                "{} has a subnet, route or neighbor of {}",
+                "{} still has a subnet, route or BGP neighbor for {}",
                 node.name, gone.name
             ),
             || {
@@ -118,7 +120,7 @@ fn forgotten(lab: &Lab, gone: &Node, pod: &Pod) -> Result<String> {
         )?;
     }
     Ok(format!(
-        "gone everywhere after {:.1} s",
+        "removed from all nodes after {:.1} s",
         start.elapsed().as_secs_f64()
     ))
 }
@@ -128,7 +130,7 @@ pub(super) fn withdraw(lab: &Lab, node: &Node, pod: &PodAddress) -> Result<Verdi
     let subnet = pod.subnet.to_string();
     ensure!(
         unsteered(lab)?.is_empty(),
-        "not past the tunnels to begin with"
+        "the lab is not in no-overlay mode before the check"
     );
     let withdrawn = while_withdrawn(lab, node, pod, || {
         let start = now();
@@ -139,18 +141,21 @@ pub(super) fn withdraw(lab: &Lab, node: &Node, pod: &PodAddress) -> Result<Verdi
         });
         let seconds = start.elapsed().as_secs_f64();
         if dropped.contains(&None) {
-            let expected = format!("{subnet} in no set after {} s", LIMIT.as_secs());
+            let expected = format!(
+                "{subnet} leaves all steering address sets within {} s",
+                LIMIT.as_secs()
+            );
             return Ok(Err(Failure::new(
                 Layer::Ovn,
                 expected,
-                "it is in one still",
+                "at least one set still contains it",
             )));
         }
         Ok(carried(lab, node, pod, true)?.map_or(Ok(seconds), Err))
     })?;
     let back = joined(lab, node)?;
     Ok(withdrawn.and_then(|seconds| {
-        Ok(format!("in no set after {seconds:.2} s, {COUNT} pings from each other pod took the tunnels; {}", back?))
+        Ok(format!("left all address sets after {seconds:.2} s, {COUNT} pings from each other pod used Geneve; {}", back?))
     }))
 }
 
@@ -177,13 +182,13 @@ fn carried(lab: &Lab, node: &Node, pod: &PodAddress, by_tunnel: bool) -> Result<
         !answered.contains(&false) && wrong.is_empty() && right.len() >= COUNT * others.len();
     Ok((!holds).then(|| {
         let way = if by_tunnel {
-            "in tunnels"
+            "over Geneve"
         } else {
-            "on the wire as they are"
+            "unencapsulated"
         };
-        let expected = format!("pings to {} answered, and {way}", pod.address);
+        let expected = format!("pings to {} are answered and travel {way}", pod.address);
         let seen = format!(
-            "answered: {answered:?}; {} so, {} otherwise",
+            "answered: {answered:?}; {} took the expected path, {} did not",
             right.len(),
             wrong.len()
         );

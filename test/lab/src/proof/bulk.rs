@@ -58,15 +58,19 @@ pub(super) fn whole(world: &mut World<'_>) -> Result<Verdict> {
         let megabits = f64::from(done) * 20.0 * 8.0 / start.elapsed().as_secs_f64();
         return Ok(Ok(format!("{done} exchanges, {megabits:.0} Mbit/s")));
     }
-    let expected = format!("{BYTES} bytes each way with equal digests");
+    let expected = format!("{BYTES} bytes in each direction with matching digests");
     let Some((i, complaint)) = broken else {
-        return Ok(Err(Failure::new(Layer::Lab, expected, "no exchange")));
+        return Ok(Err(Failure::new(
+            Layer::Lab,
+            expected,
+            "nothing was transferred",
+        )));
     };
     let (layer, why) = match (pods.get(i), pods.get((i + 1) % pods.len())) {
         (Some((from, _)), Some((to, _))) => diagnose::pods(lab, from, to),
         _ => (Layer::Packets, String::new()),
     };
-    let seen = format!("{complaint}; the rest was not tried; {why}");
+    let seen = format!("{complaint}; the remaining transfers were skipped; {why}");
     Ok(Err(Failure::new(layer, expected, seen)))
 }
 
@@ -80,7 +84,7 @@ fn targets(lab: &Lab, pods: &[Attached], number: usize) -> Vec<(String, String, 
     let few = pods.len() <= ALL_PAIRS;
     let mut found = Vec::new();
     if number < ALL_PAIRS {
-        let name = format!("pod on {} and outside", from.name);
+        let name = format!("pod on {} and the external host", from.name);
         for outside in lab.values.outside_addresses() {
             found.push((name.clone(), inner.clone(), outside));
         }
@@ -147,14 +151,16 @@ fn exchange(namespace: &str, to: IpAddr, payload: &[u8]) -> Result<()> {
     stream.shutdown(Shutdown::Write)?;
     let mut answer = Vec::new();
     stream.read_to_end(&mut answer)?;
-    let (digest, back) = answer.split_at_checked(32).context("the answer is short")?;
+    let (digest, back) = answer
+        .split_at_checked(32)
+        .context("the reply is truncated")?;
     let sent = Sha256::digest(payload);
     if digest != sent.as_slice() {
-        bail!("other bytes arrived than were sent");
+        bail!("the received data differs from the sent data");
     }
     if Sha256::digest(back) != sent {
         bail!(
-            "other bytes came back than were sent ({} of {BYTES})",
+            "the returned data differs from the sent data ({} of {BYTES} bytes)",
             back.len()
         );
     }

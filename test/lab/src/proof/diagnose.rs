@@ -77,12 +77,9 @@ pub(super) fn pods(lab: &Lab, from: &Node, to: &Node) -> Finding {
         Ok(Some(finding)) => finding,
         Ok(None) => (
             Layer::Packets,
-            "objects, FRR, kernel, OVN and bridge have what they must have".to_owned(),
+            "the API objects, FRR, the kernel, OVN and the bridge all look correct".to_owned(),
         ),
-        Err(error) => (
-            Layer::Lab,
-            format!("looking for the reason failed: {error:#}"),
-        ),
+        Err(error) => (Layer::Lab, format!("diagnosis failed: {error:#}")),
     }
 }
 
@@ -99,14 +96,14 @@ fn one_way(lab: &Lab, from: &Node, to: &Node) -> Result<Option<Finding>> {
     for a in &near.addresses {
         let (source, _) = a.family().flow_words();
         let out = format!("{source}={}", a.subnet);
-        if let Some(seen) = flow(lab, from, &out, "lets its pods' packets out")? {
+        if let Some(seen) = flow(lab, from, &out, "forwards packets from local pods")? {
             return Ok(Some((Layer::Packets, seen)));
         }
     }
     for a in &far.addresses {
         let (_, destination) = a.family().flow_words();
         let inward = format!("{destination}={}", a.subnet);
-        if let Some(seen) = flow(lab, to, &inward, "takes packets for its pods in")? {
+        if let Some(seen) = flow(lab, to, &inward, "accepts packets for local pods")? {
             return Ok(Some((Layer::Packets, seen)));
         }
     }
@@ -120,7 +117,7 @@ fn session(lab: &Lab, near: &str, neighbor: &str, far: &str) -> Result<Option<Fi
         return Ok(Some((Layer::Object, seen)));
     }
     let seen = match sessions(lab, near)?.get(neighbor) {
-        None => format!("bgpd of {near} has no neighbor {neighbor} ({far})"),
+        None => format!("bgpd on {near} has no neighbor {neighbor} ({far})"),
         Some(session) if session.state != "Established" => format!(
             "session of {near} with {neighbor} ({far}) is {}",
             session.state
@@ -159,7 +156,7 @@ fn route_to(lab: &Lab, from: &Node, to: &Node, of: &PodAddress) -> Result<Option
     if !frr_routes(lab, near)?.contains(&(subnet, address)) {
         return Ok(Some((
             Layer::Frr,
-            format!("bgpd of {near} has not learned {subnet} from {neighbor}"),
+            format!("bgpd on {near} has not learned {subnet} from {neighbor}"),
         )));
     }
     if !kernel_routes(lab, near)?.contains(&(subnet, address)) {
@@ -242,7 +239,7 @@ fn exemption_of(lab: &Lab, node: &Node, cluster: IpNet) -> Result<Option<String>
         .filter(|row| word(row, "logical_ip") == cluster && word(row, "type") == "snat");
     let (Some(row), None) = (ours.next(), ours.next()) else {
         return Ok(Some(format!(
-            "{router} has not exactly one SNAT row for {cluster}"
+            "{router} does not have exactly one SNAT row for {cluster}"
         )));
     };
     let external = word(row, "external_ip");
@@ -268,8 +265,9 @@ fn exemption_of(lab: &Lab, node: &Node, cluster: IpNet) -> Result<Option<String>
     };
     let addresses = members(set, "addresses");
     let covered = addresses.contains(&cluster);
-    Ok((!covered)
-        .then(|| format!("the exemption set of {router} lacks {cluster}: it holds {addresses:?}")))
+    Ok((!covered).then(|| {
+        format!("the SNAT exemption set of {router} lacks {cluster}; it contains {addresses:?}")
+    }))
 }
 
 /// Does a flow of br-ex match this? `what` says what such a flow does.

@@ -32,12 +32,6 @@ fn report_limit(lab: &Lab) -> Duration {
     Duration::from_secs(nodes.saturating_add(5))
 }
 
-/// How long it may take where a write failed: one without an answer is given up after 10 s, and tried again after 30 s at most.
-const RETRIED_LIMIT: Duration = Duration::from_secs(45);
-
-/// What a node-agent logs of a write that failed.
-const NOT_WRITTEN: &str = "cannot write to the API server";
-
 /// Between two looks.
 const PAUSE: Duration = Duration::from_millis(30);
 
@@ -48,7 +42,7 @@ pub(super) fn and_leave(world: &mut World<'_>) -> Result<Verdict> {
     }
     let steps = Steps::begin();
     let used: Vec<u32> = world.lab.nodes.iter().map(|node| node.index).collect();
-    let index = Values::free_index(&used).context("the underlay is full")?;
+    let index = Values::free_index(&used).context("the underlay has no free address")?;
     let name = world.lab.values.node_name(index);
     let patience = world.wanted.patience;
     let joined = membership::add(world.lab, &name, patience, steps)
@@ -60,7 +54,7 @@ pub(super) fn and_leave(world: &mut World<'_>) -> Result<Verdict> {
         index,
     };
     let (neighbors, next_hops) = (world.lab.addresses(&node), world.lab.next_hops(&node));
-    let unwritten = unwritten(world.lab);
+
     let start = now();
     membership::remove(world.lab, &name, steps)?;
     let (took, failure) = joined?;
@@ -80,11 +74,10 @@ pub(super) fn and_leave(world: &mut World<'_>) -> Result<Verdict> {
         next_hops,
         since: start,
         limit: patience.unwrap_or_else(|| limit(world.lab)),
-        unwritten,
     };
-    Ok(gone
-        .forgotten_by_all(world.lab, &name)
-        .map(|rest| format!("reached all pods {took:.1} s after its Node object; {rest}")))
+    Ok(gone.forgotten_by_all(world.lab, &name).map(|rest| {
+        format!("reached all pods {took:.1} s after its Node object was created; {rest}")
+    }))
 }
 
 fn not_joined(lab: &Lab, name: &str) -> Result<Option<Failure>> {
@@ -99,12 +92,12 @@ fn not_joined(lab: &Lab, name: &str) -> Result<Option<Failure>> {
     };
     let (layer, why) = diagnose::pods(lab, lab.node(from)?, lab.node(to)?);
     let seen = format!(
-        "{} pairs do not, {from} -> {to} first; {why}",
+        "{} pairs are unreachable, first {from} -> {to}; {why}",
         missing.len()
     );
     Ok(Some(Failure::new(
         layer,
-        "all pods reach each other, the new one too",
+        "all pods reach each other, including the new one",
         seen,
     )))
 }
@@ -130,7 +123,7 @@ fn not_counted(lab: &Lab, name: &str) -> Option<Failure> {
         })
     });
     let seen = counted.into_iter().find_map(std::result::Result::err)?;
-    let expected = format!("{count} routes, that to {name} among them");
+    let expected = format!("{count} routes, including the route to {name}");
     Some(Failure::new(Layer::Object, expected, seen))
 }
 
@@ -140,16 +133,6 @@ fn routes_to(lab: &Lab, nodes: usize) -> u64 {
     u64::try_from(nodes.saturating_mul(families)).unwrap_or(u64::MAX)
 }
 
-/// How often each node's node-agent has logged that it could not write.
-fn unwritten(lab: &Lab) -> BTreeMap<String, usize> {
-    let counted = lab.nodes.iter().map(|node| {
-        let log = lab.node_dir(&node.name).join("node-agent.log");
-        let text = std::fs::read_to_string(log).unwrap_or_default();
-        (node.name.clone(), text.matches(NOT_WRITTEN).count())
-    });
-    counted.collect()
-}
-
 /// The node that left, as the others know it.
 struct Gone {
     subnets: Vec<IpNet>,
@@ -157,8 +140,6 @@ struct Gone {
     next_hops: Vec<IpAddr>,
     since: Instant,
     limit: Duration,
-    /// [`unwritten`] before it left.
-    unwritten: BTreeMap<String, usize>,
 }
 
 /// Seconds until a node had no route and no neighbor of it, and until its report did not count it.
@@ -166,38 +147,28 @@ struct Forgotten {
     routes: f64,
     neighbor: f64,
     report: f64,
-    /// The report took longer than it may, and a write of its node-agent had failed.
-    was_retried: bool,
 }
 
 impl Gone {
     /// When no other node had anything of it any more, as one line says it.
     fn forgotten_by_all(&self, lab: &Lab, left: &str) -> Verdict {
         let (mut routes, mut rest, mut reports) = (0.0, 0.0, 0.0);
-        let mut retried = Vec::new();
+
         let all = each(&lab.nodes, |node| self.forgotten_by(lab, node));
-        for (node, forgot) in lab.nodes.iter().zip(all) {
+        for forgot in all {
             let took = forgot.map_err(|(layer, seen)| {
                 let limit = self.limit.as_secs();
-                let expected = format!("nothing of {left} on the other nodes within {limit} s");
-                Failure::new(layer, expected, seen)
+                let expected =
+                    format!("the other nodes remove all state for {left} within {limit} s");
+                Failure::new(layer, expected, seen).caused_by("not-removed")
             })?;
             routes = f64::max(routes, took.routes);
             rest = f64::max(rest, took.neighbor);
             reports = f64::max(reports, took.report);
-            if took.was_retried {
-                retried.push(node.name.as_str());
-            }
         }
-        let mut text = format!(
-            "routes gone {routes:.1} s, neighbors {rest:.1} s, of NodeRoutes {reports:.1} s after its end began"
+        let text = format!(
+            "after its removal began, routes were deleted in {routes:.1} s, BGP neighbors in {rest:.1} s, and NodeRoutes updated in {reports:.1} s"
         );
-        if !retried.is_empty() {
-            let names = retried.join(", ");
-            text.push_str(&format!(
-                " (late: a write of the node-agent of {names} to the API server failed)"
-            ));
-        }
         Ok(text)
     }
 
@@ -235,53 +206,32 @@ impl Gone {
             let neighbors = neighbors.join(" or ");
             return Err((
                 layer,
-                format!("bgpd of {name} still has the neighbor {neighbors}"),
+                format!("bgpd on {name} still has the neighbor {neighbors}"),
             ));
         };
-        let (report, was_retried) = self.report_of(lab, name)?;
+        let report = self.report_of(lab, name)?;
         Ok(Forgotten {
             routes,
             neighbor,
             report,
-            was_retried,
         })
     }
 
-    /// Seconds until the NodeRoutes of a node counted the others and no more, from when the node has nothing of it any more; and
-    /// whether that took so long as it may only where a write failed meanwhile.
-    fn report_of(
-        &self,
-        lab: &Lab,
-        name: &str,
-    ) -> std::result::Result<(f64, bool), (Layer, String)> {
+    /// Waits until the NodeRoutes of a node counts only the remaining nodes; returns the seconds since the removal began.
+    fn report_of(&self, lab: &Lab, name: &str) -> std::result::Result<f64, (Layer, String)> {
         let others = routes_to(lab, lab.nodes.len().saturating_sub(1));
         let mut last = String::new();
-        let mut within = |limit: Duration| {
-            until(limit, PAUSE, || {
-                let reported = reported(lab, name);
-                last = format!("{reported:?}");
-                reported
-                    .is_ok_and(|numbers| numbers == (others, others))
-                    .then(|| self.since.elapsed().as_secs_f64())
-            })
-        };
-        if let Some(seconds) = within(report_limit(lab)) {
-            return Ok((seconds, false));
-        }
-        let has_failed = unwritten(lab).get(name) > self.unwritten.get(name);
-        if has_failed && let Some(seconds) = within(RETRIED_LIMIT) {
-            return Ok((seconds, true));
-        }
-        let why = if has_failed {
-            "although its node-agent has had time to write again"
-        } else {
-            "and its node-agent's log tells of no write that failed"
-        };
+        let seconds = until(self.limit, PAUSE, || {
+            let reported = reported(lab, name);
+            last = format!("{reported:?}");
+            reported
+                .is_ok_and(|numbers| numbers == (others, others))
+                .then(|| self.since.elapsed().as_secs_f64())
+        });
         let text = format!(
-            "NodeRoutes of {name} has (expected, imported) {last}, not {others} and no route to {:?}, {why}",
-            self.subnets
+            "NodeRoutes of {name} has (expected, imported) {last}; both should be {others}"
         );
-        Err((Layer::Object, text))
+        seconds.ok_or((Layer::Object, text))
     }
 
     /// The first layer that still has a route to it.

@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::{Value, json};
+
 use crate::run::tell;
 
 /// Attempts, by who asked and who was asked.
@@ -66,6 +68,12 @@ impl Matrix {
             );
         }
         lines
+    }
+
+    /// One object per cell.
+    pub(super) fn json(&self) -> Value {
+        let cells = self.cells.iter();
+        cells.map(|((from, to), (reached, tried))| json!({"from": from, "to": to, "reached": reached, "tried": tried})).collect()
     }
 
     /// Prints it.

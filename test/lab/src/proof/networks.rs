@@ -59,20 +59,24 @@ pub(super) fn apart(world: &mut World<'_>) -> Result<Verdict> {
         complaints.push(one.wrong);
     }
     matrix.print();
+    world.details.insert("reach".to_owned(), matrix.json());
+    world
+        .details
+        .insert("vrfs".to_owned(), with_services.into());
     let complaints: Vec<String> = complaints.into_iter().flatten().collect();
     if complaints.is_empty() {
         let paths: usize = counts.iter().sum();
         let without = if with_services {
             ""
         } else {
-            "; no VRFs here: nodes and Services were not looked at"
+            "; no VRFs here: paths to nodes and Services were skipped"
         };
         return Ok(Ok(format!(
             "{} networks, {paths} paths{without}",
             all.len()
         )));
     }
-    let expected = "own addresses within a network, the node's outside, nothing between networks, Services that are allowed";
+    let expected = "pod IPs within a network, the node's address externally, no traffic between networks, and only the allowed Services";
     Ok(Err(Failure::new(
         Layer::Packets,
         expected,
@@ -148,7 +152,7 @@ fn kept_apart(
         let allowed = allowed.then_some(node_address);
         if let Some(seen) = seen.ok().filter(|seen| Some(seen.ip()) != allowed) {
             found.wrong.push(format!(
-                "pod of {} on {} -> pod of {} on {}: it answers and sees {seen}",
+                "pod of {} on {} -> pod of {} on {}: should be blocked, but connects with source {seen}",
                 one.name, node.name, foreign.name, other.name
             ));
         }
@@ -171,7 +175,7 @@ fn look(lab: &Lab, one: &Members, all: &[Members]) -> Found {
                 if seen.map(|seen| seen.ip()) != Some(expected) {
                     found
                         .wrong
-                        .push(format!("{from} -> {what}: {seen:?} is seen"));
+                        .push(format!("{from} -> {what}: unexpected source {seen:?}"));
                 }
             };
             let outside = lab.values.outside_address(family);

@@ -71,15 +71,14 @@ pub(super) fn table(world: &mut World<'_>) -> Result<Verdict> {
         .collect();
     if all.is_empty() && count > 0 {
         return Ok(Ok(format!(
-            "{count} paths{}, each with TCP, UDP and, where no Service is asked, a closed port",
+            "{count} paths{}, each with TCP, UDP and, except for Services, a closed port",
             in_families(lab)
         )));
     }
     let texts: Vec<String> = all.iter().map(|(_, text)| text.clone()).collect();
     let host_to_pod = all.iter().any(|(host_to_pod, _)| *host_to_pod);
     let (layer, why) = layer(lab, &pods, host_to_pod)?;
-    let expected =
-        "on every path the source address of the table, TCP and UDP, and ICMP from closed ports";
+    let expected = "the correct source address for TCP and UDP on every path, and ICMP errors from closed ports";
     Ok(Err(Failure::new(
         layer,
         expected,
@@ -279,12 +278,12 @@ fn wrong(path: &Path, name: &str, protocol: &str, seen: Result<SocketAddr>) -> O
         Err(error) => Some(format!("{name} ({protocol}): {error:#}")),
         Ok(seen) if path.service == Some(Service::OfPods(seen.ip())) => None,
         Ok(seen) if seen.ip() != path.source => Some(format!(
-            "{name} ({protocol}): {} is seen instead of {}",
+            "{name} ({protocol}): source address {}, expected {}",
             seen.ip(),
             path.source
         )),
         Ok(seen) if path.translated && !SNAT_PORTS.contains(&seen.port()) => Some(format!(
-            "{name} ({protocol}): source port {} is not one of the SNAT row's",
+            "{name} ({protocol}): source port {} is outside the SNAT row's port range",
             seen.port()
         )),
         Ok(_) => None,
@@ -309,6 +308,6 @@ fn layer(lab: &Lab, pods: &[Attached], host_to_pod: bool) -> Result<diagnose::Fi
     }
     Ok((
         Layer::Packets,
-        "rules, routes and SNAT rows are as they must be".to_owned(),
+        "rules, routes and SNAT rows look correct".to_owned(),
     ))
 }

@@ -3,7 +3,7 @@
 //! In: attached pods. Out: whether every ping was answered, which source addresses the
 //! receivers saw (tcpdump inside each pod), and what the underlay carried.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use anyhow::Result;
@@ -18,16 +18,10 @@ use crate::state::{Lab, Node, PodAddress};
 
 /// Echo requests per pair.
 const COUNT: usize = 3;
-/// Of a pair that lost one of them, which a machine that is busy starting the lab may: so many more, each of which has to be
-/// answered.
-const MORE: usize = 30;
-
 /// What the pings and the captures showed.
 pub(super) struct Pings {
     /// Pairs that lost some: from, to, how many came back.
     lost: Vec<(Node, Node, String)>,
-    /// Pairs that lost one ping and none of many more, in words.
-    once: Vec<String>,
     /// Receivers that saw a source which is no pod: to, source.
     foreign: Vec<(Node, IpAddr)>,
     /// Pairs whose packets a receiver never saw from the sender's address.
@@ -48,7 +42,7 @@ pub(super) fn every_pair(world: &mut World<'_>) -> Result<Verdict> {
     if let Some(failure) = lonely(world.lab) {
         return Ok(Err(failure));
     }
-    let expected = "answers to all pings, each seen with its sender's pod address";
+    let expected = "every ping is answered and arrives with the sender's pod IP";
     if let Some(node) = world
         .lab
         .nodes
@@ -67,29 +61,38 @@ pub(super) fn every_pair(world: &mut World<'_>) -> Result<Verdict> {
     let foreign = pings.foreign.iter();
     let lost = pings.lost.iter();
     let unseen = pings.unseen.iter();
-    let complaints: Vec<String> =
-        foreign
-            .map(|(to, source)| format!("the pod on {} saw {source}", to.name))
-            .chain(lost.map(|(from, to, came)| format!("{} -> {}: {came}", from.name, to.name)))
-            .chain(unseen.map(|(from, to)| {
-                format!("the pod on {} never saw that on {}", to.name, from.name)
-            }))
-            .collect();
+    let complaints: Vec<String> = foreign
+        .map(|(to, source)| format!("the pod on {} received packets from {source}", to.name))
+        .chain(lost.map(|(from, to, came)| format!("{} -> {}: {came}", from.name, to.name)))
+        .chain(unseen.map(|(from, to)| {
+            format!(
+                "the pod on {} received nothing from the pod on {}",
+                to.name, from.name
+            )
+        }))
+        .collect();
     if !complaints.is_empty() {
         let lost = pings.lost.first().map(|(from, to, _)| (from, to));
         let pair = lost.or_else(|| pings.unseen.first().map(|(from, to)| (from, to)));
         let (layer, why) = match pair {
             Some((from, to)) => diagnose::pods(lab, from, to),
-            None => (Layer::Packets, "no layer explains it".to_owned()),
+            None => (Layer::Packets, "no cause found at any layer".to_owned()),
         };
         let seen = format!("{}; {why}", listed(&complaints));
         return Ok(Err(Failure::new(layer, expected, seen)));
     }
     let nodes = lab.nodes.len();
-    let once: String = pings.once.iter().map(|text| format!("; {text}")).collect();
+    let pairs = nodes * nodes.saturating_sub(1);
+    for (key, count) in [
+        ("pairs", pairs),
+        ("families", lab.values.families().len()),
+        ("pings", pings.sent),
+    ] {
+        world.details.insert(key.to_owned(), count.into());
+    }
     Ok(Ok(format!(
-        "{} pairs{}, {} pings{once}",
-        nodes * nodes.saturating_sub(1),
+        "{} pairs{}, {} pings",
+        pairs,
         in_families(lab),
         pings.sent
     )))
@@ -104,7 +107,7 @@ pub(super) fn underlay(world: &mut World<'_>) -> Result<Verdict> {
     let pings = pinged(&mut world.pings, lab)?;
     let (geneve, plain) = (pings.geneve.len(), pings.plain.len());
     let remark = format!(
-        "{geneve} Geneve packets, {plain} echo requests with pod addresses for {} sent{}",
+        "{geneve} Geneve packets and {plain} unencapsulated echo requests for {} pings{}",
         pings.sent,
         shown(&pings.geneve)
     );
@@ -117,17 +120,16 @@ pub(super) fn underlay(world: &mut World<'_>) -> Result<Verdict> {
         return Ok(Ok(remark + &first(&pings.plain)));
     }
     if lab.is_tunneled() {
-        let expected = "a Geneve packet for each ping sent, and none with pod addresses outside";
+        let expected = "one Geneve packet per ping, and no unencapsulated pod traffic";
         return Ok(Err(Failure::new(Layer::Packets, expected, remark)));
     }
-    let expected = format!(
-        "no UDP port {GENEVE}, and an echo request with pod source and destination per ping sent"
-    );
+    let expected =
+        format!("no Geneve (UDP port {GENEVE}), and one echo request between pod IPs per ping");
     let lost = pings.lost.first().map(|(from, to, _)| (from, to));
     let pair = lost.or_else(|| pings.unseen.first().map(|(from, to)| (from, to)));
     let (layer, why) = match pair {
         Some((from, to)) if geneve == 0 => diagnose::pods(lab, from, to),
-        _ => (Layer::Packets, "no layer explains it".to_owned()),
+        _ => (Layer::Packets, "no cause found at any layer".to_owned()),
     };
     let seen = format!("{remark}; {why}");
     Ok(Err(Failure::new(layer, expected, seen)))
@@ -154,7 +156,6 @@ fn pinged<'a>(kept: &'a mut Option<Pings>, lab: &Lab) -> Result<&'a Pings> {
     Ok(kept.insert(pings))
 }
 
-#[expect(clippy::too_many_lines, reason = "one sequence of events")]
 fn ping(lab: &Lab) -> Result<Pings> {
     let pods = attached(lab);
     let echo = echo_filter(lab);
@@ -167,17 +168,7 @@ fn ping(lab: &Lab) -> Result<Pings> {
     .into_iter()
     .collect::<Result<_>>()?;
     let pinged = each(&pods, |from| pinged_from(lab, &pods, from));
-    let (mut lost, mut once) = (Vec::new(), Vec::new());
-    for (from, to, outcome) in pinged.into_iter().flatten() {
-        match outcome {
-            Outcome::Clean => {}
-            Outcome::Once => once.push(format!(
-                "{} -> {} lost one, and none of {MORE} more",
-                from.name, to.name
-            )),
-            Outcome::Lost(summary) => lost.push((from, to, summary)),
-        }
-    }
+    let lost = pinged.into_iter().flatten().collect();
     let seen: Vec<BTreeSet<IpAddr>> = inner
         .into_iter()
         .map(|capture| {
@@ -217,12 +208,18 @@ fn ping(lab: &Lab) -> Result<Pings> {
         let lines = wire.lines().filter(|line| wanted(line));
         lines.map(str::to_owned).collect::<Vec<String>>()
     };
-    let (plain, geneve) = (counted(&plain), counted(&is_geneve));
+    let (mut plain, geneve) = (counted(&plain), counted(&is_geneve));
+    // A pair without answers sends more requests, which must not make up for those of another pair.
+    let mut per_pair = BTreeMap::new();
+    plain.retain(|line| {
+        let count = per_pair.entry(echo_request(line)).or_insert(0);
+        *count += 1;
+        *count <= COUNT
+    });
     let families = lab.values.families().len();
     let sent = pods.len() * pods.len().saturating_sub(1) * COUNT * families;
     Ok(Pings {
         lost,
-        once,
         foreign,
         unseen,
         sent,
@@ -238,44 +235,26 @@ fn echo_filter(lab: &Lab) -> String {
     filters.join(" or ")
 }
 
-/// What came of a pair's pings.
-enum Outcome {
-    Clean,
-    /// One was lost, and none of many more.
-    Once,
-    Lost(String),
-}
-
-fn pinged_from(lab: &Lab, pods: &[Attached], (from, _): &Attached) -> Vec<(Node, Node, Outcome)> {
+/// The pairs that lost a ping, each with ping's summary.
+fn pinged_from(lab: &Lab, pods: &[Attached], (from, _): &Attached) -> Vec<(Node, Node, String)> {
     let namespace = lab.pod_namespace(&from.name);
     let others = pods.iter().filter(|(to, _)| to != from);
     let each_address = others.flat_map(|(to, pod)| pod.addresses.iter().map(move |a| (to, a)));
-    let pinged = each_address.map(|(to, PodAddress { address, .. })| {
-        let outcome = match received(&namespace, *address, COUNT) {
-            (COUNT, _) => Outcome::Clean,
-            (some, summary) if some + 1 == COUNT => match received(&namespace, *address, MORE) {
-                (MORE, _) => Outcome::Once,
-                (_, again) => Outcome::Lost(format!("{summary}; then {again}")),
-            },
-            (_, summary) => Outcome::Lost(summary),
-        };
-        (from.clone(), to.clone(), outcome)
+    let lost = each_address.filter_map(|(to, PodAddress { address, .. })| {
+        Some((from.clone(), to.clone(), loss(&namespace, *address)?))
     });
-    pinged.collect()
+    lost.collect()
 }
 
-/// How many of so many pings are answered, none where one is answered twice; with what ping says.
-fn received(namespace: &str, to: IpAddr, count: usize) -> (usize, String) {
-    let ping = tool("ping").words(&format!("-n -q -c {count} -i 0.1 -W 1 {to}"));
+/// Returns ping's summary unless each of the first [`COUNT`] requests is answered exactly once.
+fn loss(namespace: &str, to: IpAddr) -> Option<String> {
+    // Without a deadline, ping waits only one interval for the last answer and counts a late one as lost.
+    let ping = tool("ping").words(&format!("-n -c {COUNT} -i 0.1 -w 2 {to}"));
     let shown = match ping.inside(namespace).output() {
         Ok(output) => String::from_utf8_lossy(&output.stdout).into_owned(),
         Err(error) => format!("{error:#}"),
     };
-    let mut lines = shown.lines();
-    let summary = lines.find(|line| line.contains("transmitted"));
-    let summary = format!("{to}: {}", summary.unwrap_or("no answer"));
-    let number = |text: &str| text.strip_suffix(" received")?.trim().parse().ok();
-    let received = summary.split(',').find_map(number);
-    let received = received.filter(|_| !summary.contains("duplicates"));
-    (received.unwrap_or(0), summary)
+    let answered_once = |sequence| shown.matches(&format!("icmp_seq={sequence} ttl=")).count() == 1;
+    let summary = shown.lines().find(|line| line.contains("transmitted"));
+    (!(1..=COUNT).all(answered_once)).then(|| format!("{to}: {}", summary.unwrap_or("no answer")))
 }

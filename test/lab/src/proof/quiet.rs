@@ -11,13 +11,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Failure, Layer, Verdict, World, listed};
 use crate::look::{Session, sessions};
 use crate::netns;
 use crate::node::frr::{RELOAD_TOOL, vtysh};
 use crate::process::records;
+use crate::report;
 use crate::run::{each, tell, tool, until};
 use crate::state::{Lab, Node, text};
 use watch::{Snapshot, Watch};
@@ -27,8 +28,33 @@ const APPLY_LIMIT: Duration = Duration::from_secs(35);
 /// How long what earlier lines set in motion gets to come to rest.
 const SETTLE_LIMIT: Duration = Duration::from_secs(90);
 
-/// What was seen, and the layer it belongs to.
-type Complaint = (Layer, String);
+/// Something that must not happen in an idle cluster.
+struct Complaint {
+    layer: Layer,
+    /// A stable name for what happened.
+    kind: &'static str,
+    /// The node, daemon, database or user concerned.
+    subject: String,
+    /// How many times it happened.
+    count: usize,
+    text: String,
+}
+
+impl Complaint {
+    fn new(layer: Layer, kind: &'static str, subject: &str, text: String) -> Self {
+        Self {
+            layer,
+            kind,
+            subject: subject.to_owned(),
+            count: 1,
+            text,
+        }
+    }
+
+    fn times(self, count: usize) -> Self {
+        Self { count, ..self }
+    }
+}
 
 /// Line 7.
 pub(super) fn time(world: &mut World<'_>) -> Result<Verdict> {
@@ -42,21 +68,28 @@ pub(super) fn time(world: &mut World<'_>) -> Result<Verdict> {
     }
     settle(lab)?;
     let watch = Watch::start(lab)?;
-    tell(&format!("line 7        a quiet time of {quiet} s begins"));
+    tell(&format!("line 7        watching for writes for {quiet} s"));
+    report::emit("step", "quiet-time", json!({"details": {"seconds": quiet}}));
     std::thread::sleep(Duration::from_secs(quiet));
     let mut complaints = watch.stop(lab)?;
     complaints.extend(young_sessions(lab, quiet)?);
     complaints.extend(panics(lab));
-    complaints.sort_by_key(|(layer, _)| *layer);
-    let Some((layer, _)) = complaints.first() else {
-        return Ok(Ok(format!("{quiet} quiet seconds")));
+    complaints.sort_by_key(|complaint| complaint.layer);
+    let findings = complaints
+        .iter()
+        .map(|c| json!({"kind": c.kind, "subject": c.subject, "count": c.count}));
+    world
+        .details
+        .insert("findings".to_owned(), findings.collect());
+    let Some(Complaint { layer, .. }) = complaints.first() else {
+        return Ok(Ok(format!("no writes in {quiet} s")));
     };
     let expected = format!(
-        "in {quiet} s no write to API (but leases), databases, kernel, bridge or FRR by anybody, no reload, no new session, no panic"
+        "for {quiet} s, no writes to the API (except leases), databases, kernel, bridge or FRR, and no reload, session reset or panic"
     );
     let texts: Vec<String> = complaints
         .iter()
-        .map(|(layer, text)| format!("{layer}: {text}"))
+        .map(|Complaint { layer, text, .. }| format!("{layer}: {text}"))
         .collect();
     Ok(Err(Failure::new(*layer, expected, listed(&texts))))
 }
@@ -96,14 +129,13 @@ fn own_neighbor(lab: &Lab) -> Result<Option<Failure>> {
             .find(|n| own.contains(&n.as_str()))
         {
             let seen = format!(
-                "bgpd of {} has the neighbor {itself}, its own address",
+                "bgpd on {} has its own address {itself} as a neighbor",
                 node.name
             );
-            return Ok(Some(Failure::new(
-                Layer::Frr,
-                "no node has itself as a neighbor",
-                seen,
-            )));
+            return Ok(Some(
+                Failure::new(Layer::Frr, "no node has itself as a neighbor", seen)
+                    .caused_by("own-neighbor"),
+            ));
         }
     }
     Ok(None)
@@ -119,7 +151,7 @@ fn not_applied(lab: &Lab) -> Option<Failure> {
             .collect();
         bad.is_empty().then_some(())
     });
-    let expected = "every FRR runs what its frr.conf says";
+    let expected = "FRR's running configuration matches frr.conf on every node";
     good.is_none()
         .then(|| Failure::new(Layer::Frr, expected, listed(&bad)))
 }
@@ -149,7 +181,7 @@ fn differs(lab: &Lab, node: &Node) -> Option<String> {
     });
     lines
         .next()
-        .map(|line| format!("frr.conf of {name} and its FRR differ in `{line}`"))
+        .map(|line| format!("frr.conf and the running configuration on {name} differ in `{line}`"))
 }
 
 /// Waits until nobody has written anything for three seconds, and no FRR is being
@@ -206,17 +238,20 @@ fn unsteady(
     quiet: u64,
 ) -> Vec<Complaint> {
     let missing = others.iter().filter(|other| !sessions.contains_key(*other));
-    let missing = missing.map(|other| format!("{node} has no session with {other}"));
+    let missing = missing.map(|other| (other, format!("{node} has no session with {other}")));
     let young = sessions
         .iter()
         .filter(|(_, s)| s.state != "Established" || s.uptime < quiet * 1000)
         .map(|(neighbor, s)| {
             let age = s.uptime / 1000;
-            format!("{node} with {neighbor}: {} for {age} s", s.state)
+            (
+                neighbor,
+                format!("{node} with {neighbor}: {} for {age} s", s.state),
+            )
         });
     missing
         .chain(young)
-        .map(|text| (Layer::Frr, text))
+        .map(|(peer, text)| Complaint::new(Layer::Frr, "session", &format!("{node}/{peer}"), text))
         .collect()
 }
 
@@ -229,8 +264,8 @@ fn panics(lab: &Lab) -> Vec<Complaint> {
         String::from_utf8_lossy(&content).contains("panicked at")
     })
     .map(|log| {
-        let text = format!("{} tells of a panic", log.display());
-        (Layer::Lab, text)
+        let text = format!("{} contains a panic", log.display());
+        Complaint::new(Layer::Lab, "panic", &log.to_string_lossy(), text)
     })
     .collect()
 }
@@ -249,7 +284,7 @@ mod tests {
         let reported = |all: &[(&str, Session)]| {
             let all = all.iter().map(|(n, s)| ((*n).to_owned(), s.clone()));
             let complaints = unsteady("n1", &others, &all.collect(), 60);
-            let texts = complaints.into_iter().map(|(_, text)| text);
+            let texts = complaints.into_iter().map(|complaint| complaint.text);
             texts.collect::<Vec<_>>()
         };
         let old = session("Established", 61);

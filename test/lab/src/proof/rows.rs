@@ -26,7 +26,8 @@ pub(super) fn right(world: &mut World<'_>) -> Result<Verdict> {
         if missing.is_empty() {
             return Ok(Ok(format!("{} nodes", lab.nodes.len())));
         }
-        let expected = "a policy, and all remote subnets in its sets, on each node";
+        let expected =
+            "every node has the steering policy, with all remote subnets in its address sets";
         let seen = missing.join("; ");
         return Ok(Err(Failure::new(Layer::Ovn, expected, seen)));
     }
@@ -53,6 +54,12 @@ pub(super) fn right(world: &mut World<'_>) -> Result<Verdict> {
         Ok(limits) => limits,
         Err(failure) => return Ok(Err(failure)),
     };
+    world
+        .details
+        .insert("imported_routes".to_owned(), others.into());
+    world
+        .details
+        .insert("snat".to_owned(), limits.as_str().into());
     Ok(Ok(format!(
         "{} nodes, {others} imported routes on each, SNAT by {limits}",
         pods.len()
@@ -94,7 +101,7 @@ fn limits(lab: &Lab) -> Result<std::result::Result<String, Failure>> {
         Some(one) => Ok(format!("{one}{filter}")),
         None => Err(Failure::new(
             Layer::Ovn,
-            "the same columns of NAT on each node that limit the SNAT rows of pods",
+            "all nodes limit pod SNAT with the same NAT columns",
             format!("{all:?}"),
         )),
     })
@@ -128,7 +135,7 @@ fn node(lab: &Lab, pods: &[Attached], (node, _): &Attached) -> Result<Verdict> {
         return Ok(Err(Failure::new(
             Layer::Ovn,
             expected,
-            format!("routes and how often: {seen:?}"),
+            format!("routes and their counts: {seen:?}"),
         )));
     }
     let transit = rows(lab, name, "logical_switch", &["name=transit_switch"])?;
@@ -137,7 +144,7 @@ fn node(lab: &Lab, pods: &[Attached], (node, _): &Attached) -> Result<Verdict> {
         return Ok(Err(Failure::new(Layer::Ovn, "no transit switch", seen)));
     }
     if let Some((layer, seen)) = diagnose::exemption(lab, node)? {
-        let expected = "pods exempt from translation on the way to pods";
+        let expected = "pod-to-pod traffic is exempt from SNAT";
         return Ok(Err(Failure::new(layer, expected, seen)));
     }
     Ok(Ok(String::new()))

@@ -84,7 +84,7 @@ pub(super) fn clusters(lab: &Lab, one: &Members, all: &[Members], found: &mut Fo
                 let seen_right = is_own || !seen.as_ref().is_some_and(is_its_own);
                 if seen.is_some() != may || !seen_right {
                     let text = format!(
-                        "pod of {} on {} -> {column} at {to}: {seen:?} is seen, expected {}",
+                        "pod of {} on {} -> {column} at {to}: got {seen:?}, expected {}",
                         one.name,
                         node.name,
                         if may { "an answer" } else { "none" }
@@ -187,7 +187,7 @@ pub(super) fn look(lab: &Lab, one: &Members, found: &mut Found) -> Result<()> {
                     found.matrix.note(&one.name, column, seen.is_some());
                     if !seen.is_some_and(|seen| expected.is(seen.ip())) {
                         found.wrong.push(format!(
-                            "{from} -> {name}, {protocol}: {seen:?} is seen, expected {expected:?}"
+                            "{from} -> {name}, {protocol}: source {seen:?}, expected {expected:?}"
                         ));
                     }
                 }
@@ -211,8 +211,8 @@ fn refused(found: &mut Found, (from, to): (&str, &str), what: &str, seen: &Resul
     found.count += 1;
     found.matrix.note(from, to, seen.is_ok());
     if let Ok(seen) = seen {
-        found
-            .wrong
-            .push(format!("{what}: it answers and sees {seen}"));
+        found.wrong.push(format!(
+            "{what}: should be blocked, but connects with source {seen}"
+        ));
     }
 }

@@ -62,7 +62,7 @@ fn one_subnet(lab: &Lab, pods: &[Attached], node: &Node, pod: &PodAddress) -> Re
         let seen = format!("bgpd of {} has no `{statement}`", node.name);
         return Ok(Err(Failure::new(
             Layer::Frr,
-            "each node announces its subnet",
+            "each node advertises its subnet",
             seen,
         )));
     }
@@ -90,18 +90,19 @@ fn one_subnet(lab: &Lab, pods: &[Attached], node: &Node, pod: &PodAddress) -> Re
         if let Some((layer, why)) = diagnose::route(lab, other, node)? {
             return Ok(Err(Failure::new(
                 layer,
-                "every layer as it was before",
+                "the route is restored at every layer",
                 why,
-            )));
+            )
+            .caused_by("not-restored")));
         }
     }
     let went = if forwards(lab) {
-        "to the default router with its own address"
+        "to the default router without SNAT"
     } else {
         "nowhere"
     };
     Ok(Ok(format!(
-        "gone everywhere after {seconds:.2} s, {COUNT} pings from each other pod went {went}, reached again {back:.2} s after its return"
+        "withdrawn from all nodes after {seconds:.2} s, {COUNT} pings from each other pod went {went}, reachable {back:.2} s after it was advertised again"
     )))
 }
 
@@ -264,7 +265,7 @@ fn outside_mac(lab: &Lab) -> Result<String> {
         .skip_while(|word| *word != "link/ether");
     let mac = words
         .nth(1)
-        .context("the outside host has no link address")?;
+        .context("the external host has no MAC address")?;
     Ok(mac.to_owned())
 }
 
@@ -293,7 +294,7 @@ impl Leaving {
     fn evaluated(&self, node: &Node) -> Option<Failure> {
         if !self.leaked.is_empty() {
             let but = if self.forwards {
-                " but to and from the default router"
+                " except to and from the default router"
             } else {
                 ""
             };
@@ -306,15 +307,28 @@ impl Leaving {
         }
         for sent in &self.pods {
             let name = &sent.node;
-            let expected = if sent.left < COUNT {
-                format!("{COUNT} echo requests that leave the pod on {name}")
+            let (cause, expected) = if sent.left < COUNT {
+                (
+                    "nothing-sent",
+                    format!("{COUNT} echo requests leave the pod on {name}"),
+                )
             } else if !self.forwards && !sent.said.contains(" 0 received") {
-                format!("no answer to the pod on {name}")
+                ("answered", format!("the pod on {name} gets no reply"))
             } else if self.forwards && sent.forwarded < COUNT {
-                format!("{COUNT} echo requests of the pod on {name} to the default router")
+                (
+                    "not-forwarded",
+                    format!(
+                        "{COUNT} echo requests from the pod on {name} reach the default router"
+                    ),
+                )
             } else if !sent.control {
                 let outside = self.outside;
-                format!("an echo request of the pod on {name} to {outside} on the underlay")
+                (
+                    "control-unseen",
+                    format!(
+                        "the underlay carries an echo request from the pod on {name} to {outside}"
+                    ),
+                )
             } else {
                 continue;
             };
@@ -324,8 +338,9 @@ impl Leaving {
                 said,
                 ..
             } = sent;
-            let seen = format!("{left} left, {forwarded} to the default router; ping: {said}");
-            return Some(Failure::new(Layer::Packets, expected, seen));
+            let seen =
+                format!("{left} sent, {forwarded} forwarded to the default router; ping: {said}");
+            return Some(Failure::new(Layer::Packets, expected, seen).caused_by(cause));
         }
         None
     }

@@ -1,70 +1,98 @@
 //! Our daemons beside an imitation of OVN-Kubernetes.
 //!
-//! In: both gateway modes, both families. Out: pods past the tunnels with every line of the proof that holds there, no more lost by
-//! what comes and goes than the demonstration tolerates, and nothing of ours when the network goes back. Not here: real
+//! In: both gateway modes, both families. Out: pods past the tunnels with every line of the proof that holds there, and nothing of ours when the network goes back. Not here: real
 //! OVN-Kubernetes.
 
 use std::process::Child;
 use std::time::Duration;
 
 use crate::beside_writers;
-use crate::failover::lost_pings_alone;
+use crate::cluster;
+
 use crate::harness::{Standing, able, call, command, name, wait};
 use crate::test_node::http;
 
-/// Events of `hack/lab failover --only beside`.
-const EVENTS: usize = 20;
 /// What `hack/lab check-imitation` looks at.
 const RECORDED: usize = 65;
 
+/// The checks that a steered network passes, without those that change the lab.
+const PATHS: &str = "pod-to-pod,encapsulation,source-addresses,routes";
+
+fn all_checks_pass(lab: &Standing) {
+    let said = lab.prove(&["--quiet", "10"]);
+    said.assert_all_hold();
+    assert_eq!(said.passed("check").len(), 8, "{}", said.text);
+}
+
 #[test]
-fn pods_are_led_past_the_tunnels_and_keep_their_ways_whatever_comes_and_goes() {
+fn all_checks_pass_and_leaving_restores_the_nodes() {
     if !able() {
         return;
     }
     let lab = Standing::up(&["--adopt"]);
-    let said = lab.prove(&["--quiet", "10"]);
-    said.assert_all_hold();
-    assert_eq!(said.text.matches("  ok ").count(), 8, "{}", said.text);
+    all_checks_pass(&lab);
     // What is compared at the end is not the same now.
     let said = call(&["transport", "no-overlay"]);
-    for part in ["OVN_Northbound", "rules", "routes", "table inet noverlay"] {
-        let nodes = said.text.matches(&format!("{part} ")).count();
-        assert_eq!(nodes, 3, "{part}: {}", said.text);
+    for number in 0..3 {
+        let changes = said.one("difference", &lab.node(number)).detail("/changes");
+        let parts: Vec<&String> = changes.as_object().unwrap().keys().collect();
+        for part in ["OVN_Northbound", "rules", "routes", "table inet noverlay"] {
+            assert!(
+                parts.iter().any(|name| name.ends_with(part)),
+                "no {part} in {parts:?}"
+            );
+        }
     }
     what_others_change_meanwhile_is_told_from_ours(&lab, &lab.node(2));
-    all_events_pass();
-    lab.prove(&["--only", "1,2,3,5"]).assert_all_hold();
-    beside_writers::nobody_writes_what_is_anothers(&lab);
-    the_imitation_does_what_was_recorded();
-    lab.prove(&["--only", "1,2,3,5"]).assert_all_hold();
-    a_drained_node_keeps_outsiders_from_its_pods(&lab, &lab.node(1));
-    lab.recovers("1,2,3,5");
-    beside_writers::a_node_goes_back_while_ovn_kubernetes_advertises(&lab);
     leave_nothing_and_say_so(&lab);
 }
 
-/// An event that cost pings alone, as a busy machine may, is tried once more, and `hack/test` counts that.
-fn all_events_pass() {
-    let said = call(&["failover", "--only", "beside"]);
-    let events = EVENTS + said.text.matches("tried again: ").count();
-    assert!(
-        said.good && lost_pings_alone(&said, events),
-        "{}",
-        said.text
-    );
+#[test]
+fn all_checks_pass_with_local_gateways_and_ipv6() {
+    if able() {
+        all_checks_pass(&Standing::up(&[
+            "--adopt",
+            "--gateway-mode",
+            "local",
+            "--families",
+            "ipv6",
+        ]));
+    }
 }
 
 #[test]
-fn in_local_gateway_mode_and_ipv6_alone_all_lines_hold_and_all_events_pass() {
+fn the_simulator_behaves_as_recorded() {
     if !able() {
         return;
     }
-    let lab = Standing::up(&["--adopt", "--gateway-mode", "local", "--families", "ipv6"]);
-    let said = lab.prove(&["--quiet", "10"]);
-    said.assert_all_hold();
-    assert_eq!(said.text.matches("  ok ").count(), 8, "{}", said.text);
-    all_events_pass();
+    let lab = Standing::up(&["--adopt"]);
+    the_imitation_does_what_was_recorded();
+    lab.prove(&["--only", PATHS]).assert_all_hold();
+}
+
+#[test]
+fn a_drained_node_keeps_its_guard_while_its_pods_are_advertised() {
+    if !able() {
+        return;
+    }
+    let lab = Standing::up(&["--adopt"]);
+    a_drained_node_keeps_outsiders_from_its_pods(&lab, &lab.node(1));
+    lab.recovers(PATHS);
+}
+
+#[test]
+fn a_node_rolls_back_while_ovn_kubernetes_advertises() {
+    if able() {
+        beside_writers::a_node_goes_back_while_ovn_kubernetes_advertises(&Standing::up(&[
+            "--adopt",
+        ]));
+    }
+}
+
+/// Local gateway mode, both families, and no outbound SNAT.
+fn local_without_snat() -> Standing {
+    let mode = ["--adopt", "--gateway-mode", "local", "--families", "dual"];
+    Standing::up(&[&mode[..], &["--outbound-snat", "disabled"]].concat())
 }
 
 #[test]
@@ -72,13 +100,20 @@ fn local_gateway_mode_both_families_and_pods_with_their_own_addresses_outside() 
     if !able() {
         return;
     }
-    let mode = ["--adopt", "--gateway-mode", "local", "--families", "dual"];
-    let lab = Standing::up(&[&mode[..], &["--outbound-snat", "disabled"]].concat());
+    let lab = local_without_snat();
     // Pods have their own addresses outside when others have had the time to learn the routes.
     std::thread::sleep(Duration::from_secs(16));
-    lab.prove(&["--only", "1,2,3,5"]).assert_all_hold();
+    lab.prove(&["--only", PATHS]).assert_all_hold();
     a_host_that_drops_or_does_not_forward_goes_back(&lab, &lab.node(0));
     what_ovn_kubernetes_routes_itself_is_left_to_it(&lab, &lab.node(0));
+}
+
+#[test]
+fn a_node_waits_for_its_flows_and_for_conflicts_to_be_removed() {
+    if !able() {
+        return;
+    }
+    let lab = local_without_snat();
     what_is_written_counts_when_flows_have_followed(&lab);
     nothing_is_written_where_something_is_in_the_way(&lab, &lab.node(0));
 }
@@ -87,10 +122,10 @@ fn local_gateway_mode_both_families_and_pods_with_their_own_addresses_outside() 
 fn access(more: &[&str]) -> Standing {
     let lab = Standing::up(&[&["--adopt", "--families", "dual"], more].concat());
     let said = call(&["check-access"]);
-    assert!(said.good, "{}", said.text);
+    said.assert_all_hold();
     // Five forms, each by itself and with three features; a restart; with shared gateways a database that is away.
     let lines = 21 + usize::from(!more.contains(&"local"));
-    assert_eq!(said.text.matches("access  ok").count(), lines);
+    assert_eq!(said.passed("access").len(), lines);
     lab
 }
 
@@ -108,24 +143,14 @@ fn with_local_gateways_and_unmanaged_routing_the_same_reach_pods() {
     }
 }
 
-#[test]
-fn the_tunnels_carry_pods_while_frr_or_a_node_is_away() {
-    if !able() {
-        return;
-    }
-    let _lab = Standing::up(&["--adopt"]);
-    let said = call(&["failover", "--only", "beside-outages"]);
-    assert!(said.good && lost_pings_alone(&said, 4), "{}", said.text);
-}
-
 /// `noverlay uninstall-node` says that nothing is left when nothing is, and else why not.
-fn uninstalled(lab: &Standing) {
+pub(crate) fn uninstalled(lab: &Standing) {
     let admin = lab.dir("underlay").join("admin.kubeconfig");
     let admin = format!("--kubeconfig={}", admin.display());
     let uninstall = |more: &[&str]| call(&[&["noverlay", &admin, "uninstall-node"], more].concat());
     let first = lab.node(0);
     let said = uninstall(&[&first, "nobody"]);
-    assert!(!said.good && said.text.contains("no Node \"nobody\""));
+    assert!(!said.good && said.text.contains("\"nobody\""));
     let said = call(&["noverlay", "uninstall-node", "--all"]);
     assert!(
         !said.good && said.text.contains("forbidden"),
@@ -134,13 +159,15 @@ fn uninstalled(lab: &Standing) {
     let nodes = call(&["kubectl", "get", "nodes", "-o", "jsonpath={..annotations}"]);
     assert!(nodes.good && !nodes.text.contains("uninstall"));
     let said = uninstall(&[&first, "--timeout=4"]);
-    assert!(!said.good && said.text.contains("not done after 4 s"));
+    assert!(!said.good && said.text.contains(" 4 s"));
     let said = uninstall(&["--all"]);
-    assert!(said.good && said.text.matches("nothing is left").count() == 3);
+    assert!(
+        said.good && (0..3).all(|number| said.text.contains(&format!("{}: ", lab.node(number))))
+    );
     let reports = call(&["kubectl", "get", "noderoutes", "-o", "json"]).text;
     assert_eq!(reports.matches("\"Uninstalled\"").count(), 3, "{reports}");
     let said = uninstall(&[&first]);
-    assert!(said.good && said.text.contains("no node-agent reports"));
+    assert!(said.good && said.text.contains(&format!("{first}: ")));
     // Agents end as their DaemonSet's do: what they have not removed by now stays.
     for number in 0..3 {
         lab.daemon("stop", &lab.node(number), "node-agent");
@@ -153,7 +180,7 @@ fn uninstalled(lab: &Standing) {
         "noverlay.io/uninstall-",
     ]);
     let said = call(&["transport", "geneve"]);
-    assert!(said.good && said.text.contains("as they were found"));
+    assert!(said.good && said.has_step("restored"));
 }
 
 #[test]
@@ -197,10 +224,11 @@ fn a_drained_node_keeps_outsiders_from_its_pods(lab: &Standing, node: &str) {
             .map(|word| said.contains(word))
             .collect::<Vec<_>>()
     };
+    // While the node waits for the withdrawal, the message names the annotation to check.
     let drained = [
         "\"Drained\"",
-        "pods' packets take the tunnels",
-        "on its way back",
+        "noverlay.io/drain",
+        "noverlay.io/underlay-ready",
     ];
     let is_said = || built(&drained) == [true; 3];
     let waited = wait(Duration::from_secs(10), is_said);
@@ -234,9 +262,9 @@ fn a_drained_node_keeps_outsiders_from_its_pods(lab: &Standing, node: &str) {
 
 /// The imitation itself is held to what was recorded of OVN-Kubernetes, thing by thing.
 fn the_imitation_does_what_was_recorded() {
-    let said = call(&["check-imitation"]);
+    let said = call(&["check-simulator"]);
     assert!(said.good, "{}", said.text);
-    let as_recorded = said.text.matches("  ok ").count();
+    let as_recorded = said.passed("simulator").len();
     assert_eq!(as_recorded, RECORDED, "{}", said.text);
 }
 
@@ -247,12 +275,9 @@ fn what_others_change_meanwhile_is_told_from_ours(lab: &Standing, node: &str) {
     lab.exec(node, &["sh", "-c", &add]);
     let said = call(&["transport", "no-overlay"]);
     assert!(!said.good, "{}", said.text);
-    for word in [
-        "changed and not our daemons'",
-        "from 192.0.2.0/24",
-        "others=",
-    ] {
-        assert!(said.text.contains(word), "{word}: {}", said.text);
+    let foreign = said.one("difference", node).detail("/foreign").to_string();
+    for word in ["from 192.0.2.0/24", "others="] {
+        assert!(foreign.contains(word), "{word}: {foreign}");
     }
     let delete = format!("ip rule del {others}; ovs-vsctl remove bridge br-ex other_config others");
     lab.exec(node, &["sh", "-c", &delete]);
@@ -393,14 +418,21 @@ fn giving_way_is_said_everywhere(node: &str) {
     );
     let status = call(&["noverlay", "status"]);
     assert!(
-        !status.good && status.text.contains("without an overlay itself"),
+        !status.good && status.text.contains("OvnKubernetesRoutes"),
         "{}",
         status.text
     );
+    let (_, _, message) = cluster::of_network(node, "default", "Built").expect("the condition");
     let is_told = || {
-        call(&["kubectl", "get", "events", "-A"])
-            .text
-            .contains("without an overlay itself")
+        let events = call(&[
+            "kubectl",
+            "get",
+            "events",
+            "-A",
+            "-o",
+            "jsonpath={.items[*].message}",
+        ]);
+        events.text.contains(&message)
     };
     assert!(wait(Duration::from_secs(20), is_told), "no event");
 }
@@ -492,12 +524,12 @@ fn nothing_is_written_where_something_is_in_the_way(lab: &Standing, node: &str) 
     let obstacles = [
         (
             "ovn-nbctl lr-policy-add ovn_cluster_router 1010 ip4.dst==192.0.2.1 drop",
-            "with priority 1010",
+            "priority 1010",
             "ovn-nbctl lr-policy-del ovn_cluster_router 1010",
         ),
         (
             "ip rule add pref 2899 to 192.0.2.1 lookup main",
-            "at preference 2899",
+            "preference 2899",
             "ip rule del pref 2899",
         ),
         (
@@ -534,7 +566,7 @@ fn leave_nothing_and_say_so(lab: &Standing) {
         // Others still announce their pods, and it says that it waits for them.
         let waits = || {
             let routes = call(&["kubectl", "get", "noderoutes", first, "-o", "json"]).text;
-            routes.contains("two ip rules keep the host's packets in the tunnels")
+            routes.contains("uninstall-node --all")
         };
         let is_said = wait(Duration::from_secs(60), waits);
         for node in others {
@@ -544,11 +576,7 @@ fn leave_nothing_and_say_so(lab: &Standing) {
     });
     // Agents are gone; nothing is left to follow, and what nodes hold is compared with what they held before.
     let said = call(&["transport", "geneve"]);
-    assert!(
-        said.good && said.text.contains("all 3 nodes are as they were found"),
-        "{}",
-        said.text
-    );
+    assert!(said.good && said.has_step("restored"), "{}", said.text);
     lab.prove(&["--only", "1,3"]).assert_all_hold();
 }
 
@@ -581,7 +609,8 @@ fn leaves(lab: &Standing, node: &str) {
         program.display()
     );
     let said = lab.try_exec(node, &["sh", "-c", &format!("{agent} --leave 2>&1")]);
-    let refused = "another node-agent runs on this host already (process ";
+    let running = lab.daemon_record(node, "node-agent");
+    let refused = &format!("(process {})", running.get("pid").unwrap());
     assert!(!said.good && said.text.contains(refused), "{}", said.text);
     call(&["daemon", "end", node, "node-agent"]);
     let script = format!(

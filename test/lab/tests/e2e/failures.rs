@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::cluster::sessions;
 use crate::harness::{Standing, able, call, command, name, wait};
+use crate::records::Record;
 
 /// How soon the host stage of the outer bridge must be back after it was lost. The switch tells the agent of it, and then
 /// it takes a tenth of a second, and starts of processes that may have to wait on a busy machine; BGP gives up after 9 s,
@@ -22,11 +23,7 @@ fn a_lab_comes_up_after_an_earlier_up_was_killed_in_the_middle_of_its_work() {
         return;
     }
     // By what it says of itself, whatever the machine's speed; at the last one the daemons are about to start.
-    for state in [
-        "underlay and outside host are there",
-        "OVS, OVN and FRR run",
-        "Node objects are there",
-    ] {
+    for state in ["underlay", "node-started", "daemons"] {
         killed_at(state);
     }
     let lab = Standing::up(&[]);
@@ -39,15 +36,15 @@ fn killed_at(state: &str) {
     let mut up = up.stdout(Stdio::piped()).spawn().expect("hack/lab");
     let mut said = Vec::new();
     for line in BufReader::new(up.stdout.take().unwrap()).lines() {
-        said.push(line.unwrap());
-        if said.last().is_some_and(|line| line.contains(state)) {
+        said.extend(Record::parse(&line.unwrap()));
+        if said.last().is_some_and(|record| record.is_step(state)) {
             break;
         }
     }
     // hack/lab has become the lab program: nothing is left to tidy up behind it.
     up.kill().unwrap();
     up.wait().unwrap();
-    let reached = said.last().is_some_and(|line| line.contains(state));
+    let reached = said.last().is_some_and(|record| record.is_step(state));
     assert!(reached, "never said {state:?}: {said:#?}");
     let base = std::path::Path::new("/run/noverlay-lab").join(name());
     let daemons = std::fs::read_dir(base.join("pids")).into_iter().flatten();
@@ -224,11 +221,9 @@ fn ovn_controller_is_started_again_once_and_the_death_is_reported() {
     });
     assert!(again, "ovn-controller was not started again");
     let reported = call(&["status"]);
-    assert!(
-        !reported.good && reported.text.contains(&format!("ovn-controller of {node}")),
-        "{}",
-        reported.text
-    );
+    assert!(!reported.good);
+    let dead = serde_json::json!([{"daemon": "ovn-controller", "node": node}]);
+    assert_eq!(reported.one("deaths", "deaths").detail("/daemons"), &dead);
     let second = pid().unwrap();
     lab.exec(&node, &["kill", "-9", &second]);
     std::thread::sleep(Duration::from_secs(1));

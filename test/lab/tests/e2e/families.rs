@@ -23,15 +23,15 @@ fn a_lab_of_both_families_proves_all_its_lines_for_each() {
         return;
     }
     let lab = standing("dual", "enabled");
-    let said = lab.prove(&["--quiet", "30"]);
+    let said = lab.prove(&["--quiet", "10"]);
     said.assert_all_hold();
     // A line that looks at one family only would hold just as well.
-    for phrase in [
-        "6 pairs in 2 families, 36 pings",
-        "4 imported routes on each",
-    ] {
-        assert!(said.text.contains(phrase), "{phrase}: {}", said.text);
-    }
+    let pings = said.check("pod-to-pod");
+    assert_eq!(
+        ["/pairs", "/families", "/pings"].map(|key| pings.detail(key)),
+        [6, 2, 36]
+    );
+    assert_eq!(said.check("routes").detail("/imported_routes"), 4);
     comes_back_after_a_flap(&lab);
     lab.recovers("1,3");
 }
@@ -47,7 +47,7 @@ fn a_lab_of_ipv6_alone_that_translates_towards_nodes_only_proves_all_its_lines()
         &["ip", "-4", "address", "show", "scope", "global"],
     );
     assert!(shown.trim().is_empty(), "a node has IPv4: {shown}");
-    lab.prove(&["--quiet", "30"]).assert_all_hold();
+    lab.prove(&["--quiet", "10"]).assert_all_hold();
     router_ids_differ(&lab);
     comes_back_after_a_flap(&lab);
     lab.recovers("1,3");

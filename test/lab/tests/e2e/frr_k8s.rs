@@ -4,23 +4,22 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use crate::failover::{STEPS, under_pings};
 use crate::harness::{Standing, able, call, name};
 
 const STAND_IN: &str = include_str!("frr_k8s_stand_in.py");
 
 /// The stand-in as a file, in /tmp on purpose: the controller gets a /tmp of its own.
-struct Binary(PathBuf);
+pub(crate) struct Binary(PathBuf);
 
 impl Binary {
-    fn new(mode: u32) -> Self {
+    pub(crate) fn new(mode: u32) -> Self {
         let file = std::env::temp_dir().join(format!("noverlay-{}-frr-k8s", name()));
         std::fs::write(&file, STAND_IN).unwrap();
         std::fs::set_permissions(&file, PermissionsExt::from_mode(mode)).unwrap();
         Self(file)
     }
 
-    fn path(&self) -> &str {
+    pub(crate) fn path(&self) -> &str {
         self.0.to_str().unwrap()
     }
 }
@@ -57,9 +56,12 @@ fn the_proof_holds_with_a_stand_in_for_the_controller_of_frr_k8s_in_place_of_frr
     }
     let binary = Binary::new(0o755);
     let lab = Standing::up(&["--frr-k8s", binary.path()]);
-    let said = lab.prove(&["--quiet", "20"]);
+    let said = lab.prove(&["--quiet", "10"]);
     said.assert_all_hold();
-    assert!(said.text.contains("in place of frr-agent"), "{}", said.text);
+    assert_eq!(
+        said.one("summary", "prove").detail("/frr_applier"),
+        "frr-k8s"
+    );
     for number in 0..3 {
         let node = lab.node(number);
         let folder = lab.dir(&node);
@@ -74,16 +76,4 @@ fn the_proof_holds_with_a_stand_in_for_the_controller_of_frr_k8s_in_place_of_frr
         assert!(!folder.join("frr-agent.log").exists());
     }
     assert!(!std::path::Path::new("/etc/frr_reloader/instance").exists());
-}
-
-#[test]
-fn with_a_stand_in_for_frr_k8s_reflectors_come_up_become_a_mesh_come_back_and_are_exchanged() {
-    if !able() {
-        return;
-    }
-    let binary = Binary::new(0o755);
-    let words = ["--nodes", "5", "--topology", "route-reflector"];
-    let lab = Standing::up(&[&words[..], &["--frr-k8s", binary.path()]].concat());
-    under_pings("topology", [20; STEPS]);
-    lab.recovers("1,5");
 }

@@ -1,6 +1,6 @@
 //! Calling `hack/lab` and reading what it prints.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read};
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -11,11 +11,32 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-/// Name of the lab of these tests; short, like the demonstration's. NOVERLAY_E2E_NAME
-/// keeps two runs on one machine apart.
+use crate::records::Record;
+
+/// The commands that are called with `--json`.
+const REPORTING: [&str; 9] = [
+    "up",
+    "status",
+    "prove",
+    "failover",
+    "check-access",
+    "check-imitation",
+    "check-simulator",
+    "transport",
+    "node",
+];
+
+/// Name of this process's lab: the prefix in NOVERLAY_E2E_NAME, then `x` and nextest's slot number.
+/// The separator keeps prefix `a`, slot 11 apart from prefix `a1`, slot 1. A lab's name has at most 8 characters.
 pub(crate) fn name() -> &'static str {
     static NAME: OnceLock<String> = OnceLock::new();
-    NAME.get_or_init(|| std::env::var("NOVERLAY_E2E_NAME").unwrap_or_else(|_| "e2e".to_owned()))
+    NAME.get_or_init(|| {
+        let prefix = std::env::var("NOVERLAY_E2E_NAME").unwrap_or_else(|_| "e2e".to_owned());
+        match std::env::var("NEXTEST_TEST_GLOBAL_SLOT") {
+            Ok(slot) => format!("{prefix}x{slot}"),
+            Err(_) => prefix,
+        }
+    })
 }
 
 /// Can these tests run here? Where they must (REQUIRE_TOOLS=1), not being able to is a
@@ -58,8 +79,10 @@ fn hack_lab() -> PathBuf {
 pub(crate) fn command(words: &[&str]) -> Command {
     static BUILT: OnceLock<()> = OnceLock::new();
     let mut command = Command::new(hack_lab());
+    let reports = words.first().is_some_and(|word| REPORTING.contains(word));
     command
         .args(["--name", name()])
+        .args(reports.then_some("--json"))
         .args(words)
         // Tests replace programs of the machine and look into containers; `images` has the lab without them.
         .env("NOVERLAY_IMAGES", "")
@@ -76,49 +99,52 @@ pub(crate) fn command(words: &[&str]) -> Command {
 /// What a call printed, and whether its status was 0.
 pub(crate) struct Said {
     pub(crate) good: bool,
+    /// The output for people.
     pub(crate) text: String,
+    /// The output for programs, if the command has any.
+    pub(crate) records: Vec<Record>,
 }
 
 /// Calls `hack/lab` and shows what it prints.
 pub(crate) fn call(words: &[&str]) -> Said {
-    let output = command(words).output().expect("hack/lab can be started");
-    let mut text = String::from_utf8_lossy(&output.stdout).into_owned();
-    text.push_str(&String::from_utf8_lossy(&output.stderr));
-    println!("$ hack/lab {}\n{text}", words.join(" "));
-    Said {
-        good: output.status.success(),
-        text,
-    }
+    println!("$ hack/lab {}", words.join(" "));
+    run(&mut command(words), |_| {})
 }
 
-impl Said {
-    /// Every line of the proof says ok.
-    pub(crate) fn assert_all_hold(&self) {
-        assert!(
-            self.good && !self.text.contains("FAIL"),
-            "a line failed:\n{}",
-            self.text
-        );
+/// Runs a prepared call of `hack/lab`, and passes each record to `on_record` as it arrives.
+pub(crate) fn run(command: &mut Command, mut on_record: impl FnMut(&Record)) -> Said {
+    let reports = command
+        .get_args()
+        .nth(2)
+        .is_some_and(|word| word == "--json");
+    let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().expect("hack/lab can be started");
+    let mut stderr = child.stderr.take().unwrap();
+    let errors = std::thread::spawn(move || {
+        let mut bytes = Vec::new();
+        stderr.read_to_end(&mut bytes).unwrap();
+        String::from_utf8_lossy(&bytes).into_owned()
+    });
+    let (mut text, mut records, mut bytes) = (String::new(), Vec::new(), Vec::new());
+    let mut stdout = BufReader::new(child.stdout.take().unwrap());
+    while stdout.read_until(b'\n', &mut bytes).unwrap() > 0 {
+        let line = String::from_utf8_lossy(&bytes);
+        match reports.then(|| Record::parse(&line)).flatten() {
+            Some(record) => {
+                on_record(&record);
+                records.push(record);
+            }
+            None => text.push_str(&line),
+        }
+        bytes.clear();
     }
-
-    /// This line failed, at this layer.
-    pub(crate) fn assert_fails(&self, line: u8, layer: &str) {
-        let seen = self.layer_of(line);
-        assert_eq!(
-            seen.as_deref(),
-            Some(layer),
-            "line {line} of\n{}",
-            self.text
-        );
-        assert!(!self.good, "a failed line, but status 0");
-    }
-
-    fn layer_of(&self, line: u8) -> Option<String> {
-        let head = format!("line {line}  FAIL");
-        let mut rest = self.text.lines().skip_while(|l| !l.starts_with(&head));
-        rest.next()?;
-        let layer = rest.find_map(|l| l.trim().strip_prefix("layer:"))?;
-        Some(layer.trim().to_owned())
+    let good = child.wait().unwrap().success();
+    text.push_str(&errors.join().unwrap());
+    println!("{text}");
+    Said {
+        good,
+        text,
+        records,
     }
 }
 
@@ -126,12 +152,23 @@ impl Said {
 pub(crate) struct Standing;
 
 impl Standing {
-    /// Brings a lab up that must be healthy.
+    /// Starts a lab that must be healthy. Its BFD interval is 2 s, so that a busy machine does not end its sessions.
     pub(crate) fn up(more: &[&str]) -> Self {
+        let has_own_bfd = ["--example", "--profile", "--bfd-interval"]
+            .iter()
+            .any(|option| more.contains(option));
+        let slow: &[&str] = if has_own_bfd {
+            &[]
+        } else {
+            &["--bfd-interval", "2000"]
+        };
+        Self::up_with_default_bfd(&[more, slow].concat())
+    }
+
+    /// Starts a lab that must be healthy, for tests of BFD or of failover times.
+    pub(crate) fn up_with_default_bfd(more: &[&str]) -> Self {
         let (lab, said) = Self::try_up(more);
-        // FRRNodeStates may come later than the first ping: the table is asked again.
-        let healthy = said.good || wait(Duration::from_secs(40), || call(&["status"]).good);
-        assert!(healthy, "the lab did not come up");
+        said.assert_all_hold();
         lab
     }
 
@@ -157,48 +194,36 @@ impl Standing {
     /// Proves line 7 and does something in its quiet time.
     pub(crate) fn disturb(&self, seconds: u64, job: impl FnOnce()) -> Said {
         let quiet = seconds.to_string();
-        self.meanwhile(
-            &["--only", "7", "--quiet", &quiet],
-            "a quiet time of",
-            || {
-                let start = Instant::now();
-                job();
-                let took = start.elapsed();
-                assert!(
-                    took < Duration::from_secs(seconds),
-                    "a quiet time of {seconds} s was over before this was done, after {took:?}"
-                );
-            },
-        )
+        self.meanwhile(&["--only", "7", "--quiet", &quiet], "quiet-time", || {
+            let start = Instant::now();
+            job();
+            let took = start.elapsed();
+            assert!(
+                took < Duration::from_secs(seconds),
+                "a quiet time of {seconds} s was over before this was done, after {took:?}"
+            );
+        })
     }
 
-    /// Proves some lines and does something as soon as it has said this; at once, where that is nothing.
+    /// Runs checks, and runs `job` at the progress mark with this name; immediately if the name is empty.
     pub(crate) fn meanwhile(&self, more: &[&str], mark: &str, job: impl FnOnce()) -> Said {
         let words = [&["prove"], more].concat();
-        println!("$ hack/lab {} ...", words.join(" "));
-        let mut command = command(&words);
-        let mut child = command.stdout(Stdio::piped()).spawn().expect("hack/lab");
-        let mut job = Some(job);
-        let mut text = String::new();
-        if mark.is_empty()
-            && let Some(job) = job.take()
-        {
-            job();
+        if mark.is_empty() {
+            return std::thread::scope(|scope| {
+                let proving = scope.spawn(|| call(&words));
+                job();
+                proving.join().unwrap()
+            });
         }
-        for line in BufReader::new(child.stdout.take().unwrap()).lines() {
-            let line = line.unwrap();
-            println!("{line}");
-            if line.contains(mark)
-                && let Some(job) = job.take()
-            {
+        println!("$ hack/lab {}", words.join(" "));
+        let mut job = Some(job);
+        let said = run(&mut command(&words), |record| {
+            if let Some(job) = job.take_if(|_| record.is_step(mark)) {
                 job();
             }
-            text.push_str(&line);
-            text.push('\n');
-        }
-        let good = child.wait().unwrap().success();
-        assert!(job.is_none(), "never said {mark:?}:\n{text}");
-        Said { good, text }
+        });
+        assert!(job.is_none(), "no step {mark:?}:\n{}", said.text);
+        said
     }
 
     /// Proves some lines until they hold.
@@ -226,6 +251,7 @@ impl Standing {
         Said {
             good: output.status.success(),
             text,
+            records: Vec::new(),
         }
     }
 

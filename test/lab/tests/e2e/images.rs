@@ -9,11 +9,12 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::harness::{Standing, able, built, call, command, wait};
+use crate::harness::{Standing, able, built, command, run};
+
+const UP: [&str; 4] = ["up", "--no-prove", "--bfd-interval", "2000"];
 
 /// Runs a program and gives what it prints.
 fn output(command: &mut Command) -> String {
@@ -190,14 +191,8 @@ fn the_daemons_run_in_their_images_which_are_made_the_same_twice() {
     for manifest in manifests {
         archive_is_folder(folder, manifest);
     }
-    let said = command(&["up", "--no-prove"])
-        .env("NOVERLAY_IMAGES", folder)
-        .output()
-        .unwrap();
-    println!("{}", String::from_utf8_lossy(&said.stdout));
-    println!("{}", String::from_utf8_lossy(&said.stderr));
     let lab = Standing;
-    assert!(wait(Duration::from_secs(40), || call(&["status"]).good));
+    run(command(&UP).env("NOVERLAY_IMAGES", folder), |_| {}).assert_all_hold();
     let node = lab.node(0);
     let all = [
         ("underlay", "cm-a"),
@@ -229,16 +224,9 @@ fn a_lab_runs_in_images_unless_it_is_told_otherwise_and_is_kept_by_a_second_up()
         return;
     }
     let lab = Standing;
-    let up = || {
-        command(&["up", "--no-prove"])
-            .env_remove("NOVERLAY_IMAGES")
-            .output()
-            .unwrap()
-    };
-    println!("{:?}", up());
-    assert!(wait(Duration::from_secs(40), || call(&["status"]).good));
-    let said = String::from_utf8_lossy(&up().stdout).into_owned();
-    assert!(said.contains("is kept"), "{said}");
+    let up = || run(command(&UP).env_remove("NOVERLAY_IMAGES"), |_| {});
+    up().assert_all_hold();
+    assert!(up().has_step("kept"));
     let root = root_of(&lab, &lab.node(0), "node-agent");
     assert!(root.join("usr/sbin/nft").exists() && !root.join("bin/sh").exists());
 }

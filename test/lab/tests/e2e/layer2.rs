@@ -17,9 +17,10 @@ fn pods_of_a_layer_2_network_reach_each_other_and_are_seen_outside_by_their_own_
     }
     let network = ["--network", "blue=layer2:10.160.0.0/16"];
     let lab = Standing::up(&[&["--nodes", "2"][..], &network].concat());
-    lab.prove(&["--only", "9"]).assert_all_hold();
+    lab.prove(&["--only", "network-isolation"])
+        .assert_all_hold();
     if makes_vrfs(&lab) {
-        println!("this kernel makes VRFs: that one is refused is not looked at");
+        println!("skipped: the VrfRefused condition, because this kernel supports VRFs");
     } else {
         the_missing_vrf_is_told(&lab);
     }

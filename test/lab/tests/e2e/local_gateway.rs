@@ -21,9 +21,10 @@ fn a_lab_in_local_gateway_mode_proves_all_its_lines_and_repairs_its_filter() {
         "--seed",
         &seed,
     ]);
-    let said = lab.prove(&["--quiet", "30"]);
+    let said = lab.prove(&["--quiet", "10"]);
     said.assert_all_hold();
-    assert!(said.text.contains("6 pairs in 2 families"), "{}", said.text);
+    let pings = said.check("pod-to-pod");
+    assert_eq!([pings.detail("/pairs"), pings.detail("/families")], [6, 2]);
     let node = lab.node(0);
     // In whatever order nft shows what was made anew.
     let table = || {

@@ -2,8 +2,9 @@
 //!
 //! In: `hack/lab`, root, and the tools of `hack/tools`. Out: the proof is green with
 //! drawn values, turns red at the right line and layer for each sabotage and for each
-//! daemon left out, and the lab leaves nothing behind. To be run with
-//! `--test-threads=1`: each test brings a lab up and takes it down.
+//! daemon left out, and the lab leaves nothing behind. Each test starts its own lab, named after its
+//! process: run them with cargo-nextest, or with `cargo test` and `--test-threads=1`.
+
 #![expect(
     clippy::print_stdout,
     clippy::unwrap_used,
@@ -12,6 +13,7 @@
     reason = "tests of a whole program: they tell what they do, and stop at the first surprise"
 )]
 
+mod adopt_failover;
 mod advertised;
 mod beside;
 mod beside_writers;
@@ -31,6 +33,7 @@ mod monitored;
 mod one_lab;
 mod overlay;
 mod policies;
+mod records;
 mod reference;
 mod repairs;
 mod routing;

@@ -125,16 +125,7 @@ fn ends(name: &str) {
     }
 }
 
-#[test]
-fn alerts_are_raised_by_their_faults_and_by_nothing_else() {
-    if !able() {
-        return;
-    }
-    let lab = Standing::up(&[]);
-    Watch::of(&lab).common_faults();
-}
-
-/// The same, and the faults that take long.
+/// Each fault raises its alerts and no others. One lab runs all faults, because the final assertions cover their union.
 #[test]
 fn every_alert_fires_and_every_metric_and_panel_has_data() {
     if !able() {

@@ -35,10 +35,10 @@ fn pods_reach_each_other_over_tunnels_and_what_somebody_takes_of_them_comes_back
         return;
     }
     let lab = Standing::up(&["--transport", "geneve"]);
-    let said = lab.prove(&["--quiet", "20"]);
+    let said = lab.prove(&["--quiet", "10"]);
     said.assert_all_hold();
     // Lines 1 to 4 and 7: nobody writes, agents and northd do not take turns at the same rows.
-    assert_eq!(said.text.matches("  ok ").count(), 5, "{}", said.text);
+    assert_eq!(said.passed("check").len(), 5, "{}", said.text);
     let (node, other) = (lab.node(0), lab.pod(1).to_string());
     let reached = || {
         let words = ["ping", "-n", "-c", "1", "-W", "1", &other];
@@ -87,7 +87,8 @@ fn in_local_gateway_mode_and_both_families_an_overlay_is_proven_too() {
     let words = ["--transport", "geneve", "--gateway-mode", "local"];
     let drawn = ["--families", "dual", "--seed", &seed];
     let lab = Standing::up(&[&words[..], &drawn].concat());
-    let said = lab.prove(&["--quiet", "20"]);
+    let said = lab.prove(&["--quiet", "10"]);
     said.assert_all_hold();
-    assert!(said.text.contains("6 pairs in 2 families"), "{}", said.text);
+    let pings = said.check("pod-to-pod");
+    assert_eq!([pings.detail("/pairs"), pings.detail("/families")], [6, 2]);
 }

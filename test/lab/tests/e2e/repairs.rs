@@ -6,7 +6,7 @@
 mod daemons;
 mod limit;
 mod proxy;
-mod rows;
+pub(crate) mod rows;
 mod withdrawals;
 
 use std::time::{Duration, Instant};
@@ -61,7 +61,7 @@ fn what_others_break_is_repaired_and_what_nobody_broke_stays() {
 }
 
 /// The host's rule, its route to pods and the management port's address are taken away.
-fn kernel_broken_by_hand(lab: &Standing) {
+pub(crate) fn kernel_broken_by_hand(lab: &Standing) {
     let test_node = TestNode::of(lab, 0);
     let device = "ovn-k8s-mp0";
     let shown = || {
@@ -97,7 +97,7 @@ fn kernel_broken_by_hand(lab: &Standing) {
         );
         println!("{what} was back after {:?}", start.elapsed());
         assert!(
-            test_node.logged(mark, &["changed the kernel"]),
+            test_node.logged(mark, &[r#""change":"#]),
             "{what}: not reported in the log"
         );
     }

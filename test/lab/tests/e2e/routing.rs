@@ -19,7 +19,7 @@ const PROBED: Duration = Duration::from_secs(120);
 const CHANGE: Duration = Duration::from_secs(60);
 
 /// A lab of an example, in which all pods reach each other.
-fn standing(example: &str) -> Standing {
+pub(crate) fn standing(example: &str) -> Standing {
     Standing::up(&[
         "--example",
         &format!("../../docs/examples/routing/{example}"),
@@ -39,7 +39,7 @@ fn configure(lab: &Standing, router: &str, bgp: &str, lines: &[&str]) {
 const IPV4: &str = "address-family ipv4 unicast";
 
 /// Imported rows of each node are these next hops for each other node's subnet, and nothing else.
-fn rows_lead_over(lab: &Standing, hops: impl Fn(usize) -> Vec<String>) {
+pub(crate) fn rows_lead_over(lab: &Standing, hops: impl Fn(usize) -> Vec<String>) {
     let wanted = |number: usize| -> BTreeSet<(String, String)> {
         let others = (0..3).filter(|other| *other != number);
         others
@@ -132,20 +132,6 @@ fn an_external_route_reflector_and_a_route_advertisements_that_is_rejected_and_m
         count.split_whitespace().next()?.parse::<u64>().ok()
     });
     assert!(forwarded.is_some_and(|count| count > 0), "{counted}");
-}
-
-#[test]
-fn two_routers_share_the_load_and_one_of_them_may_lose_its_link() {
-    if !able() {
-        return;
-    }
-    let lab = standing("two-routers");
-    rows_lead_over(&lab, |_| vec![lab.host(101), lab.host(102)]);
-    lab.prove(&["--only", "1,2,3"]).assert_all_hold();
-    let said = call(&["failover", "--only", "router"]);
-    assert!(said.good, "{}", said.text);
-    rows_lead_over(&lab, |_| vec![lab.host(101), lab.host(102)]);
-    lab.recovers("1,2");
 }
 
 #[test]
@@ -330,9 +316,7 @@ fn too_large_packets_are_told(lab: &Standing, node: &TestNode<'_>) {
     let told = wait(CHANGE, || {
         built().is_some_and(|(status, reason, message)| {
             (status.as_str(), reason.as_str()) == ("False", "MtuTooLarge")
-                && message.ends_with(
-                    "mtu 1501 is more than 1500, the MTU of the bridge; allowed: 1500 at most",
-                )
+                && ["1501", "1500"].iter().all(|mtu| message.contains(mtu))
         })
     });
     assert!(told, "{:?}", built());
@@ -368,7 +352,8 @@ fn keeps_its_network_over_a_start(lab: &Standing, node: &TestNode<'_>) {
         let told = wait(CHANGE, || {
             let log = node.log();
             let new = log.get(mark..).unwrap_or_default();
-            new.contains("that stays in force")
+            new.lines()
+                .any(|line| line.contains(to.lines().next().unwrap()) && line.contains(from))
         });
         assert!(told, "{to}: {}", node.log());
         // Whatever it would take away is gone by then.

@@ -12,21 +12,31 @@ use std::process::Stdio;
 
 use crate::harness::{Said, Standing, able, command, seed};
 
+/// The neighbouring seed has the other host prefix length.
+fn standing() -> Standing {
+    Standing::up(&["--seed", &(seed() ^ 1).to_string()])
+}
+
 #[test]
-fn each_line_of_the_proof_fails_at_the_layer_that_was_broken() {
+fn the_steady_state_check_detects_each_kind_of_write() {
     if !able() {
         return;
     }
-    // The neighbouring seed has the other host prefix length.
-    let lab = Standing::up(&["--seed", &(seed() ^ 1).to_string()]);
-    // Line 7.
+    let lab = standing();
     quiet::self_neighbor(&lab);
     quiet::object_written_by_somebody(&lab);
     quiet::written_below_the_api(&lab);
     quiet::reload_of_the_same(&lab);
     quiet::a_daemon_tells_of_a_panic(&lab);
     quiet::sessions_cleared(&lab);
-    // Lines 1 to 5.
+}
+
+#[test]
+fn the_traffic_and_route_checks_fail_at_the_broken_layer() {
+    if !able() {
+        return;
+    }
+    let lab = standing();
     exemption_set_emptied(&lab);
     flow_104_removed(&lab);
     route_deleted(&lab);
@@ -35,7 +45,16 @@ fn each_line_of_the_proof_fails_at_the_layer_that_was_broken() {
     host_rule_removed(&lab);
     large_packets_dropped(&lab);
     transit_switch_made(&lab);
-    // Lines 6 and 8.
+
+    lab.recovers("1,2,3,5");
+}
+
+#[test]
+fn the_join_and_withdrawal_checks_fail_at_the_broken_layer() {
+    if !able() {
+        return;
+    }
+    let lab = standing();
     life::node_gets_no_subnet(&lab);
     life::a_neighbor_is_not_taken_up(&lab);
     life::a_node_that_left_stays_a_neighbor(&lab);
@@ -48,7 +67,7 @@ fn each_line_of_the_proof_fails_at_the_layer_that_was_broken() {
 }
 
 /// Pods' packets to other pods are translated: receivers see the node.
-fn exemption_set_emptied(lab: &Standing) {
+pub(crate) fn exemption_set_emptied(lab: &Standing) {
     let node = lab.node(0);
     let cluster = lab.record("/values/networks/default/ranges/0/subnet");
     let row = format!("logical_ip=\"{cluster}\"");
@@ -147,7 +166,7 @@ fn replace_flows(node: &str, flows: &str) {
 }
 
 /// The kernel has the route, the gateway router has not; the agent repairs it later.
-fn route_deleted(lab: &Standing) {
+pub(crate) fn route_deleted(lab: &Standing) {
     let node = lab.node(0);
     lab.daemon("stop", &node, "node-agent");
     let router = format!("GR_{node}");
@@ -209,18 +228,15 @@ fn geneve_on_the_underlay(lab: &Standing) {
     let mut sender = lab.start(&lab.node(0), &["python3", "-c", &script]);
     let said = lab.prove(&["--only", "2"]);
     said.assert_fails(2, "packets");
-    assert!(
-        said.text.contains(&format!(" > {peer}.6081: ")),
-        "the packets are not shown:\n{}",
-        said.text
-    );
+    said.check("encapsulation")
+        .assert_names(&format!(" > {peer}.6081: "));
     sender.kill().unwrap();
     sender.wait().unwrap();
     lab.recovers("2");
 }
 
 /// A host's packets to pods leave with another source, or not at all.
-fn host_rule_removed(lab: &Standing) {
+pub(crate) fn host_rule_removed(lab: &Standing) {
     let node = lab.node(0);
     lab.daemon("freeze", &node, "node-agent");
     let rule = lab.exec(&node, &["ip", "rule", "show", "pref", "31"]);
@@ -240,7 +256,7 @@ fn host_rule_removed(lab: &Standing) {
 fn large_packets_dropped(lab: &Standing) {
     let said = dropped(lab, 0, "ip length > 1000", "1,4");
     said.assert_fails(4, "packets");
-    assert!(said.text.contains("line 1  ok"), "{}", said.text);
+    assert_eq!(said.passed("check"), ["pod-to-pod"]);
     lab.recovers("4");
 }
 

@@ -11,6 +11,9 @@ use serde_json::Value;
 
 use crate::harness::{Standing, name, wait};
 
+/// Keys of the warnings that the node-agent logs when it repairs imported routes, and rows of the topology.
+pub(crate) const REPAIR_KEYS: [&str; 2] = [r#""remove":"#, r#""delete":"#];
+
 /// Columns by table: all that the product writes, and none that OVN's daemons write.
 const TABLES: [(&str, &str); 8] = [
     ("Address_Set", "name,addresses,external_ids"),
@@ -199,7 +202,9 @@ impl<'a> TestNode<'a> {
 
     /// Does the node-agent say that somebody else wrote to its rows?
     pub(crate) fn accuses(&self) -> bool {
-        self.log().contains("somebody else")
+        let is_repair =
+            |line: &str| line.contains("WARN") && REPAIR_KEYS.iter().any(|key| line.contains(key));
+        self.log().lines().any(is_repair)
     }
 
     /// Does the log say this since the mark (looked at for half a second)?

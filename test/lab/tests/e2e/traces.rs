@@ -39,7 +39,7 @@ seen() {
     done
 }
 seen > "$OUT/before"
-"$@" up --no-prove >&2
+"$@" up --no-prove --bfd-interval 2000 >&2
 seen > "$OUT/meanwhile"
 for space in $(ip netns list | cut -d ' ' -f 1); do ip netns pids "$space"; done > "$OUT/pids"
 cat /run/noverlay-lab/*/supervisor.pid | cut -d ' ' -f 1 >> "$OUT/pids"

@@ -132,7 +132,7 @@ pub(super) fn has_pods(lab: &Lab, network: &Members, learned: bool) -> Result<()
 pub(super) fn has(lab: &Lab, destinations: &[String], learned: bool) -> Result<()> {
     let what = if learned { "lacks" } else { "still has" };
     wait(
-        &format!("the outside host {what} routes of BGP to {destinations:?}"),
+        &format!("the external host {what} BGP routes to {destinations:?}"),
         || {
             let show = tool("ip").words("route show table all proto bgp");
             let routes = show.inside(&lab.namespace(NAME)).run()?;

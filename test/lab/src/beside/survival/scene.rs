@@ -103,5 +103,5 @@ fn subnet(lab: &Lab, node: &str) -> Result<String> {
 fn find<'a>(rows: &'a [Row], what: &str, is_it: impl Fn(&&Row) -> bool) -> Result<&'a Row> {
     rows.iter()
         .find(is_it)
-        .with_context(|| format!("no row is {what}"))
+        .with_context(|| format!("cannot find {what}"))
 }

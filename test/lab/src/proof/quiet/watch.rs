@@ -63,7 +63,7 @@ impl Snapshot {
         })) {
             taken
                 .records
-                .insert(format!("{} of {}", name.1, name.0), found?);
+                .insert(format!("{}/{}", name.0, name.1), found?);
         }
         for node in &lab.nodes {
             let folder = lab.frr_dir(&node.name);
@@ -75,9 +75,7 @@ impl Snapshot {
             for daemon in DAEMONS {
                 let log = std::fs::read(folder.join(format!("{daemon}.log"))).unwrap_or_default();
                 let count = String::from_utf8_lossy(&log).matches(READ).count();
-                taken
-                    .read
-                    .insert(format!("{daemon} of {}", node.name), count);
+                taken.read.insert(format!("{}/{daemon}", node.name), count);
             }
         }
         Ok(taken)
@@ -86,30 +84,52 @@ impl Snapshot {
     /// What is in the later one and not in this.
     pub(super) fn changes(&self, after: &Self) -> Vec<Complaint> {
         let written = after.audited.iter().skip(self.audited.len());
-        let mut found: Vec<Complaint> = written.map(|w| (Layer::Object, w.clone())).collect();
+        let mut found: Vec<Complaint> = written
+            .map(|write| {
+                let user = write.split(": ").next().unwrap_or_default();
+                Complaint::new(Layer::Object, "api-write", user, write.clone())
+            })
+            .collect();
         for (database, records) in &after.records {
             let known = self.records.get(database).map_or(&[][..], Vec::as_slice);
             let new: Vec<&String> = records.iter().filter(|r| !known.contains(r)).collect();
             if let Some(first) = new.first() {
                 let text = format!("database {database}: {} records: {first}", new.len());
-                found.push((Layer::Ovn, text));
+                found.push(Complaint::new(Layer::Ovn, "database", database, text).times(new.len()));
             } else if known.len() > records.len() {
-                let text = format!("database {database} was rewritten as a whole");
-                found.push((Layer::Ovn, text));
+                let text = format!("database {database} was rewritten");
+                found.push(Complaint::new(
+                    Layer::Ovn,
+                    "database-rewritten",
+                    database,
+                    text,
+                ));
             }
         }
         for (node, file) in &after.files {
             if file.is_none() {
-                found.push((Layer::Frr, format!("{node} has no frr.conf")));
+                found.push(Complaint::new(
+                    Layer::Frr,
+                    "frr-conf-missing",
+                    node,
+                    format!("{node} has no frr.conf"),
+                ));
             } else if self.files.get(node) != Some(file) {
-                found.push((Layer::Frr, format!("frr.conf of {node} was written")));
+                found.push(Complaint::new(
+                    Layer::Frr,
+                    "frr-conf-written",
+                    node,
+                    format!("frr.conf on {node} was written"),
+                ));
             }
         }
         for (daemon, count) in &after.read {
             if self.read.get(daemon) != Some(count) {
-                found.push((
+                found.push(Complaint::new(
                     Layer::Frr,
-                    format!("{daemon} logs that it read a configuration"),
+                    "frr-reload",
+                    daemon,
+                    format!("{daemon} reloaded its configuration"),
                 ));
             }
         }
@@ -205,7 +225,7 @@ impl Listener {
 
     fn stop(mut self) -> Result<Option<Complaint>> {
         if let Some(status) = self.child.try_wait()? {
-            bail!("{}: whoever listened ended: {status}", self.what);
+            bail!("{}: the monitor exited: {status}", self.what);
         }
         let pid = Pid::from_raw(i32::try_from(self.child.id())?);
         kill(pid, Signal::SIGTERM)?;
@@ -223,7 +243,7 @@ impl Listener {
                 reported.len(),
                 first.trim()
             );
-            (self.layer, text)
+            Complaint::new(self.layer, "changes", &self.what, text).times(reported.len())
         }))
     }
 }
@@ -252,7 +272,7 @@ impl Watch {
             let events = tool("ip")
                 .words("monitor link address route rule")
                 .inside(&lab.namespace(name));
-            let what = format!("kernel of {name}");
+            let what = format!("{name}/kernel");
             listeners.push(Listener::start(Layer::Kernel, what, "", events)?);
             let folder = text(&lab.ovs_dir(name));
             let flows = tool("ovs-ofctl")
@@ -260,7 +280,7 @@ impl Watch {
                 .args([format!("unix:{folder}/br-ex.mgmt")])
                 .args(["watch:!initial"])
                 .env("OVS_RUNDIR", &folder);
-            let what = format!("flows of br-ex on {name}");
+            let what = format!("{name}/br-ex");
             listeners.push(Listener::start(Layer::Packets, what, " event=", flows)?);
         }
         // They have to be listening.
@@ -289,7 +309,12 @@ impl Watch {
                 let line = changed(&now, before).or_else(|| changed(before, &now));
                 let line = line.unwrap_or_else(|| "order of lines".to_owned());
                 let text = format!("configuration of FRR on {node} changed: `{}`", line.trim());
-                found.push((Layer::Frr, text));
+                found.push(Complaint::new(
+                    Layer::Frr,
+                    "frr-running-config",
+                    &node,
+                    text,
+                ));
             }
         }
         Ok(found)

@@ -308,7 +308,7 @@ fn edit_frr(lab: &Standing, n: u8) {
     let loads = || {
         std::fs::read_to_string(&log)
             .unwrap()
-            .matches("FRR loaded its configuration")
+            .matches(r#""seconds":"#)
             .count()
     };
     let before = loads();

@@ -50,7 +50,7 @@ pub(super) fn agent_starts_first(lab: &Standing) {
         "/readyz without the Northbound DB: {answer}"
     );
     assert!(
-        test_node.logged(mark, &["WARN", "not in step", "north"]),
+        test_node.logged(mark, &["WARN", r#""database":"north"#]),
         "not reported"
     );
     pods_ping(lab, PINGS);
@@ -123,8 +123,11 @@ pub(super) fn restart_writes_nothing(lab: &Standing) {
         );
     }
     let said = std::fs::read_to_string(log).unwrap();
-    for word in ["changed the kernel", "wrote the bridge's flows"] {
-        assert!(!said.contains(word), "the restarted agent {word}:\n{said}");
+    for word in [r#""change":"#, r#""flows":"#] {
+        assert!(
+            !said.contains(word),
+            "the restarted agent logs {word}:\n{said}"
+        );
     }
     assert_eq!(
         lab.writes_of("node-agent"),

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::{PINGS, REPAIR};
 use crate::harness::{Standing, wait};
-use crate::test_node::{Routes, TestNode, pods_ping};
+use crate::test_node::{REPAIR_KEYS, Routes, TestNode, http, pods_ping};
 
 /// How soon rows and kernel agree after an event.
 const AGREED: Duration = Duration::from_secs(1);
@@ -19,11 +19,10 @@ const BGP: Duration = Duration::from_secs(20);
 
 /// Each breakage is corrected, and the log says what somebody else did.
 #[expect(clippy::too_many_lines, reason = "one sequence of events")]
-pub(super) fn broken_by_hand(lab: &Standing) {
+pub(crate) fn broken_by_hand(lab: &Standing) {
     let test_node = TestNode::of(lab, 0);
     let before = test_node.rows().unwrap();
-    let routes = "somebody else changed imported routes";
-    let topology = "somebody else changed the topology's rows";
+    let [routes, topology] = REPAIR_KEYS;
 
     let (prefix, nexthop) = test_node.imported().first().unwrap().clone();
     let router = test_node.router();
@@ -221,6 +220,7 @@ pub(super) fn overrun(lab: &Standing) {
     let test_node = TestNode::of(lab, 0);
     let whole = test_node.imported();
     let monitor = Monitor::start(&test_node);
+    let overruns_before = overruns(&test_node);
     let mark = test_node.mark();
     lab.daemon("freeze", &test_node.node, "node-agent");
     let flood = lab.dir(&test_node.node).join("flood");
@@ -254,8 +254,7 @@ pub(super) fn overrun(lab: &Standing) {
     lab.daemon("thaw", &test_node.node, "node-agent");
     agreed(&test_node, "events lost", &with);
     assert!(
-        wait(IN_STEP, || test_node
-            .logged(mark, &["WARN", "events of the kernel were lost"])),
+        wait(IN_STEP, || overruns(&test_node) > overruns_before),
         "the flood was no overrun: {}",
         test_node.log().get(mark..).unwrap_or_default()
     );
@@ -329,7 +328,7 @@ pub(super) fn database_restarted(lab: &Standing) {
     );
     println!("in step, and right, after {:?}", start.elapsed());
     assert!(
-        test_node.logged(mark, &["in step", "north"]),
+        test_node.logged(mark, &[r#""database":"north"#]),
         "not reported"
     );
     announce(&test_nodes[1], true);
@@ -346,4 +345,13 @@ fn announce(test_node: &TestNode<'_>, yes: bool) {
     let word = if yes { "network" } else { "no network" };
     let statement = format!("{word} {}", test_node.lab.subnet(test_node.number));
     test_node.bgp(&["address-family ipv4 unicast", &statement]);
+}
+
+/// How many times the node-agent has lost kernel events.
+fn overruns(test_node: &TestNode<'_>) -> u64 {
+    let (_, metrics) = http(&test_node.node, 9101, "/metrics");
+    let count = metrics
+        .lines()
+        .find_map(|line| line.strip_prefix("noverlay_netlink_overruns_total "));
+    count.expect("the counter").parse().unwrap()
 }

@@ -157,7 +157,7 @@ fn of_routes_that_are_withdrawn_all_at_once_about_half_or_more_is_held_while_the
     assert!(back, "imported: {:?}", test_node.imported());
     // Long enough for what just came to be no part of a change any more.
     std::thread::sleep(Duration::from_secs(3));
-    let mark = test_node.mark();
+
     outside.shutdown();
     let gone = wait(SOON, || ours(&test_node.learned()) == 0);
     assert!(gone, "the kernel still has {:?}", test_node.learned());
@@ -169,10 +169,8 @@ fn of_routes_that_are_withdrawn_all_at_once_about_half_or_more_is_held_while_the
         test_node.imported()
     );
     println!("gone with their session after {:?}", start.elapsed());
-    assert!(
-        !test_node.logged(mark, &["too many routes would go at once"]),
-        "they were held"
-    );
+    let suppressions = metric(&test_node, "noverlay_mass_withdrawal_suppressions_total");
+    assert_eq!(suppressions, "1", "they were held");
     lossless(ping);
     lab.recovers("1");
     assert_eq!(test_node.imported().len(), 2, "one for each other node");

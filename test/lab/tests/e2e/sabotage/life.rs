@@ -37,7 +37,7 @@ pub(super) fn a_node_that_left_stays_a_neighbor(lab: &Standing) {
     let node = lab.node(0);
     let said = lab.meanwhile(
         &["--only", "6", "--patience", "30"],
-        "all 4 pods reach each other",
+        "pods-reachable",
         || lab.freeze_at_once(&node, "frr-agent"),
     );
     lab.daemon("thaw", &node, "frr-agent");
@@ -45,12 +45,9 @@ pub(super) fn a_node_that_left_stays_a_neighbor(lab: &Standing) {
     // It had the first index that was free.
     let left = lab.host(4);
     // A session that ends in its first seconds is not watched by BFD yet: then graceful restart keeps its routes, too.
-    let kept = [
-        format!("bgpd of {node} still has the neighbor {left}"),
-        format!("{node} still has a route to "),
-    ];
-    let named = kept.iter().any(|kept| said.text.contains(kept));
-    assert!(named, "none of {kept:?} in\n{}", said.text);
+    let check = said.check("node-join");
+    assert_eq!(check.cause.as_deref(), Some("not-removed"));
+    check.assert_names(&node);
     let folder = lab.dir(&node).join("frr").to_string_lossy().into_owned();
     let show = [
         "vtysh",
@@ -104,10 +101,9 @@ pub(super) fn a_pod_sends_nothing(lab: &Standing) {
     let gateway = lab.gateway(1);
     lab.exec(&pod, &["ip", "route", "add", "default", "via", &gateway]);
     said.assert_fails(8, "packets");
-    assert!(
-        said.text.contains("echo requests that leave the pod"),
-        "the control did not see it:\n{}",
-        said.text
+    assert_eq!(
+        said.check("withdrawal").cause.as_deref(),
+        Some("nothing-sent")
     );
     lab.recovers("1,8");
 }
@@ -118,12 +114,11 @@ pub(super) fn nothing_reaches_the_outside_host(lab: &Standing) {
     let what = format!("ip daddr {outside} icmp type echo-request");
     let said = dropped(lab, 1, &what, "8");
     said.assert_fails(8, "packets");
-    let control = format!("an echo request of the pod on {node} to {outside} on the underlay");
-    assert!(
-        said.text.contains(&control),
-        "no {control:?} in\n{}",
-        said.text
+    assert_eq!(
+        said.check("withdrawal").cause.as_deref(),
+        Some("control-unseen")
     );
+    said.check("withdrawal").assert_names(&node);
     lab.recovers("1,8");
 }
 
@@ -146,11 +141,9 @@ pub(super) fn a_withdrawn_route_comes_back_by_another_hand(lab: &Standing) {
     lab.exec(&node, &["ovn-nbctl", "lr-route-del", &router, &subnet]);
     lab.daemon("thaw", &node, "node-agent");
     said.assert_fails(8, "OVN");
-    let before = "every layer as it was before";
-    assert!(
-        said.text.contains(before),
-        "no {before:?} in\n{}",
-        said.text
+    assert_eq!(
+        said.check("withdrawal").cause.as_deref(),
+        Some("not-restored")
     );
     lab.recovers("1,5");
 }

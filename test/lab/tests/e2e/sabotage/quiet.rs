@@ -1,7 +1,7 @@
 //! Ways to break line 7: writes of somebody, at each layer, while all should be quiet.
 
 use super::bgp;
-use crate::harness::{Standing, call};
+use crate::harness::{Said, Standing, call};
 
 /// Seconds of quiet in which something is done: far more than a few commands take, also on a machine with other jobs.
 const QUIET: u64 = 20;
@@ -26,8 +26,9 @@ pub(super) fn self_neighbor(lab: &Standing) {
     }
     said.assert_fails(7, "FRR");
     // frr.conf has no such neighbor either, which is another complaint of the same layer.
-    let own = format!("bgpd of {node} has the neighbor {itself}, its own address");
-    assert!(said.text.contains(&own), "no {own:?} in\n{}", said.text);
+    let check = said.check("steady-state");
+    assert_eq!(check.cause.as_deref(), Some("own-neighbor"));
+    check.assert_names(&itself);
 }
 
 /// Not one of our accounts, and nothing that anybody of ours looks at.
@@ -38,11 +39,7 @@ pub(super) fn object_written_by_somebody(lab: &Standing) {
         assert!(said.good, "{}", said.text);
     });
     said.assert_fails(7, "object");
-    assert!(
-        said.text.contains("lab-admin: patch nodes"),
-        "{}",
-        said.text
-    );
+    assert_eq!(found(&said, "api-write", "lab-admin"), 1);
     call(&["kubectl", "annotate", "node", &node, "example.com/x-"]);
 }
 
@@ -135,20 +132,16 @@ pub(super) fn written_below_the_api(lab: &Standing) {
         lab.daemon("thaw", &node, agent);
     }
     said.assert_fails(7, "FRR");
-    for written in [
-        format!("FRR: configuration of FRR on {node} changed: `bgp log-neighbor-changes`"),
-        format!("kernel: kernel of {node}: 2 changes"),
-        format!("OVN: database ovnnb of {node}: 2 records"),
-        format!("OVN: database conf of {node}: "),
-        format!("OVN: database ovnsb of {node}: 1 records"),
-        format!("packets: flows of br-ex on {node}: 2 changes"),
+    for (kind, subject, count) in [
+        ("frr-running-config", node.clone(), 1),
+        ("changes", format!("{node}/kernel"), 2),
+        ("database", format!("{node}/ovnnb"), 2),
+        ("database", format!("{node}/ovnsb"), 1),
+        ("changes", format!("{node}/br-ex"), 2),
     ] {
-        assert!(
-            said.text.contains(&written),
-            "no {written:?} in\n{}",
-            said.text
-        );
+        assert_eq!(found(&said, kind, &subject), count, "{kind} {subject}");
     }
+    assert_ne!(found(&said, "database", &format!("{node}/conf")), 0);
 }
 
 /// Sessions that are ended, and up again when somebody looks.
@@ -170,8 +163,8 @@ pub(super) fn sessions_cleared(lab: &Standing) {
     }
     said.assert_fails(7, "FRR");
     for number in [1, 2] {
-        let young = format!("FRR: {node} with {}: Established for ", lab.address(number));
-        assert!(said.text.contains(&young), "no {young:?} in\n{}", said.text);
+        let session = format!("{node}/{}", lab.address(number));
+        assert_eq!(found(&said, "session", &session), 1, "{session}");
     }
     lab.recovers("1,5");
 }
@@ -192,16 +185,8 @@ pub(super) fn reload_of_the_same(lab: &Standing) {
         lab.exec(&node, &["touch", &file]);
     });
     said.assert_fails(7, "FRR");
-    for written in [
-        format!("frr.conf of {node} was written"),
-        format!("bgpd of {node} logs that it read a configuration"),
-    ] {
-        assert!(
-            said.text.contains(&written),
-            "no {written:?} in\n{}",
-            said.text
-        );
-    }
+    assert_eq!(found(&said, "frr-conf-written", &node), 1);
+    assert_eq!(found(&said, "frr-reload", &format!("{node}/bgpd")), 1);
 }
 
 /// Nothing else is wrong.
@@ -213,4 +198,16 @@ pub(super) fn a_daemon_tells_of_a_panic(lab: &Standing) {
     let said = lab.prove(&["--only", "7", "--quiet", "1"]);
     file().set_len(before).unwrap();
     said.assert_fails(7, "lab");
+}
+
+/// How many times the steady-state check saw this happen to this subject.
+fn found(said: &Said, kind: &str, subject: &str) -> u64 {
+    let findings = said
+        .check("steady-state")
+        .detail("/findings")
+        .as_array()
+        .unwrap()
+        .iter();
+    let matching = findings.filter(|found| found["kind"] == kind && found["subject"] == subject);
+    matching.filter_map(|found| found["count"].as_u64()).sum()
 }

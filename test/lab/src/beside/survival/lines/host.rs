@@ -14,7 +14,7 @@ pub(super) fn things(scene: &Scene) -> Vec<Line> {
     }
     for (what, table, stands) in [
         ("a route in table 7", "7", NEVER),
-        ("a route by the management port", "main", ALWAYS),
+        ("a route through the management port", "main", ALWAYS),
         ("a route in another table", "9", ALWAYS),
     ] {
         let route = format!(
@@ -62,7 +62,7 @@ fn filter() -> Vec<Line> {
     let set = "set inet ovn-kubernetes survival-set";
     vec![
         of(
-            "a chain of its own in the table",
+            "an extra chain in the table",
             [
                 &format!("add {chain}"),
                 "survival-chain",
@@ -71,7 +71,7 @@ fn filter() -> Vec<Line> {
             ALWAYS,
         ),
         of(
-            "a set of its own in the table",
+            "an extra set in the table",
             [
                 &format!("add {set} {{ type ipv4_addr; }}"),
                 "survival-set",
@@ -119,7 +119,7 @@ pub(super) fn missing() -> Vec<Line> {
     ];
     let line = |(what, put, stands_there, stands): (&str, &str, &str, Stands)| {
         thing(
-            &format!("its {what} taken away"),
+            &format!("the simulator's {what} deleted"),
             [put, &format!("! {stands_there}"), "true"],
             stands,
         )

@@ -59,7 +59,7 @@ pub(super) fn routes(scene: &Scene) -> Vec<Line> {
         ),
         (
             gateway,
-            "a route of BGP once more",
+            "a duplicate of a BGP route",
             to(&scene.bgp.0, &scene.bgp.1),
             ALWAYS,
         ),
@@ -71,7 +71,7 @@ pub(super) fn routes(scene: &Scene) -> Vec<Line> {
         ),
         (
             gateway,
-            "a route to the cluster's pods that discards",
+            "a discard route for the cluster subnet",
             to(&scene.cluster, "discard"),
             BY_SYNC,
         ),
@@ -81,10 +81,10 @@ pub(super) fn routes(scene: &Scene) -> Vec<Line> {
             to(own, join),
             BY_SYNC,
         ),
-        (CLUSTER, "a route elsewhere", to(elsewhere, join), ALWAYS),
+        (CLUSTER, "an unrelated route", to(elsewhere, join), ALWAYS),
         (
             CLUSTER,
-            "a route elsewhere by source",
+            "an unrelated source route",
             by_source(to(elsewhere, join)),
             ALWAYS,
         ),
@@ -96,7 +96,7 @@ pub(super) fn routes(scene: &Scene) -> Vec<Line> {
         ),
         (
             CLUSTER,
-            "a route by the source of its own one",
+            "a source route with the same prefix as the simulator's",
             by_source(to(&scene.source, &scene.router)),
             BY_SYNC,
         ),
@@ -113,12 +113,17 @@ pub(super) fn policies(scene: &Scene) -> Vec<Line> {
     let by_port = format!("inport == \"rtos-{}\" && {elsewhere}", scene.node);
     let all = [
         (
-            "a policy 1004 by the node's port",
+            "a policy 1004 matching the node's port",
             1004,
             by_port.as_str(),
             BY_SYNC,
         ),
-        ("a policy 1003 by the node's port", 1003, &by_port, ALWAYS),
+        (
+            "a policy 1003 matching the node's port",
+            1003,
+            &by_port,
+            ALWAYS,
+        ),
         ("a policy 1005", 1005, elsewhere, ALWAYS),
         ("a policy 102", 102, elsewhere, ALWAYS),
     ];
@@ -148,16 +153,16 @@ pub(super) fn translations(scene: &Scene) -> Vec<Line> {
         let columns = format!("type=snat external_ip=203.0.113.1 logical_ip={logical}");
         row((gateway, "nat", "nat"), (what, &columns), stands)
     };
-    let mut like_its_own = of("a translation of the cluster's pods", cluster, BY_START);
+    let mut like_its_own = of("an SNAT row for the cluster subnet", cluster, BY_START);
     // It was rewritten: nothing tells it from OVN-Kubernetes' own but its name.
     let find = format!("ovn-nbctl --bare --columns=_uuid find nat logical_ip=\\\"{cluster}\\\"");
     like_its_own.away = format!(
         "for r in $({find}); do test $r = {of_pods} || ovn-nbctl remove logical_router {gateway} nat $r; done"
     );
     vec![
-        of("a translation of something else", "203.0.113.8", ALWAYS),
+        of("an unrelated SNAT row", "203.0.113.8", ALWAYS),
         like_its_own,
-        of("a translation of the join address", join, BY_CHANCE),
+        of("an SNAT row for the join address", join, BY_CHANCE),
     ]
 }
 
@@ -192,7 +197,7 @@ pub(super) fn values(scene: &Scene) -> Vec<Line> {
     let route = |uuid: &str, column: &str| format!("logical_router_static_route {uuid} {column}");
     let keys = [
         (
-            "external_ids of its translation of pods",
+            "external_ids of the pod SNAT row",
             format!("nat {of_pods} external_ids"),
             BY_SYNC,
         ),
@@ -268,23 +273,23 @@ pub(super) fn values(scene: &Scene) -> Vec<Line> {
         .map(|(what, place, stands)| key(what, place, *stands));
     keys.chain([
         value(
-            "external_port_range of its translation of pods",
+            "external_port_range of the pod SNAT row",
             &port_range,
             "1024-2048",
         ),
         value(
-            "exempted_ext_ips of its translation of the join address",
+            "exempted_ext_ips of the join address's SNAT row",
             &exempted,
             node_ips,
         ),
         value(
-            "another next hop of its route by source",
+            "a different next hop in the source route",
             &route(by_source, "nexthop"),
             "198.18.0.1",
         ),
-        value("another next hop of its policy 1004", &hops, "198.18.0.1"),
+        value("a different next hop in policy 1004", &hops, "198.18.0.1"),
         thing(
-            "an address more in the set of nodes' addresses",
+            "an extra address in the set of node addresses",
             [&put, &there, "true"],
             BY_SYNC,
         ),
@@ -296,36 +301,24 @@ pub(super) fn values(scene: &Scene) -> Vec<Line> {
 pub(super) fn missing(scene: &Scene) -> Vec<Line> {
     let gateway = scene.gateway.as_str();
     let all = [
+        ("the pod SNAT row", gateway, "nat", &scene.of_pods, BY_SYNC),
         (
-            "its translation of pods",
-            gateway,
-            "nat",
-            &scene.of_pods,
-            BY_SYNC,
-        ),
-        (
-            "its route to the cluster's pods",
+            "the route to the cluster subnet",
             gateway,
             "static_routes",
             &scene.to_cluster,
             BY_SYNC,
         ),
         (
-            "its route by source",
+            "the source route",
             CLUSTER,
             "static_routes",
             &scene.by_source,
             BY_SYNC,
         ),
+        ("policy 1004", CLUSTER, "policies", &scene.policy, BY_SYNC),
         (
-            "its policy 1004",
-            CLUSTER,
-            "policies",
-            &scene.policy,
-            BY_SYNC,
-        ),
-        (
-            "its route to another node",
+            "the route to another node",
             CLUSTER,
             "static_routes",
             &scene.to_other,
@@ -335,11 +328,7 @@ pub(super) fn missing(scene: &Scene) -> Vec<Line> {
     let line = |(what, router, column, uuid, stands): (&str, &str, &str, &String, Stands)| {
         let put = format!("ovn-nbctl remove logical_router {router} {column} {uuid}");
         let there = format!("! ovn-nbctl get logical_router {router} {column} | grep -q {uuid}");
-        thing(
-            &format!("{what} taken away"),
-            [&put, &there, "true"],
-            stands,
-        )
+        thing(&format!("{what} deleted"), [&put, &there, "true"], stands)
     };
     all.into_iter().map(line).collect()
 }

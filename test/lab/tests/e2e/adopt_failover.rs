@@ -1,0 +1,81 @@
+//! Outages in adopt mode, judged against their limits.
+//!
+//! In: a lab with the OVN-Kubernetes simulator. Out: every event of `hack/lab failover --only adopt` passes, in shared gateway mode with
+//! IPv4 and in local gateway mode with IPv6. Not here: tests that judge only state (`beside`).
+
+use crate::beside_writers;
+use crate::failover::assert_untranslated;
+use crate::harness::{Standing, able, call};
+
+const SHARED_IPV4: &[&str] = &["--adopt"];
+const LOCAL_IPV6: &[&str] = &["--adopt", "--gateway-mode", "local", "--families", "ipv6"];
+
+/// Changes of transport, restarts, and state that is deleted by hand.
+const OWN: [&str; 13] = [
+    "rollback",
+    "migrate",
+    "rolling",
+    "agents-killed",
+    "agents-terminated",
+    "ovn-controllers-killed",
+    "bridge-address",
+    "agents-frozen",
+    "policy-deleted",
+    "acls-deleted",
+    "ip-rule-deleted",
+    "nftables-flushed",
+    "drain",
+];
+
+/// What OVN-Kubernetes does.
+const SIMULATED: [&str; 7] = [
+    "pod-churn",
+    "attachments-rewritten",
+    "flows-replaced",
+    "gateway-sync",
+    "simulator-killed",
+    "nat-recreated",
+    "two-writers",
+];
+
+/// Runs events in a new lab, then checks the network and that no writer touched the other's rows.
+fn events_pass(options: &[&str], events: &[&str]) {
+    if !able() {
+        return;
+    }
+    let lab = Standing::up_with_default_bfd(options);
+    let said = call(&["failover", "--only", "adopt", "--events", &events.join(",")]);
+    assert_untranslated(&said, events.len());
+    lab.prove(&["--only", "pod-to-pod,encapsulation,source-addresses,routes"])
+        .assert_all_hold();
+    beside_writers::nobody_writes_what_is_anothers(&lab);
+}
+
+#[test]
+fn rollback_restarts_and_repairs_are_hitless() {
+    events_pass(SHARED_IPV4, &OWN);
+}
+
+#[test]
+fn changes_by_ovn_kubernetes_are_hitless() {
+    events_pass(SHARED_IPV4, &SIMULATED);
+}
+
+#[test]
+fn rollback_restarts_and_repairs_are_hitless_with_local_gateways_and_ipv6() {
+    events_pass(LOCAL_IPV6, &OWN);
+}
+
+#[test]
+fn changes_by_ovn_kubernetes_are_hitless_with_local_gateways_and_ipv6() {
+    events_pass(LOCAL_IPV6, &SIMULATED);
+}
+
+#[test]
+fn the_tunnels_carry_pods_while_frr_or_a_node_is_away() {
+    if !able() {
+        return;
+    }
+    let _lab = Standing::up_with_default_bfd(SHARED_IPV4);
+    assert_untranslated(&call(&["failover", "--only", "adopt-outages"]), 4);
+}
