@@ -136,22 +136,7 @@ pub(crate) fn up(wanted: &Wanted, steps: Steps) -> Result<Lab> {
     }
     networks::create(&lab)?;
     services::create(&lab)?;
-    if let Some(folder) = &lab.ovn_kubernetes {
-        ovn_kubernetes::start(&lab, folder)?;
-        steps.say(
-            "daemons",
-            "created the Node objects and started OVN-Kubernetes",
-        );
-    } else {
-        daemons::start_all(&lab)?;
-        steps.say(
-            "daemons",
-            &format!(
-                "created the Node objects and started the noverlay daemons{}",
-                lab.applier_note()
-            ),
-        );
-    }
+    start_daemons(&lab, steps)?;
     attach(&lab, &lab.nodes, wanted.wait, steps)?;
     networks::attach(&lab, wanted.wait, steps)?;
     services::balance(&lab)?;
@@ -161,6 +146,27 @@ pub(crate) fn up(wanted: &Wanted, steps: Steps) -> Result<Lab> {
     lab.complete = true;
     lab.save()?;
     Ok(lab)
+}
+
+/// Starts whichever builds the network: OVN-Kubernetes or the noverlay daemons.
+fn start_daemons(lab: &Lab, steps: Steps) -> Result<()> {
+    if let Some(folder) = &lab.ovn_kubernetes {
+        ovn_kubernetes::start(lab, folder)?;
+        steps.say(
+            "daemons",
+            "created the Node objects and started OVN-Kubernetes",
+        );
+    } else {
+        daemons::start_all(lab)?;
+        steps.say(
+            "daemons",
+            &format!(
+                "created the Node objects and started the noverlay daemons{}",
+                lab.applier_note()
+            ),
+        );
+    }
+    Ok(())
 }
 
 fn check(wanted: &Wanted) -> Result<()> {
@@ -352,14 +358,10 @@ pub(crate) fn attach(lab: &Lab, nodes: &[Node], wait: Duration, steps: Steps) ->
         steps.say(
             "pods-reachable",
             &format!(
-                "all {} pods reach each other: {:.1} s after the command, {:.1} s after {} started",
-                pods.len(),
-                steps.elapsed(),
-                start.elapsed().as_secs_f64(),
-                match lab.ovn_kubernetes {
-                    Some(_) => "OVN-Kubernetes",
-                    None => "the noverlay daemons",
-                }
+                "all {} pods reach each other: {:.1} s after the command, {:.1} s after the daemons started",
+            pods.len(),
+            steps.elapsed(),
+            start.elapsed().as_secs_f64(),
             ),
         );
     } else {
