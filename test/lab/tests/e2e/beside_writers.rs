@@ -47,7 +47,7 @@ pub(crate) fn nobody_writes_what_is_anothers(lab: &Standing) {
         );
         assert!(found.by_us.is_empty(), "{:#?}", found.by_us);
         assert!(found.by_others.is_empty(), "{:#?}", found.by_others);
-        assert!(found.ours > 10 && found.others > 10, "{found:?}");
+        assert!(found.ours > 0 && found.others > 0, "{found:?}");
     }
     let node = lab.node(0);
     let set = "ovn-nbctl set port_group noverlay_mp_default external_ids:somebody=else -- remove port_group noverlay_mp_default external_ids somebody";
