@@ -12,7 +12,7 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from . import checkout, ledger, mirror, tiers
+from . import checkout, cleanup, ledger, mirror, tiers
 from .runner import WORKSPACE, Runner, run
 from .tiers import Group, Test, Tiers, UsageError
 
@@ -173,7 +173,11 @@ def main() -> int:
     ):
         reports.mkdir(exist_ok=True)
         runner = Runner(source, Path(scratch), reports, test_environment(build), started)
-        run_tiers(runner, config, stages, shards)
+        try:
+            run_tiers(runner, config, stages, shards)
+        finally:
+            if not arguments.quick:
+                cleanup.remove_leftovers(source, runner.environment)
     runner.step(f"done; output and duration of each test: {reports}")
     print(runner.tally.report())
     return 0 if runner.tally.is_success() else 1

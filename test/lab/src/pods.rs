@@ -9,7 +9,7 @@ use ipnet::IpNet;
 
 use crate::family::Family;
 use crate::netns;
-use crate::node::link::{batch, drop_ingress, no_ipv6, no_offload};
+use crate::node::link::{batch, drop_ingress, no_internal_port_offload, no_ipv6, no_offload};
 use crate::node::ovs::{nbctl, vsctl, wait_port};
 use crate::state::{Lab, Node, Pod, PodAddress};
 use crate::values::mac;
@@ -92,7 +92,12 @@ pub(crate) fn attach(lab: &Lab, node: &Node, subnets: &[IpNet]) -> Result<()> {
         namespace: lab.pod_namespace(&node.name),
         file: "pod.json".to_owned(),
     };
-    attach_at(lab, node, Seat::of(lab, subnets), &place).map(drop)
+    attach_at(lab, node, Seat::of(lab, subnets), &place)?;
+    // The node-agent creates this port, so it did not exist when the node was set up.
+    if !lab.outward.by_kernel() && wait_port(lab, &node.name, "ovn-k8s-mp0") {
+        no_internal_port_offload(lab, &node.name)?;
+    }
+    Ok(())
 }
 
 /// Attaches a pod of a node to a switch.

@@ -38,6 +38,7 @@ mod reference;
 mod repairs;
 mod routing;
 mod sabotage;
+mod smoke;
 mod test_node;
 mod traces;
 

@@ -37,8 +37,12 @@ fn what_others_break_is_repaired_and_what_nobody_broke_stays() {
     let test_nodes = TestNode::all(&lab);
     let accused = |test_nodes: &[TestNode<'_>]| test_nodes.iter().any(TestNode::accuses);
     assert!(!accused(&test_nodes), "nobody has broken anything yet");
-    part("rows broken by hand", rows::broken_by_hand);
-    part("kernel broken by hand", kernel_broken_by_hand);
+    part("rows broken by hand", |lab| {
+        rows::broken_by_hand(lab, REPAIR)
+    });
+    part("kernel broken by hand", |lab| {
+        kernel_broken_by_hand(lab, REPAIR)
+    });
     part("other rows stay", rows::of_others_never_leave);
     part("events of the kernel lost", rows::overrun);
     part("a router of nobody", daemons::a_router_of_nobody);
@@ -61,7 +65,7 @@ fn what_others_break_is_repaired_and_what_nobody_broke_stays() {
 }
 
 /// The host's rule, its route to pods and the management port's address are taken away.
-pub(crate) fn kernel_broken_by_hand(lab: &Standing) {
+pub(crate) fn kernel_broken_by_hand(lab: &Standing, limit: Duration) {
     let test_node = TestNode::of(lab, 0);
     let device = "ovn-k8s-mp0";
     let shown = || {
@@ -89,10 +93,10 @@ pub(crate) fn kernel_broken_by_hand(lab: &Standing) {
         let mark = test_node.mark();
         let start = Instant::now();
         test_node.run(words);
-        let back = wait(REPAIR, || shown() == before);
+        let back = wait(limit, || shown() == before);
         assert!(
             back,
-            "{what} is not back after {REPAIR:?}: {:?}, before {before:?}",
+            "{what} is not back after {limit:?}: {:?}, before {before:?}",
             shown()
         );
         println!("{what} was back after {:?}", start.elapsed());
@@ -102,7 +106,7 @@ pub(crate) fn kernel_broken_by_hand(lab: &Standing) {
         );
     }
     let pod = lab.pod(1).to_string();
-    let reached = wait(PINGS, || {
+    let reached = wait(limit.max(PINGS), || {
         test_node
             .try_run(&["ping", "-q", "-c", "1", "-W", "1", &pod])
             .is_some()

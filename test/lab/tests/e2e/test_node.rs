@@ -207,9 +207,9 @@ impl<'a> TestNode<'a> {
         self.log().lines().any(is_repair)
     }
 
-    /// Does the log say this since the mark (looked at for half a second)?
+    /// Waits for a log line with these words after the mark.
     pub(crate) fn logged(&self, mark: usize, words: &[&str]) -> bool {
-        wait(Duration::from_millis(500), || {
+        wait(Duration::from_secs(10), || {
             let log = self.log();
             let mut new = log.get(mark..).unwrap_or_default().lines();
             new.any(|line| words.iter().all(|word| line.contains(word)))

@@ -6,7 +6,7 @@
 use std::process::{Child, Stdio};
 use std::time::{Duration, Instant};
 
-use super::{PINGS, REPAIR};
+use super::PINGS;
 use crate::harness::{Standing, wait};
 use crate::test_node::{REPAIR_KEYS, Routes, TestNode, http, pods_ping};
 
@@ -19,7 +19,7 @@ const BGP: Duration = Duration::from_secs(20);
 
 /// Each breakage is corrected, and the log says what somebody else did.
 #[expect(clippy::too_many_lines, reason = "one sequence of events")]
-pub(crate) fn broken_by_hand(lab: &Standing) {
+pub(crate) fn broken_by_hand(lab: &Standing, limit: Duration) {
     let test_node = TestNode::of(lab, 0);
     let before = test_node.rows().unwrap();
     let [routes, topology] = REPAIR_KEYS;
@@ -51,7 +51,7 @@ pub(crate) fn broken_by_hand(lab: &Standing) {
     ];
     repaired(
         &test_node,
-        &before,
+        (&before, limit),
         "an imported route twice",
         &twin,
         routes,
@@ -70,7 +70,7 @@ pub(crate) fn broken_by_hand(lab: &Standing) {
     ];
     repaired(
         &test_node,
-        &before,
+        (&before, limit),
         "an imported route edited",
         &edit,
         routes,
@@ -84,7 +84,7 @@ pub(crate) fn broken_by_hand(lab: &Standing) {
     let clear = ["clear", "NAT", &nat, "exempted_ext_ips"];
     repaired(
         &test_node,
-        &before,
+        (&before, limit),
         "SNAT without exemption",
         &clear,
         topology,
@@ -93,7 +93,7 @@ pub(crate) fn broken_by_hand(lab: &Standing) {
     let delete = ["lr-del", &router];
     repaired(
         &test_node,
-        &before,
+        (&before, limit),
         "the gateway router deleted",
         &delete,
         topology,
@@ -107,14 +107,20 @@ fn id(test_node: &TestNode<'_>, table: &str, conditions: &[&str]) -> String {
     found
 }
 
-fn repaired(test_node: &TestNode<'_>, before: &str, what: &str, breakage: &[&str], reported: &str) {
+fn repaired(
+    test_node: &TestNode<'_>,
+    (before, limit): (&str, Duration),
+    what: &str,
+    breakage: &[&str],
+    reported: &str,
+) {
     let mark = test_node.mark();
     let start = Instant::now();
     test_node.nbctl(breakage);
-    let back = wait(REPAIR, || test_node.rows().as_deref() == Some(before));
+    let back = wait(limit, || test_node.rows().as_deref() == Some(before));
     assert!(
         back,
-        "{what}: not repaired after {REPAIR:?}:\n{}\nbefore:\n{before}",
+        "{what}: not repaired after {limit:?}:\n{}\nbefore:\n{before}",
         test_node.rows().unwrap_or_default()
     );
     println!("{what}: repaired after {:?}", start.elapsed());
@@ -122,7 +128,7 @@ fn repaired(test_node: &TestNode<'_>, before: &str, what: &str, breakage: &[&str
         test_node.logged(mark, &["WARN", reported]),
         "{what}: the log does not say {reported:?}"
     );
-    pods_ping(test_node.lab, PINGS);
+    pods_ping(test_node.lab, limit.max(PINGS));
 }
 
 /// `ovsdb-client monitor` of the static routes, with what it printed so far.

@@ -1,0 +1,69 @@
+//! The two labs of the gate: one for each mode, dual-stack, with the shared gateway.
+//!
+//! They judge state and order, never loss or speed. The shards repeat these scenarios with their limits.
+
+use std::time::Duration;
+
+use crate::harness::{Standing, able, call, seed};
+use crate::{beside, repairs, sabotage};
+
+/// Long enough for a busy machine.
+const DEADLINE: Duration = Duration::from_secs(30);
+
+/// Every check that applies to a lab without user-defined networks.
+const CHECKS: [&str; 8] = [
+    "pod-to-pod",
+    "encapsulation",
+    "source-addresses",
+    "bulk-tcp",
+    "routes",
+    "node-join",
+    "steady-state",
+    "withdrawal",
+];
+
+fn all_checks_pass(lab: &Standing) {
+    let checks = lab.prove(&["--quiet", "5"]);
+    checks.assert_all_hold();
+    assert_eq!(checks.passed("check"), CHECKS);
+    assert_eq!(checks.check("pod-to-pod").detail("/families"), 2);
+}
+
+#[test]
+fn build_mode_routes_pods_and_repairs_its_state() {
+    if !able() {
+        return;
+    }
+    let lab = Standing::up(&["--families", "dual", "--seed", &seed().to_string()]);
+    all_checks_pass(&lab);
+    repairs::rows::broken_by_hand(&lab, DEADLINE);
+    repairs::kernel_broken_by_hand(&lab, DEADLINE);
+    // Controls: the checks above can fail.
+    sabotage::exemption_set_emptied(&lab);
+    sabotage::route_deleted(&lab);
+    sabotage::host_rule_removed(&lab);
+}
+
+#[test]
+fn adopt_mode_migrates_rolls_back_and_uninstalls() {
+    if !able() {
+        return;
+    }
+    let lab = Standing::up(&["--adopt", "--families", "dual"]);
+    all_checks_pass(&lab);
+    let events = "rollback,agents-killed,policy-deleted,acls-deleted";
+    // The rollback is followed by a migration, which is a fifth event.
+    call(&[
+        "failover",
+        "--only",
+        "adopt",
+        "--state-only",
+        "--events",
+        events,
+    ])
+    .assert_events(5);
+    let access = call(&["check-access", "--only", "no-overlay"]);
+    access.assert_all_hold();
+    assert_eq!(access.passed("access"), ["no-overlay"; 4]);
+    beside::uninstalled(&lab);
+}
