@@ -26,7 +26,7 @@ features=noverlay/cluster-tests,lab/shared-build
 step "format"
 cargo fmt --all --check
 step "lints (clippy, warnings are errors)"
-CLIPPY_CONF_DIR="$PWD/hack" cargo clippy --quiet --locked --workspace --all-targets --features "$features" -- -D warnings
+CLIPPY_CONF_DIR="$PWD/hack" cargo clippy --quiet --keep-going --locked --workspace --all-targets --features "$features" -- -D warnings
 if [ -n "$doc" ]; then
   step "documentation (warnings are errors)"
   RUSTDOCFLAGS="-D warnings" cargo doc --quiet --locked --workspace --features "$features" --no-deps --document-private-items

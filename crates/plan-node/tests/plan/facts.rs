@@ -407,10 +407,8 @@ fn who_stands_keeps_its_id_its_chassis_and_the_end_of_its_tunnels_and_who_claims
         assert_eq!(remotes(&snapshot), stood, "{words}");
         let told = named(&snapshot, "TunnelClaimTaken");
         assert_eq!(told.len(), 1, "{told:?}");
-        assert!(
-            told[0].contains("Node/a0") && told[0].contains(words),
-            "{told:?}"
-        );
+        assert!(told[0].contains("Node/a0"), "{told:?}");
+        assert!(told[0].contains(words), "{told:?}");
         let south = plan_node::plan(&snapshot).south.unwrap();
         assert_eq!(south.len(), 2, "{words}");
         assert!(!south.contains_key("n1") && !south.contains_key("chassis-a0"));
