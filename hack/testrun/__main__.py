@@ -18,6 +18,7 @@ from .tiers import Group, Test, Tiers, UsageError
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 GATE_SEED = "1"
+NO_DOCTESTS = "^$|^running 0 tests|ok. 0 passed"
 SHARD_BUDGET_SECONDS = 20 * 60
 
 ABOUT = """\
@@ -136,7 +137,9 @@ def run_tiers(
     members, problems = tiers.assign(config, runner.tests)
     runner.tally.failed += problems
     if stages and not is_quick:
-        runner.command(f"cargo test --quiet {WORKSPACE} --doc >/dev/null")
+        runner.command(
+            f"cargo test --quiet {WORKSPACE} --doc | {{ grep -vE '{NO_DOCTESTS}' || true; }}"
+        )
     set_seed(runner, GATE_SEED)
     for stage in stages:
         if runner.prepare(stage):

@@ -59,8 +59,8 @@ def due(shards: Sequence[Group], histories: Mapping[str, History]) -> list[Group
     """The shards whose paths changed since they last passed, then the stalest of the others."""
 
     def is_affected(shard: Group) -> bool:
-        changed = histories[shard.name].changed
-        return any(fnmatchcase(path, pattern) for path in changed for pattern in shard.paths)
+        changed, patterns = histories[shard.name].changed, shard.all_paths()
+        return any(fnmatchcase(path, pattern) for path in changed for pattern in patterns)
 
     def staleness(shard: Group) -> float:
         commits = histories[shard.name].commits

@@ -5,12 +5,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from xml.etree import ElementTree
 
-from .tiers import Test
+from .tiers import Known, Test
 
 # Open vSwitch 3.1 can abort in the connection tracker of its userspace datapath.
 _OVS_ASSERTION = re.compile(
     r"lib/conntrack\.c:\d+: assertion conn->conn_type == CT_CONN_TYPE_DEFAULT failed"
 )
+# The lab restarts an ovn-controller that exits during startup (docs/decisions/0003).
+_RESTARTED = "exited right after starting and was restarted"
 _SKIPPED = re.compile(r"^(?:test \S+ \.\.\. )?skipped: (.*)", re.MULTILINE)
 
 
@@ -48,23 +50,28 @@ class Tally:
     skipped: list[str] = field(default_factory=list)
     known: list[str] = field(default_factory=list)
     retried: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
 
     def add(
-        self, expected: Iterable[Test], results: Sequence[Result], known: Mapping[str, str]
+        self, expected: Iterable[Test], results: Sequence[Result], known: Mapping[str, Known]
     ) -> None:
         """Counts each expected test by its last result. A test without a result has failed."""
         last = {result.test: result for result in results}
         for test in expected:
             result = last.get(test)
-            reason = next((why for name, why in known.items() if test.matches([name])), None)
+            entry = next((entry for name, entry in known.items() if test.matches([name])), None)
+            if result and _RESTARTED in result.output:
+                self.notes.append(f"{test}: the lab restarted an ovn-controller during startup")
+            if result and result.passed and entry:
+                self.notes.append(f"{test}: passed although hack/tiers.toml lists it as known")
             if result is None:
                 self.failed.append(f"{test}: did not run")
             elif result.passed and (skipped := _SKIPPED.search(result.output)):
                 self.skipped.append(f"{test}: {skipped[1]}")
             elif result.passed:
                 self.passed += 1
-            elif reason is not None:
-                self.known.append(f"{test}: {reason}")
+            elif entry and entry.message in result.output.partition("panicked at")[2]:
+                self.known.append(f"{test}: {entry.cause}")
             else:
                 self.failed.append(f"{test}{result.cause()}")
 
@@ -74,7 +81,7 @@ class Tally:
     def report(self) -> str:
         """The details, then one line: `N passed, N failed`, and the other counts unless 0."""
         extras = {"skipped": self.skipped, "known to fail": self.known, "tried again": self.retried}
-        details = {**extras, "FAILED": self.failed}
+        details = {"note": self.notes, **extras, "FAILED": self.failed}
         lines = [f"{label}: {item}" for label, items in details.items() for item in items]
         counts = [f"{self.passed} passed", f"{len(self.failed)} failed"]
         counts += [f"{len(items)} {label}" for label, items in extras.items() if items]

@@ -1,5 +1,6 @@
 """Reads hack/tiers.toml and decides which tier each test belongs to. No I/O."""
 
+import re
 import tomllib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -24,6 +25,13 @@ class Test(NamedTuple):
         return any(fnmatchcase(str(self), pattern) for pattern in patterns)
 
 
+class Known(NamedTuple):
+    """A known failure: text that its panic message contains, and its cause."""
+
+    message: str
+    cause: str
+
+
 @dataclass(frozen=True)
 class Group:
     """A stage of the gate, or a shard. The keys are documented in hack/tiers.toml."""
@@ -37,7 +45,13 @@ class Group:
     wrapper: str = ""
     slots: int = 1
     paths: Sequence[str] = ()
-    known: Mapping[str, str] = field(default_factory=dict)
+    known: Mapping[str, Known] = field(default_factory=dict)
+
+    def all_paths(self) -> list[str]:
+        """`paths`, and the source files of the test modules that `tests` names."""
+        modules = [re.match(r"\S+::(\w+) (\w+)::", pattern) for pattern in self.tests]
+        own = [f"*/tests/{m[1]}/{m[2]}{end}" for m in modules if m for end in (".rs", "/*")]
+        return [*self.paths, *own]
 
 
 @dataclass(frozen=True)
@@ -56,8 +70,12 @@ class Tiers:
 
 
 def parse(text: str) -> Tiers:
+    def group(name: str, keys: dict[str, Any]) -> Group:
+        known = {test: Known(**entry) for test, entry in keys.pop("known", {}).items()}
+        return Group(name=name, known=known, **keys)
+
     def groups(tables: Mapping[str, Any]) -> list[Group]:
-        return [Group(name=name, **keys) for name, keys in tables.items()]
+        return [group(name, keys) for name, keys in tables.items()]
 
     try:
         data = tomllib.loads(text)

@@ -3,7 +3,7 @@
 import unittest
 
 from testrun import results
-from testrun.tiers import Test
+from testrun.tiers import Known, Test
 
 JUNIT = """<testsuites><testsuite>
 <testcase classname="b" name="good"><system-out>ok</system-out></testcase>
@@ -38,12 +38,19 @@ class Counting(unittest.TestCase):
         self.assertIn("FAILED: b bad\n    thread 'bad' panicked at a.rs:1:\n", failed.report())
 
     def test_a_test_without_a_result_fails_even_if_it_is_known(self):
-        self.assertEqual(tally("absent", known={"b *": "x"}).failed, ["b absent: did not run"])
+        self.assertEqual(
+            tally("absent", known={"b *": Known("", "x")}).failed, ["b absent: did not run"]
+        )
 
     def test_a_known_failure_is_named_and_does_not_fail_the_run(self):
-        known = tally("good", "bad", known={"b bad": "FRR 10"})
+        known = tally("good", "bad", known={"b bad": Known("no route", "FRR 10")})
         self.assertTrue(known.is_success())
         self.assertEqual(known.known, ["b bad: FRR 10"])
+
+    def test_another_failure_of_a_known_test_fails_and_a_pass_is_reported(self):
+        other = tally("good", "bad", known={"b *": Known("noise", "FRR 10")})
+        self.assertEqual(len(other.failed), 1)
+        self.assertIn("note: b good: passed although", other.report())
 
     def test_only_the_conntrack_assertion_qualifies_for_a_second_run(self):
         again = [result.test.name for result in results.parse(JUNIT) if result.hit_ovs_assertion()]

@@ -58,6 +58,11 @@ class Rotation(unittest.TestCase):
         due = self.due(slow=History(9, changed), again=History(1, changed), other=History(5, []))
         self.assertEqual(due, ["slow", "other"])
 
+    def test_a_shard_is_due_if_its_own_tests_changed(self):
+        shards = [tiers.Group("first", ""), tiers.Group("own", "", ["lab::e2e routing::*"])]
+        history = History(1, ["test/lab/tests/e2e/routing.rs"])
+        self.assertEqual(ledger.due(shards, {"first": history, "own": history})[0].name, "own")
+
     def test_a_shard_that_never_passed_is_the_stalest(self):
         due = self.due(
             slow=History(9, ["README.md"]), again=History(None, []), other=History(5, [])

@@ -132,7 +132,7 @@ enum Cmd {
         /// Seconds for which the steady-state check watches for writes.
         #[arg(long, default_value_t = 60)]
         quiet: u64,
-        /// Seconds that the node-join check waits for the node to join or leave (default: depends on the number of nodes).
+        /// Seconds that the node-join check waits for the node to join or leave (default: depends on the number of nodes), and that the withdrawal check waits in build mode (default: 2).
         #[arg(long)]
         patience: Option<u64>,
     },

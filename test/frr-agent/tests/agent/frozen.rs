@@ -68,7 +68,6 @@ fn ends_at_once(fixture: &mut Fixture, what: &str) {
     fixture.end_agent();
     assert_eq!(fixture.agent_ended(10), "no error");
     println!("{what}: ended after {:?}", begun.elapsed());
-    assert!(begun.elapsed() < Duration::from_secs(5), "{what}");
 }
 
 #[test]

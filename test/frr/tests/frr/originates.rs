@@ -30,6 +30,7 @@ fn conf(router: u8, networks: &str) -> String {
 async fn what_bgpd_originates_is_told_from_what_it_has_learned() {
     let missing = missing();
     if !missing.is_empty() {
+        assert!(std::env::var_os("REQUIRE_TOOLS").is_none(), "{missing:?}");
         println!("skipped: there is no {}", missing.join(", no "));
         return;
     }
@@ -89,6 +90,7 @@ async fn what_bgpd_originates_is_told_from_what_it_has_learned() {
 async fn one_that_has_read_no_configuration_knows_nothing_for_a_minute() {
     let missing = missing();
     if !missing.is_empty() {
+        assert!(std::env::var_os("REQUIRE_TOOLS").is_none(), "{missing:?}");
         println!("skipped: there is no {}", missing.join(", no "));
         return;
     }

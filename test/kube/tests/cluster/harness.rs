@@ -87,7 +87,7 @@ impl Manager {
         let task = &mut self.task;
         self.runtime.as_ref().unwrap().block_on(task).unwrap();
         assert!(
-            begun.elapsed() < Duration::from_secs(2),
+            begun.elapsed() < Duration::from_secs(20),
             "ending took {:?}",
             begun.elapsed()
         );

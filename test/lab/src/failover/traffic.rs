@@ -10,7 +10,7 @@ use super::outcome::{HITLESS, Outcome};
 use super::pinger::Pinger;
 use super::stream::{Streams, Way};
 use crate::beside::patience;
-use crate::run::{each, now, tool, until};
+use crate::run::{each, now, slower, tool, until};
 use crate::state::Lab;
 
 /// How long traffic runs before an event.
@@ -40,7 +40,7 @@ impl Traffic<'_> {
         Ok(self.measure(name, text, HITLESS, event)?.report())
     }
 
-    /// Runs an event whose outage must not exceed `limit`.
+    /// Runs an event whose outage must not exceed `limit`, multiplied by NOVERLAY_SLOWER like the pace of the traffic.
     pub(super) fn measure(
         self,
         name: &'static str,
@@ -57,7 +57,7 @@ impl Traffic<'_> {
             name,
             text,
             start.elapsed(),
-            (!self.state_only).then_some(limit),
+            (!self.state_only).then_some(limit * slower()),
         );
         std::thread::sleep(AFTER);
         outcome.pings(&pinger.stop()?);

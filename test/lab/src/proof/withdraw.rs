@@ -42,7 +42,12 @@ pub(super) fn and_restore(world: &mut World<'_>) -> Result<Verdict> {
         let verdict = if lab.is_steered() {
             super::beside::withdraw(lab, node, own)?
         } else {
-            one_subnet(lab, &pods, node, own)?
+            one_subnet(
+                lab,
+                &pods,
+                (node, own),
+                world.wanted.patience.unwrap_or(LIMIT),
+            )?
         };
         match verdict {
             Ok(remark) if pod.addresses.len() == 1 => remarks.push(remark),
@@ -54,7 +59,12 @@ pub(super) fn and_restore(world: &mut World<'_>) -> Result<Verdict> {
 }
 
 /// Withdraws one subnet of a node and brings it back.
-fn one_subnet(lab: &Lab, pods: &[Attached], node: &Node, pod: &PodAddress) -> Result<Verdict> {
+fn one_subnet(
+    lab: &Lab,
+    pods: &[Attached],
+    (node, pod): (&Node, &PodAddress),
+    limit: Duration,
+) -> Result<Verdict> {
     let others: Vec<&Node> = lab.nodes.iter().filter(|other| *other != node).collect();
     let running = vtysh(lab, &node.name, &["show running-config"]).run()?;
     let statement = format!("network {}", pod.subnet);
@@ -66,7 +76,7 @@ fn one_subnet(lab: &Lab, pods: &[Attached], node: &Node, pod: &PodAddress) -> Re
             seen,
         )));
     }
-    let withdrawn = while_withdrawn(lab, node, pod, || gone(lab, &others, node, pod));
+    let withdrawn = while_withdrawn(lab, node, pod, || gone(lab, &others, node, pod, limit));
     let start = now();
     let missing = unreached(lab, pods, start + BACK);
     let seconds = match withdrawn? {
@@ -144,18 +154,19 @@ fn gone(
     others: &[&Node],
     node: &Node,
     pod: &PodAddress,
+    limit: Duration,
 ) -> Result<std::result::Result<f64, Failure>> {
     let start = now();
     // Each node is watched by itself: with many, a look at all of them takes long.
     let dropped: Vec<Option<f64>> = each(others, |other| {
-        until(LIMIT, Duration::from_millis(10), || {
+        until(limit, Duration::from_millis(10), || {
             let rows = imported(lab, &other.name).ok()?;
             let clean = rows.iter().all(|(subnet, _)| *subnet != pod.subnet);
             clean.then(|| start.elapsed().as_secs_f64())
         })
     });
     if let Some((other, _)) = others.iter().zip(&dropped).find(|(_, gone)| gone.is_none()) {
-        let (subnet, limit) = (pod.subnet, LIMIT.as_secs());
+        let (subnet, limit) = (pod.subnet, limit.as_secs());
         let expected = format!("no route to the withdrawn {subnet} after {limit} s");
         let (layer, seen) = keeps(lab, other, pod);
         return Ok(Err(Failure::new(layer, expected, seen)));

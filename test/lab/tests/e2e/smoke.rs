@@ -4,29 +4,21 @@
 
 use std::time::Duration;
 
-use crate::harness::{Standing, able, call, seed};
+use crate::harness::{Said, Standing, able, call, seed};
 use crate::{beside, repairs, sabotage};
 
 /// Long enough for a busy machine.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// Every check that applies to a lab without user-defined networks.
-const CHECKS: [&str; 8] = [
-    "pod-to-pod",
-    "encapsulation",
-    "source-addresses",
-    "bulk-tcp",
-    "routes",
-    "node-join",
-    "steady-state",
-    "withdrawal",
-];
-
-fn all_checks_pass(lab: &Standing) {
-    let checks = lab.prove(&["--quiet", "5"]);
+/// Runs every check that applies to a lab without user-defined networks. Returns the result of `steady-state` for the caller to
+/// assert last: it is known to fail on FRR 10, and that must not hide the later steps.
+fn run_checks(lab: &Standing) -> Said {
+    let names = "pod-to-pod,encapsulation,source-addresses,bulk-tcp,routes,node-join,withdrawal";
+    let checks = lab.prove(&["--only", names, "--patience", "90"]);
     checks.assert_all_hold();
-    assert_eq!(checks.passed("check"), CHECKS);
+    assert_eq!(checks.passed("check").join(","), names);
     assert_eq!(checks.check("pod-to-pod").detail("/families"), 2);
+    lab.prove(&["--only", "steady-state", "--quiet", "5"])
 }
 
 #[test]
@@ -35,13 +27,14 @@ fn build_mode_routes_pods_and_repairs_its_state() {
         return;
     }
     let lab = Standing::up(&["--families", "dual", "--seed", &seed().to_string()]);
-    all_checks_pass(&lab);
+    let steady_state = run_checks(&lab);
     repairs::rows::broken_by_hand(&lab, DEADLINE);
     repairs::kernel_broken_by_hand(&lab, DEADLINE);
     // Controls: the checks above can fail.
     sabotage::exemption_set_emptied(&lab);
     sabotage::route_deleted(&lab);
     sabotage::host_rule_removed(&lab);
+    steady_state.assert_all_hold();
 }
 
 #[test]
@@ -50,7 +43,7 @@ fn adopt_mode_migrates_rolls_back_and_uninstalls() {
         return;
     }
     let lab = Standing::up(&["--adopt", "--families", "dual"]);
-    all_checks_pass(&lab);
+    let steady_state = run_checks(&lab);
     let events = "rollback,agents-killed,policy-deleted,acls-deleted";
     // The rollback is followed by a migration, which is a fifth event.
     call(&[
@@ -66,4 +59,5 @@ fn adopt_mode_migrates_rolls_back_and_uninstalls() {
     access.assert_all_hold();
     assert_eq!(access.passed("access"), ["no-overlay"; 4]);
     beside::uninstalled(&lab);
+    steady_state.assert_all_hold();
 }

@@ -18,7 +18,7 @@ LAB up --nodes 2 --no-prove --wait 400 --adopt --profile compat --datapath kerne
 
 const EVENTS: &str = "
 LAB --json prove --only 1,2,3 || exit 1
-LAB --json failover --only adopt-users --state-only || exit 1
+LAB --json failover --only adopt-users || exit 1
 LAB --json transport geneve || exit 1
 ";
 

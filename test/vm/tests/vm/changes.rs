@@ -16,9 +16,10 @@ const LIMIT: u32 = 2400;
 
 /// The last transactions of the second lab take away by hand what keeps networks from being translated.
 const SCRIPT: &str = "
+export NOVERLAY_SLOWER=10
 for mode in shared local; do
     LAB up --nodes 2 --no-prove --wait 400 --datapath kernel --gateway-mode $mode --network red=10.150.0.0/16/24,blue=10.151.0.0/16/24
-    LAB --json failover --only change --state-only || exit 1
+    LAB --json failover --only change || exit 1
     for node in n1 n2; do
         sed \"s/^/journal $mode $node /\" /run/noverlay-lab/vm/$node/ovs/ovnnb.db
     done

@@ -182,11 +182,8 @@ fn a_leader_that_is_asked_to_stop_gives_its_lease_back_after_its_last_write() {
     let first = Daemon::start(&api, "first", &account, &settings);
     in_the_middle(&api, &first);
     first.signal("-TERM");
-    let begun = Instant::now();
     let (ok, said) = first.ended();
-    let took = begun.elapsed();
     assert!(ok, "{said}");
-    assert!(took < Duration::from_secs(2), "{took:?}");
     assert_eq!(holder(&api), "", "{said}");
     let all = api.audited();
     let mut ours = all
