@@ -134,7 +134,7 @@ rules:
 - apiGroups: [""]
   resources: [nodes]
   verbs: [list, watch, patch]
-# Transport and routing of the default network, as they are in force; networks of users.
+# The default network's applied transport and routing, and the user-defined networks.
 - apiGroups: [k8s.cni.cncf.io]
   resources: [network-attachment-definitions]
   verbs: [get, list, watch]
@@ -142,7 +142,7 @@ rules:
 - apiGroups: [k8s.ovn.org]
   resources: [routeadvertisements]
   verbs: [list, watch]
-# Beside OVN-Kubernetes: which networks of users are to be led past its tunnels.
+# Adopt mode: which user-defined networks are annotated for no-overlay.
 - apiGroups: [k8s.ovn.org]
   resources: [clusteruserdefinednetworks]
   verbs: [list, watch]
@@ -183,7 +183,7 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
-# Where networks of users reach it.
+# The Service through which user-defined networks reach it.
 - apiGroups: [""]
   resources: [services]
   resourceNames: [kubernetes]
@@ -203,7 +203,7 @@ subjects:
   name: node-agent
   namespace: noverlay-system
 ---
-# Where networks of users reach DNS.
+# The Service through which user-defined networks reach DNS.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

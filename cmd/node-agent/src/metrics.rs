@@ -66,7 +66,7 @@ impl ImportMetrics {
             )?,
             eligible: series.gauge(
                 "noverlay_eligible_destinations",
-                "Destinations that should be in the gateway router, including retained ones and those over the limit",
+                "Destinations that should be in OVN, including retained ones and those over the limit",
             )?,
             programmed: series.gauge(
                 "noverlay_programmed_routes",
@@ -236,7 +236,7 @@ impl NetworkMetrics {
             import: ImportMetrics::new(registry, network, transactions)?,
             routes_missing: series.gauge(
                 "noverlay_missing_node_subnets",
-                "Subnets of other nodes that have no route in the kernel or in the gateway router",
+                "Subnets of other nodes that have no route in the kernel or in OVN",
             )?,
             inputs_stale: series.gauge(
                 "noverlay_import_inputs_stale",

@@ -54,16 +54,16 @@ pub struct NetworkRoutes {
     pub expected: i32,
     /// Number of expected subnets that have a kernel route.
     pub in_kernel: i32,
-    /// Number of expected subnets that have a route in the OVN gateway router.
+    /// Number of expected subnets that are routed in OVN.
     pub in_ovn: i32,
-    /// Number of routes imported into the gateway router for destinations inside the network. Other destinations appear only in
+    /// Number of routes imported into OVN for destinations inside the network. Other destinations appear only in
     /// metrics.
     pub imported: i32,
     /// Number of destinations inside the network that are retained after the kernel lost them, because FRR is down or restarting
     /// or after a mass withdrawal.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub retained: i32,
-    /// Hash of the other nodes' subnets and their routes in the kernel and the gateway router.
+    /// Hash of the other nodes' subnets and their routes in the kernel and in OVN.
     pub digest: String,
     /// The first ten subnets that lack a route: the node, the subnet, and where the route is missing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

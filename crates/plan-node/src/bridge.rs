@@ -220,7 +220,7 @@ fn uplink(bridge: &str, ports: &[PortFact]) -> Result<u32, NoUplink> {
         several => {
             let names: Vec<&str> = several.iter().map(|p| p.name.as_str()).collect();
             let why = format!(
-                "bridge {bridge} has several ports to the outside ({}); exactly one is allowed: flows that serve one of them stay as they are, without any the bridge forwards for the host alone",
+                "bridge {bridge} has several uplink ports ({}); keep exactly one. Existing uplink flows are kept; without them, only host traffic is forwarded",
                 names.join(", ")
             );
             let ports = several.iter().filter_map(|p| p.ofport).collect();

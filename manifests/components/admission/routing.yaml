@@ -1,6 +1,6 @@
 # Who announces pods of networks to the routers outside, and who writes FRR's own language, decides on the routing of all nodes.
 # (To take such an object away needs `delete` and no more: what owns it is waited for by Kubernetes' own controllers.)
-# Both take a verb of their own beside create and update: `advertise` on routeadvertisements, `raw` on frrconfigurations.
+# Each needs a custom verb in addition to create and update: `advertise` on routeadvertisements, `raw` on frrconfigurations.
 # Whoever has all verbs has these, too.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

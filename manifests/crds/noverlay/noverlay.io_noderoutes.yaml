@@ -94,9 +94,7 @@ spec:
                       - type
                       x-kubernetes-list-type: map
                     digest:
-                      description: >-
-                        Hash of the other nodes' subnets and their routes in the kernel and the gateway
-                        router.
+                      description: Hash of the other nodes' subnets and their routes in the kernel and in OVN.
                       type: string
                     expected:
                       description: Number of subnets of other nodes that must be reachable.
@@ -104,7 +102,7 @@ spec:
                       type: integer
                     imported:
                       description: |-
-                        Number of routes imported into the gateway router for destinations inside the network. Other destinations appear only in
+                        Number of routes imported into OVN for destinations inside the network. Other destinations appear only in
                         metrics.
                       format: int32
                       type: integer
@@ -113,7 +111,7 @@ spec:
                       format: int32
                       type: integer
                     inOvn:
-                      description: Number of expected subnets that have a route in the OVN gateway router.
+                      description: Number of expected subnets that are routed in OVN.
                       format: int32
                       type: integer
                     missing:

@@ -36,7 +36,7 @@ metadata:
     kubernetes.io/service-account.name: noverlay-metrics
 type: kubernetes.io/service-account-token
 ---
-# The daemons ask who somebody is and what he may.
+# The daemons authenticate and authorize each scrape.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

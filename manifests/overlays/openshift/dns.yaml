@@ -1,4 +1,4 @@
-# Where networks of users reach DNS: in another namespace than kube-system.
+# OpenShift's DNS Service, which user-defined networks use, is not in kube-system.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

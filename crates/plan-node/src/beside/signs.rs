@@ -75,7 +75,7 @@ pub fn forbids(view: NetworkView<'_>, found: &Found, others: bool) -> Option<Pro
             format!("{gateway} has a route to the node's subnet instead of the entire network")
         };
         let text = format!(
-            "OVN-Kubernetes runs the network in no-overlay mode itself: {by}; disable no-overlay mode in either OVN-Kubernetes or noverlay"
+            "OVN-Kubernetes runs the network in no-overlay mode itself: {by}; noverlay cannot take over this network, see docs/migration.md"
         );
         return problem(OVN_KUBERNETES_ROUTES, text);
     }
@@ -84,7 +84,7 @@ pub fn forbids(view: NetworkView<'_>, found: &Found, others: bool) -> Option<Pro
         return problem(OVN_KUBERNETES_ROUTES, text.to_owned());
     }
     if others && !found.tunnels {
-        let text = "the cluster router has no Geneve route to another node (external_ids:ic-node): either no other node is up, or OVN-Kubernetes runs the network in no-overlay mode itself; in that case, disable no-overlay mode in OVN-Kubernetes or noverlay";
+        let text = "the cluster router has no Geneve route to another node (external_ids:ic-node): either no other node is up, or OVN-Kubernetes runs the network in no-overlay mode itself; in that case, noverlay cannot take over this network, see docs/migration.md";
         return problem(NO_ROUTES_OVER_TUNNELS, text.to_owned());
     }
     of_the_host(view, found)
