@@ -79,6 +79,8 @@ def parse(text: str) -> Tiers:
 
     try:
         data = tomllib.loads(text)
+        if twice := data["gate"].keys() & data["shard"].keys():
+            raise UsageError(f"hack/tiers.toml: a stage and a shard are both named {min(twice)!r}")
         return Tiers(groups(data["gate"]), groups(data["shard"]))
     except (tomllib.TOMLDecodeError, KeyError, TypeError) as error:
         raise UsageError(f"hack/tiers.toml: {error}") from error

@@ -45,6 +45,8 @@ class Assignment(unittest.TestCase):
             tiers.parse(CONFIG).shard("slw")
         with self.assertRaisesRegex(UsageError, "tiers.toml.*'test'"):
             tiers.parse(CONFIG + "test = []")
+        with self.assertRaisesRegex(UsageError, "both named 'unit'"):
+            tiers.parse(CONFIG + "[shard.unit]")
         with self.assertRaisesRegex(UsageError, "shards.tsv:2.*'<<<<<<< HEAD'"):
             ledger.parse("slow abc 1\n<<<<<<< HEAD\n")
 

@@ -251,10 +251,12 @@ impl ApiServer {
     fn wait_ready(&self) {
         let until = Instant::now() + Duration::from_secs(60);
         while Instant::now() < until {
-            if self.try_kubectl(&["get", "--raw", "/readyz"]).is_ok() {
+            let asked = Instant::now();
+            let listens = std::net::TcpStream::connect(("127.0.0.1", self.port)).is_ok();
+            if listens && self.try_kubectl(&["get", "--raw", "/readyz"]).is_ok() {
                 return;
             }
-            std::thread::sleep(Duration::from_millis(200));
+            pause_after(asked);
         }
         let log = std::fs::read_to_string(self.path("kube-apiserver.log")).unwrap_or_default();
         let tail: Vec<&str> = log.lines().rev().take(20).collect();
@@ -454,6 +456,7 @@ pub fn until<T>(what: &str, seconds: u64, mut ask: impl FnMut() -> Result<T, Str
     let seconds = seconds * PATIENCE;
     let end = Instant::now() + Duration::from_secs(seconds);
     loop {
+        let asked = Instant::now();
         match ask() {
             Ok(value) => return value,
             Err(seen) => assert!(
@@ -461,6 +464,13 @@ pub fn until<T>(what: &str, seconds: u64, mut ask: impl FnMut() -> Result<T, Str
                 "after {seconds} s not yet: {what}; seen: {seen}"
             ),
         }
-        std::thread::sleep(Duration::from_millis(100));
+        pause_after(asked);
     }
+}
+
+/// Sleeps between two polls. Many polls start kubectl or vtysh, and without a longer pause after those, the waiting tests
+/// would use most of the CPU.
+fn pause_after(asked: Instant) {
+    let pause = asked.elapsed() * 4;
+    std::thread::sleep(pause.clamp(Duration::from_millis(100), Duration::from_secs(1)));
 }
