@@ -423,6 +423,8 @@ fn giving_way_is_said_everywhere(node: &str) {
         status.text
     );
     let (_, _, message) = cluster::of_network(node, "default", "Built").expect("the condition");
+    // The end of the message follows the rollback's progress, and the event is not repeated for that.
+    let cause = message.split(';').next().unwrap();
     let is_told = || {
         let events = call(&[
             "kubectl",
@@ -432,7 +434,7 @@ fn giving_way_is_said_everywhere(node: &str) {
             "-o",
             "jsonpath={.items[*].message}",
         ]);
-        events.text.contains(&message)
+        events.text.contains(cause)
     };
     assert!(wait(Duration::from_secs(20), is_told), "no event");
 }
