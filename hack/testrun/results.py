@@ -25,6 +25,10 @@ class Result:
     def hit_ovs_assertion(self) -> bool:
         return not self.passed and _OVS_ASSERTION.search(self.output) is not None
 
+    def failure_text(self) -> str:
+        """The output from the first panic on, or all of it after a timeout."""
+        return self.output.partition("panicked at")[2] or self.output
+
     def cause(self) -> str:
         """The first panic with the lines after it, or else the end of the output."""
         lines = self.output.splitlines()
@@ -70,7 +74,7 @@ class Tally:
                 self.skipped.append(f"{test}: {skipped[1]}")
             elif result.passed:
                 self.passed += 1
-            elif entry and entry.message in result.output.partition("panicked at")[2]:
+            elif entry and entry.message in result.failure_text():
                 self.known.append(f"{test}: {entry.cause}")
             else:
                 self.failed.append(f"{test}{result.cause()}")

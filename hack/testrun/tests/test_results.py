@@ -52,6 +52,10 @@ class Counting(unittest.TestCase):
         self.assertEqual(len(other.failed), 1)
         self.assertIn("note: b good: passed although", other.report())
 
+    def test_a_known_failure_without_a_panic_is_matched_in_the_whole_output(self):
+        known = tally("aborted", known={"b aborted": Known("conntrack.c", "x")})
+        self.assertEqual((known.failed, len(known.known)), ([], 1))
+
     def test_only_the_conntrack_assertion_qualifies_for_a_second_run(self):
         again = [result.test.name for result in results.parse(JUNIT) if result.hit_ovs_assertion()]
         self.assertEqual(again, ["aborted"])
