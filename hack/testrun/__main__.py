@@ -65,7 +65,7 @@ def shard_histories(config: Tiers) -> dict[str, ledger.History]:
 def print_shards(config: Tiers) -> None:
     entries, histories = ledger.read(CHECKOUT), shard_histories(config)
     due = ledger.due(config.shards, histories)
-    row = "{:<20}{:<12}{:>8}{:>9}  {:<5}{}".format
+    row = "{:<24}{:<12}{:>8}{:>9}  {:<5}{}".format
     print(row("SHARD", "LAST PASS", "COMMITS", "MINUTES", "DUE", "CONTENT"))
     for shard in config.shards:
         entry, commits = entries.get(shard.name), histories[shard.name].commits
