@@ -1,7 +1,7 @@
 //! Beside OVN-Kubernetes: what it costs when agents stand still for long, when FRR goes without a drain, and when a node is cut off.
 //!
-//! In: a lab of three nodes past the tunnels. Out: for each event what `change` tells. Where the routes themselves go, the outage may last
-//! as long as BFD needs to detect it; no connection may break and no flow be translated, and the tunnels have to carry all pods while FRR is away.
+//! In: a three-node lab in adopt mode. Out: the result of each event. If routes are withdrawn, the outage may last until BFD
+//! detects the fault. No connection may break, no flow may be SNATed, and Geneve must carry all pod traffic while FRR is down.
 
 use std::time::Duration;
 

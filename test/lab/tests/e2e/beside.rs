@@ -1,7 +1,7 @@
 //! Our daemons beside an imitation of OVN-Kubernetes.
 //!
-//! In: both gateway modes, both families. Out: pods past the tunnels with every line of the proof that holds there, and nothing of ours when the network goes back. Not here: real
-//! OVN-Kubernetes.
+//! In: both gateway modes, both families. Out: every applicable check passes in no-overlay mode, and a rollback leaves no
+//! noverlay-managed state. Not here: real OVN-Kubernetes.
 
 use std::process::Child;
 use std::time::Duration;
