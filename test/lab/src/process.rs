@@ -209,6 +209,38 @@ pub(crate) fn send(record: &Record, signal: Signal) -> Result<()> {
     })
 }
 
+/// Stops a daemon with SIGSTOP at a moment when it has no running child.
+///
+/// SIGSTOP does not reach children. A reload that frr-agent has already started would continue, and undo what the caller changes.
+pub(crate) fn freeze_when_idle(record: &Record) -> Result<()> {
+    let (limit, pause) = (Duration::from_secs(60), Duration::from_millis(20));
+    let frozen = until(limit, pause, || {
+        if let Err(error) = send(record, Signal::SIGSTOP) {
+            return Some(Err(error));
+        }
+        let stopped = until(limit, pause, || (!record.at_work()).then_some(()));
+        if stopped.is_some() && !has_running_child(record.pid) {
+            return Some(Ok(()));
+        }
+        send(record, Signal::SIGCONT).err().map(Err)
+    });
+    let Start { name, node, .. } = &record.start;
+    frozen
+        .with_context(|| format!("{name} on {node} still runs a child process after {limit:?}"))?
+}
+
+fn has_running_child(parent: i32) -> bool {
+    let parent_of = |pid: i32| -> Option<i32> {
+        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+        let fields = stat.rsplit_once(')')?.1;
+        fields.split_whitespace().nth(1)?.parse().ok()
+    };
+    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    entries
+        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+        .any(|pid| parent_of(pid) == Some(parent) && born(pid).is_some())
+}
+
 impl Record {
     /// Is this very process still running (and not merely unburied)?
     pub(crate) fn alive(&self) -> bool {

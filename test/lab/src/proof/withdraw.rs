@@ -125,7 +125,7 @@ pub(super) fn while_withdrawn<T>(
 ) -> Result<T> {
     let applier = process::record(lab, &node.name, lab.applier()).ok();
     if let Some(record) = &applier {
-        process::send(record, Signal::SIGSTOP)?;
+        process::freeze_when_idle(record)?;
     }
     let (family, statement) = (pod.family(), format!("network {}", pod.subnet));
     let done = announce(lab, node, family, &format!("no {statement}")).and_then(|()| job());
