@@ -13,8 +13,11 @@ use kube::client::Body;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use tokio::time::Instant;
 
-use crate::gate;
+use self::proxy::Proxy;
 use crate::leadership::Leadership;
+
+mod connector;
+mod proxy;
 
 /// Deadline of an ordinary call; a watch protects itself.
 pub const CALL_DEADLINE: Duration = Duration::from_secs(10);
@@ -38,6 +41,16 @@ pub enum ClientError {
     /// The client cannot be built.
     #[error("cannot build the API client")]
     Build(#[source] kube::Error),
+    /// The proxy setting cannot be used.
+    #[error(
+        "cannot use the proxy in {origin}: expected http://HOST:PORT or socks5://HOST:PORT, found {found}"
+    )]
+    Proxy {
+        /// The environment variable or kubeconfig field.
+        origin: &'static str,
+        /// Its value, without credentials.
+        found: String,
+    },
 }
 
 /// How often a kubeconfig is looked at for changes, when calls are made.
@@ -85,9 +98,13 @@ fn built(mut config: kube::Config, gate: Option<&Leadership>) -> Result<kube::Cl
     config.read_timeout = Some(Duration::from_secs(75));
     // Whoever calls tries again by a clock of its own, and asks first whether it still may.
     config.default_retry = false;
-    let client = match gate {
-        None => kube::Client::try_from(config),
-        Some(leadership) => gate::client(&config, leadership.clone()),
+    let configured = config.proxy_url.take();
+    let proxy = Proxy::select(&config.cluster_url, configured.as_ref(), |name| {
+        std::env::var(name).ok()
+    })?;
+    let client = match (gate, proxy) {
+        (None, None) => kube::Client::try_from(config),
+        (gate, proxy) => connector::client(&config, gate.cloned(), proxy),
     };
     client.map_err(ClientError::Build)
 }

@@ -1,5 +1,5 @@
-//! A client whose connections fall silent when this replica leads no longer.
-//! In: the client's configuration, [`Leadership`]. Out: a client. Invariant: leadership is asked at each write to a socket: what
+//! Connections that fall silent when this replica leads no longer.
+//! In: a connection, [`Leadership`]. Out: a connection. Invariant: leadership is asked at each write to a socket: what
 //! was handed over before, and waited while the process was frozen, never leaves.
 //! Not here: whether a call may begin (`write`), when leadership ends (`leadership`).
 
@@ -8,46 +8,24 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use hyper::rt::{Read, ReadBufCursor, Write};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
-use hyper_util::rt::TokioExecutor;
-use kube::client::{ClientBuilder, ConfigExt};
-use tower::{BoxError, ServiceBuilder, ServiceExt};
+use hyper_util::client::legacy::connect::{Connected, Connection};
 
-use crate::client::CONNECT_DEADLINE;
 use crate::leadership::Leadership;
 
-/// As `kube` builds its own, but for the connections; calls have deadlines of their own.
-pub(crate) fn client(
-    config: &kube::Config,
-    leadership: Leadership,
-) -> Result<kube::Client, kube::Error> {
-    let mut tcp = HttpConnector::new();
-    tcp.enforce_http(false);
-    tcp.set_connect_timeout(Some(CONNECT_DEADLINE));
-    let gated = tcp.map_response(move |stream| Gated {
-        stream,
-        leadership: leadership.clone(),
-    });
-    let https = config.rustls_https_connector_with_connector(gated)?;
-    let service = ServiceBuilder::new()
-        .layer(config.base_uri_layer())
-        .option_layer(config.auth_layer()?)
-        .layer(config.extra_headers_layer()?)
-        .map_err(BoxError::from)
-        .service(Client::builder(TokioExecutor::new()).build(https));
-    Ok(ClientBuilder::new(service, config.default_namespace.clone()).build())
+/// Wraps a connection so that it refuses writes while this replica is not the leader. Without a `Leadership` it never refuses.
+pub(crate) fn gated<S>(stream: S, leadership: Option<Leadership>) -> Gated<S> {
+    Gated { stream, leadership }
 }
 
 /// A connection, below its encryption.
-struct Gated<S> {
+pub(crate) struct Gated<S> {
     stream: S,
-    leadership: Leadership,
+    leadership: Option<Leadership>,
 }
 
 impl<S> Gated<S> {
     fn allowed(&self) -> io::Result<()> {
-        if self.leadership.leads() {
+        if self.leadership.as_ref().is_none_or(Leadership::leads) {
             return Ok(());
         }
         let why = "another replica is the leader";

@@ -104,3 +104,40 @@ fn files_that_a_kubeconfig_names_are_looked_at_too() {
     }
     assert_eq!(read(&file), before);
 }
+
+#[tokio::test]
+async fn requests_pass_through_the_proxy_of_the_kubeconfig() {
+    let (port, mut reported) = server().await;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let proxy = listener.local_addr().unwrap();
+    let (tell, mut connects) = mpsc::unbounded_channel();
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            let mut head = Vec::new();
+            while !head.ends_with(b"\r\n\r\n") {
+                head.push(client.read_u8().await.unwrap());
+            }
+            tell.send(String::from_utf8(head).unwrap()).unwrap();
+            client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
+            tokio::spawn(async move {
+                let server = tokio::net::TcpStream::connect(("127.0.0.1", port)).await;
+                tokio::io::copy_bidirectional(&mut client, &mut server.unwrap()).await
+            });
+        }
+    });
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("kubeconfig");
+    let field = format!("{{proxy-url: 'http://me:secret@{proxy}', server:");
+    std::fs::write(&file, kubeconfig(port, "one").replace("{server:", &field)).unwrap();
+    let leadership = Leadership::new();
+    leadership.renewed(Instant::now());
+    for gate in [None, Some(leadership)] {
+        let client = connected(Some(&file), gate).await.unwrap();
+        let api: kube::Api<ConfigMap> = kube::Api::all(client);
+        api.list(&kube::api::ListParams::default()).await.unwrap();
+        assert_eq!(reported.recv().await.unwrap(), "authorization: bearer one");
+        let head = connects.try_recv().unwrap();
+        assert!(head.starts_with(&format!("CONNECT 127.0.0.1:{port} ")));
+        assert!(head.contains("Basic bWU6c2VjcmV0"), "{head}");
+    }
+}
