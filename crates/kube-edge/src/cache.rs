@@ -17,6 +17,7 @@ use tokio::sync::watch as channel;
 use tokio::task::AbortHandle;
 
 use crate::installed::Unserved;
+use crate::list::PAGE;
 
 mod health;
 
@@ -154,7 +155,7 @@ where
 
 /// How objects are watched; `fields` selects among them.
 pub(crate) fn config(fields: Option<&str>) -> watcher::Config {
-    let config = watcher::Config::default().timeout(60);
+    let config = watcher::Config::default().timeout(60).page_size(PAGE);
     match fields {
         Some(fields) => config.fields(fields),
         None => config,
@@ -172,7 +173,7 @@ where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
     T: Clone + PartialEq + Send + Sync + 'static,
 {
-    let config = watcher::Config::default().timeout(60).labels(labels);
+    let config = config(None).labels(labels);
     let what = api.resource_url().to_owned();
     follow(what, watch_objects(api, config), decode, changed)
 }

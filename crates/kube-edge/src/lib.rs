@@ -10,6 +10,7 @@ mod gate;
 mod installed;
 pub mod leadership;
 pub mod lease;
+pub mod list;
 pub mod outcome;
 pub mod write;
 

@@ -17,6 +17,8 @@ use crate::client::CALL_DEADLINE;
 use crate::leadership::Leadership;
 use crate::outcome::{Observer, Outcome};
 
+mod status;
+
 /// Why a write failed. All of them are the world's faults: try again later.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
@@ -93,6 +95,17 @@ impl WriteError {
     #[must_use]
     pub fn is_conflict(&self) -> bool {
         matches!(self, Self::Api { source, .. } if matches!(source.as_ref(), kube::Error::Api(s) if s.code == 409))
+    }
+
+    /// Whether the API server or one of its webhooks is down or overloaded, so that the error says nothing about the object.
+    #[must_use]
+    pub fn is_unavailable(&self) -> bool {
+        match self.code() {
+            None => !self.is_not_leading(),
+            // The API server also returns 500 for a field that the schema lacks.
+            Some(500) => self.words().contains("failed calling webhook"),
+            Some(code) => matches!(code, 429 | 502..=504),
+        }
     }
 
     /// True where nothing was sent because another replica leads.
@@ -213,9 +226,27 @@ impl Writer {
         let body = self.body(&resource, key, only, body);
         let params = PatchParams::apply(self.manager).force();
         let patch = Patch::Apply(&body);
-        let call = api.patch(&key.name, &params, &patch);
+        // The response then has only metadata, instead of a copy of the object.
+        let call = api.patch_metadata(&key.name, &params, &patch);
         let done = self.call("apply", &resource.kind, key, call).await;
         self.ended(&resource, Outcome::Applied, done.map(drop))
+    }
+
+    /// Passes an apply through validation and admission without storing it. The observer is not called.
+    ///
+    /// # Errors
+    /// If the API server would reject the apply, or does not respond.
+    pub async fn dry_run<K>(&self, key: &ObjectKey, body: Value) -> Result<(), WriteError>
+    where
+        K: Resource<DynamicType = ()>,
+    {
+        let (api, resource) = self.api::<K>(key);
+        let body = self.body(&resource, key, Only::default(), body);
+        let params = PatchParams::apply(self.manager).force().dry_run();
+        let patch = Patch::Apply(&body);
+        let call = api.patch_metadata(&key.name, &params, &patch);
+        let done = self.call("validate", &resource.kind, key, call).await;
+        done.map(drop)
     }
 
     /// Leaves an object these finalizers, whoever put the others there; one that is gone is no error. `only` names the version
@@ -281,29 +312,6 @@ impl Writer {
         self.ended(&resource, Outcome::Released, done)
     }
 
-    /// Applies `status` of an object.
-    ///
-    /// # Errors
-    /// When the server refuses or does not answer.
-    pub async fn apply_status<K>(&self, key: &ObjectKey, status: Value) -> Result<(), WriteError>
-    where
-        K: Resource<DynamicType = ()>,
-    {
-        let (api, resource) = self.api::<K>(key);
-        let body = self.body(
-            &resource,
-            key,
-            Only::default(),
-            serde_json::json!({ "status": status }),
-        );
-        let params = PatchParams::apply(self.manager).force();
-        let patch = Patch::Apply(&body);
-        let call = api.patch_status(&key.name, &params, &patch);
-        let done = self.call("apply status of", &resource.kind, key, call);
-        let done = done.await.map(drop);
-        self.ended(&resource, Outcome::Status, done)
-    }
-
     /// Deletes the object with this uid; one that is gone or is another by now is no error.
     ///
     /// # Errors
@@ -326,13 +334,13 @@ impl Writer {
     }
 
     /// Tells who watches what came of a write that ends as `good` where all is well.
-    fn ended(
+    fn ended<T>(
         &self,
         resource: &ApiResource,
         good: Outcome,
-        done: Result<(), WriteError>,
-    ) -> Result<(), WriteError> {
-        let outcome = Outcome::of(good, done.as_ref().copied());
+        done: Result<T, WriteError>,
+    ) -> Result<T, WriteError> {
+        let outcome = Outcome::of(good, done.as_ref().map(drop));
         if let (Some(observer), Some(outcome)) = (&self.observer, outcome) {
             observer.tell(&resource.kind, outcome);
         }
