@@ -67,6 +67,14 @@ pub(crate) struct UserNetwork {
     pub(crate) generation: i64,
 }
 
+/// One BGPSessionState.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct SessionReport {
+    pub(crate) end: End,
+    /// It was not written by frr-agent, so it is updated only at frr-k8s' poll interval.
+    pub(crate) polled: bool,
+}
+
 /// All caches.
 #[derive(Debug, Clone)]
 pub(crate) struct Caches {
@@ -84,7 +92,7 @@ pub(crate) struct Caches {
     /// Only on OpenShift.
     pub(crate) operator: Option<Operator>,
     /// Only while the fabric is managed; nothing waits for it, since the kind may not be installed.
-    pub(crate) sessions: Option<Cache<Option<End>>>,
+    pub(crate) sessions: Option<Cache<Option<SessionReport>>>,
 }
 
 impl Caches {
@@ -225,7 +233,7 @@ pub(crate) fn sessions(
     installed: &Installed,
     settings: &Settings,
     queue: &WorkQueue<Key>,
-) -> Option<Cache<Option<End>>> {
+) -> Option<Cache<Option<SessionReport>>> {
     settings.managed.topology?;
     let namespace = Some(settings.managed.frr_namespace.as_str());
     let queue = queue.clone();

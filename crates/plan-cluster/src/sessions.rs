@@ -19,6 +19,9 @@ use crate::world::World;
 /// How long both ends have to try in vain: longer than a reload and a few attempts to connect.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
+/// How often frr-k8s reports sessions: the default of its status exporter's `--poll-interval`.
+pub const POLL_INTERVAL: Duration = Duration::from_secs(120);
+
 /// The condition's type.
 pub const CONDITION: &str = "SessionsUp";
 const REASON_DOWN: &str = "SessionsDown";
@@ -85,6 +88,25 @@ pub struct Evaluation {
 /// The sessions' state by all reports at a moment.
 #[must_use]
 pub fn evaluate(world: &World, ends: &[End], before: &Trying, now: Duration) -> Evaluation {
+    evaluate_polled(world, ends, &BTreeSet::new(), before, now)
+}
+
+/// Like [`evaluate`], if the reports of the `polled` nodes can be [`POLL_INTERVAL`] old. Their sessions get that much more time.
+#[must_use]
+pub fn evaluate_polled(
+    world: &World,
+    ends: &[End],
+    polled: &BTreeSet<NodeName>,
+    before: &Trying,
+    now: Duration,
+) -> Evaluation {
+    let patience = |(a, b, _): &Pair| {
+        if polled.contains(a) || polled.contains(b) {
+            PATIENCE + POLL_INTERVAL
+        } else {
+            PATIENCE
+        }
+    };
     let pairs = pairs(world, ends);
     let mut trying = Trying::new();
     let (mut down, mut unclear) = (BTreeSet::new(), BTreeSet::new());
@@ -107,7 +129,7 @@ pub fn evaluate(world: &World, ends: &[End], before: &Trying, now: Duration) -> 
         let known = before.get(pair).filter(|(was, _)| *was == lack);
         let since = known.map_or(now, |(_, since)| *since);
         trying.insert(pair.clone(), (lack, since));
-        if now.saturating_sub(since) <= PATIENCE {
+        if now.saturating_sub(since) <= patience(pair) {
             pending = true;
         } else if lack == Lack::Answer {
             down.insert(named);
@@ -115,7 +137,9 @@ pub fn evaluate(world: &World, ends: &[End], before: &Trying, now: Duration) -> 
             unclear.insert(named);
         }
     }
-    let due = trying.values().map(|(_, since)| *since + PATIENCE);
+    let due = trying
+        .iter()
+        .map(|(pair, (_, since))| *since + patience(pair));
     let again_at = due.filter(|at| *at >= now).min();
     let state = if pairs.is_empty() {
         State::Unknown

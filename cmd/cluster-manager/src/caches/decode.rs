@@ -9,27 +9,32 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::core::DynamicObject;
 use model::frr::Source;
 use model::{ObjectKey, intent};
+use plan_cluster::MANAGED_BY;
 use plan_cluster::sessions::End;
 use serde_json::Value;
 
-use super::{Advertisement, ExistingCondition, UserNetwork};
+use super::{Advertisement, ExistingCondition, SessionReport, UserNetwork};
 
 /// A session of the default VRF; frr-k8s writes IPv6 addresses whole, with dashes for colons.
-pub(super) fn session(object: &DynamicObject) -> Option<End> {
+pub(super) fn session(object: &DynamicObject) -> Option<SessionReport> {
     let typed: BGPSessionState = object.clone().try_parse().ok()?;
     let status = typed.status?;
     if !matches!(status.vrf.as_deref(), None | Some("" | "default")) {
         return None;
     }
     let peer = status.peer?;
-    Some(End {
+    let end = End {
         node: status.node?.into(),
         peer: peer
             .parse()
             .or_else(|_| peer.replace('-', ":").parse())
             .ok()?,
         state: status.bgp_status?,
-    })
+    };
+    let labels = object.metadata.labels.as_ref();
+    let writer = labels.and_then(|labels| labels.get(MANAGED_BY.0));
+    let polled = writer.is_none_or(|writer| writer != MANAGED_BY.1);
+    Some(SessionReport { end, polled })
 }
 
 pub(crate) fn frr(object: &DynamicObject) -> Source {

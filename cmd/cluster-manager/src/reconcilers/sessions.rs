@@ -4,7 +4,7 @@
 //! Invariant: after a start what stands in the condition holds until there is a state.
 //! Not here: the state (`plan_cluster::sessions`), what is waited for (`plan_cluster::fabric::awaited`), writing the conditions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -101,9 +101,12 @@ impl ClusterReconciler {
             }
             return Action::Done;
         };
-        let ends: Vec<sessions::End> = cache.with(|map| {
-            let ends = map.values().filter_map(|entry| entry.value.clone());
-            ends.collect()
+        let (mut ends, mut polled) = (Vec::new(), BTreeSet::new());
+        cache.with(|map| {
+            for report in map.values().filter_map(|entry| entry.value.as_ref()) {
+                polled.extend(report.polled.then(|| report.end.node.clone()));
+                ends.push(report.end.clone());
+            }
         });
         let evidence = self.evidence(world, awaited.flatten(), &ends).await;
         self.waits_for((world, &ends), awaited, fabric);
@@ -112,7 +115,7 @@ impl ClusterReconciler {
             self.clients.queue.resync();
         }
         let now = self.watched.begun.elapsed();
-        let seen = sessions::evaluate(world, &ends, &self.watched.trying, now);
+        let seen = sessions::evaluate_polled(world, &ends, &polled, &self.watched.trying, now);
         self.watched.trying = seen.trying;
         if let Some(old) = self.watched.alarm.take() {
             old.abort();

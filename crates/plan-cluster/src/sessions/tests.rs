@@ -186,3 +186,49 @@ fn one_established_end_alone_is_never_good() {
         }
     }
 }
+
+/// The state at each second, if n1 and n2 report every two minutes, `offset` seconds apart. `actual` is the session's state.
+fn polled_states(offset: u64, actual: impl Fn(u64) -> &'static str) -> Vec<State> {
+    let world = mk_world();
+    let polled = ["n1", "n2"].map(NodeName::from).into();
+    let (mut first, mut second) = (None, None);
+    let mut trying = Trying::new();
+    let state = |now| {
+        if now % 120 == 0 {
+            first = Some(end("n1", 2, actual(now)));
+        }
+        if now % 120 == offset {
+            second = Some(end("n2", 1, actual(now)));
+        }
+        let ends: Vec<End> = first.iter().chain(&second).cloned().collect();
+        let seen = evaluate_polled(&world, &ends, &polled, &trying, Duration::from_secs(now));
+        trying = seen.trying;
+        seen.state
+    };
+    (0..400).map(state).collect()
+}
+
+#[test]
+fn a_session_that_comes_up_between_two_polls_is_never_reported_as_down() {
+    for offset in [0, 10, 29, 60, 119] {
+        let states = polled_states(
+            offset,
+            |now| if now < 30 { "Active" } else { "Established" },
+        );
+        let alarm = states
+            .iter()
+            .position(|s| !matches!(s, State::Pending | State::Up));
+        assert_eq!(alarm, None, "offset {offset}");
+        assert_eq!(states.last(), Some(&State::Up));
+    }
+}
+
+#[test]
+fn a_polled_session_is_down_after_one_more_poll_and_the_timer_is_set_for_it() {
+    let states = polled_states(0, |_| "Active");
+    let is_down = |state: &State| *state == down(&[("n1", "n2")]);
+    assert_eq!(states.iter().position(is_down), Some(151));
+    let (ends, polled) = (both("Active", "Active"), [NodeName::from("n2")].into());
+    let seen = evaluate_polled(&mk_world(), &ends, &polled, &Trying::new(), Duration::ZERO);
+    assert_eq!(seen.again_at, Some(Duration::from_millis(150_001)));
+}

@@ -7,9 +7,19 @@ use crate::harness::{Manager, condition};
 
 /// What the agents of n1 and n2 report of the session between them.
 fn report(api: &ApiServer, state: &str) {
-    for (node, peer) in [("n1", "172.30.0.2"), ("n2", "172.30.0.1")] {
+    let ends = [("n1", "172.30.0.2"), ("n2", "172.30.0.1")];
+    write(api, ends, ", app.kubernetes.io/managed-by: noverlay", state);
+}
+
+/// What frr-k8s reports of the session between n3 and n4.
+fn report_polled(api: &ApiServer, state: &str) {
+    write(api, [("n3", "172.30.0.4"), ("n4", "172.30.0.3")], "", state);
+}
+
+fn write(api: &ApiServer, ends: [(&str, &str); 2], labels: &str, state: &str) {
+    for (node, peer) in ends {
         api.apply(&format!(
-            "apiVersion: frrk8s.metallb.io/v1beta1\nkind: BGPSessionState\nmetadata: {{name: {node}-s, namespace: frr-k8s-system, labels: {{frrk8s.metallb.io/node: {node}}}}}\nspec: {{}}\n"
+            "apiVersion: frrk8s.metallb.io/v1beta1\nkind: BGPSessionState\nmetadata: {{name: {node}-s, namespace: frr-k8s-system, labels: {{frrk8s.metallb.io/node: {node}{labels}}}}}\nspec: {{}}\n"
         ));
         let patch = format!(
             r#"{{"status":{{"node":"{node}","peer":"{peer}","vrf":"","bgpStatus":"{state}","bfdStatus":"N/A"}}}}"#
@@ -49,11 +59,12 @@ fn status_writes(api: &ApiServer) -> usize {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "one sequence of events")]
 fn sessions_that_both_ends_try_in_vain_are_reported_after_30_seconds_once_and_taken_back_when_they_stand()
  {
     let Some(tools) = tools() else { return };
     let api = ApiServer::start(tools);
-    for n in 1..=2 {
+    for n in 1..=4 {
         api.node(&format!("n{n}"), &format!("172.30.0.{n}"));
     }
     let manager = Manager::start(&api, "a");
@@ -63,6 +74,7 @@ fn sessions_that_both_ends_try_in_vain_are_reported_after_30_seconds_once_and_ta
             other => Err(format!("{other:?}")),
         }
     });
+    report_polled(&api, "Active");
     report(&api, "Active");
     std::thread::sleep(std::time::Duration::from_secs(10));
     assert_eq!(condition(&api, "SessionsUp"), None, "too early to tell");
@@ -79,6 +91,9 @@ fn sessions_that_both_ends_try_in_vain_are_reported_after_30_seconds_once_and_ta
             other => Err(format!("{other:?}")),
         }
     });
+    let (_, _, message) = condition(&api, "SessionsUp").unwrap();
+    assert!(!message.contains("n3"), "the next poll is due: {message}");
+    report_polled(&api, "Established");
     until("an event says so", 10, || {
         match events(&api, "SessionsDown") {
             1 => Ok(()),
