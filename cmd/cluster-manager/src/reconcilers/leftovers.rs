@@ -9,9 +9,9 @@ use api::node_routes::NodeRoutes;
 use k8s_openapi::api::core::v1::Node;
 use kube::Api;
 use kube::api::ListParams;
-use kube::core::DynamicObject;
+use kube::core::{ObjectMeta, PartialObjectMeta};
 use kube_edge::client::CALL_DEADLINE;
-use kube_edge::untyped;
+use kube_edge::list;
 use model::{NodeName, ObjectKey};
 use plan_cluster::{MANAGED_BY, World};
 use reconcile::Action;
@@ -29,9 +29,8 @@ impl ClusterReconciler {
             return Action::Done;
         }
         let ours = format!("{}={}", MANAGED_BY.0, MANAGED_BY.1);
-        let by_name = |object: &DynamicObject| object.metadata.name.clone();
-        let by_label =
-            |object: &DynamicObject| object.metadata.labels.as_ref()?.get(LABEL_NODE).cloned();
+        let by_name = |object: &ObjectMeta| object.name.clone();
+        let by_label = |object: &ObjectMeta| object.labels.as_ref()?.get(LABEL_NODE).cloned();
         let whole = self.sweep::<NodeRoutes>(&nodes, &ours, by_name).await
             & self.sweep::<FRRNodeState>(&nodes, &ours, by_name).await
             & self.sweep::<BGPSessionState>(&nodes, &ours, by_label).await;
@@ -47,51 +46,42 @@ impl ClusterReconciler {
         &mut self,
         nodes: &BTreeSet<NodeName>,
         labels: &str,
-        node_of: impl Fn(&DynamicObject) -> Option<String>,
+        node_of: impl Fn(&ObjectMeta) -> Option<String>,
     ) -> bool
     where
-        K: kube::Resource<DynamicType = ()>,
+        K: kube::Resource<DynamicType = ()> + Clone + std::fmt::Debug,
     {
-        let api = untyped::<K>(self.clients.client.clone(), None);
+        // Only metadata: an FRRNodeState holds a running configuration of up to 1 MiB.
+        let api: Api<PartialObjectMeta<K>> = Api::all(self.clients.client.clone());
         let params = ListParams::default().labels(labels);
-        let listed = tokio::time::timeout(CALL_DEADLINE, api.list(&params)).await;
-        let list = match listed {
-            Ok(Ok(list)) => list,
-            // A kind that is not installed has no objects.
-            Ok(Err(kube::Error::Api(status))) if status.code == 404 => return true,
-            failed => {
-                let error = match failed {
-                    Ok(Err(error)) => Chain(&error).to_string(),
-                    _ => format!("timed out after {} s", CALL_DEADLINE.as_secs()),
-                };
-                tracing::warn!(kind = %K::kind(&()), error, "cannot list the per-node status objects");
-                return false;
-            }
-        };
-        let mut jobs = Vec::new();
-        let mut asked: BTreeMap<NodeName, bool> = BTreeMap::new();
-        for object in list.items {
-            let node = node_of(&object).map(NodeName::from);
-            let gone = match node.as_ref().filter(|node| !nodes.contains(*node)) {
-                None => false,
-                Some(node) => match asked.get(node) {
-                    Some(gone) => *gone,
-                    None => {
-                        let Some(gone) = self.is_gone(node).await else {
-                            return false;
-                        };
-                        asked.insert(node.clone(), gone);
-                        gone
-                    }
-                },
-            };
-            if let (Some(name), Some(uid), true) = (object.metadata.name, object.metadata.uid, gone)
-            {
-                jobs.push(Job {
-                    key: ObjectKey::new(object.metadata.namespace.unwrap_or_default(), name),
-                    node,
+        let mut unknown: BTreeMap<NodeName, Vec<Job>> = BTreeMap::new();
+        let listed = list::each(&api, params, |object| {
+            let metadata = object.metadata;
+            let node = node_of(&metadata).map(NodeName::from);
+            let node = node.filter(|node| !nodes.contains(node));
+            if let (Some(node), Some(name), Some(uid)) = (node, metadata.name, metadata.uid) {
+                unknown.entry(node.clone()).or_default().push(Job {
+                    key: ObjectKey::new(metadata.namespace.unwrap_or_default(), name),
+                    node: Some(node),
                     what: What::Delete { uid },
                 });
+            }
+        });
+        match listed.await {
+            Ok(()) => {}
+            // A kind that is not installed has no objects.
+            Err(error) if error.is_not_found() => return true,
+            Err(error) => {
+                tracing::warn!(kind = %K::kind(&()), error = %Chain(&error), "cannot list the per-node status objects");
+                return false;
+            }
+        }
+        let mut jobs = Vec::new();
+        for (node, deletions) in unknown {
+            match self.is_gone(&node).await {
+                Some(true) => jobs.extend(deletions),
+                Some(false) => {}
+                None => return false,
             }
         }
         let done = self.write_all::<K>(&Key::Leftovers, jobs).await;

@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Node as KubeNode;
 use kube::api::ListParams;
-use kube_edge::client::CALL_DEADLINE;
+use kube::core::PartialObjectMeta;
+use kube_edge::list;
 use model::node::{Node, annotation};
 use model::{NodeName, ObjectKey, Problem};
 use plan_cluster::fabric::{
@@ -111,6 +112,8 @@ impl ClusterReconciler {
             let planner = &mut self.planner;
             planned(|| planner.plan_all(complete))
         } else {
+            // The allocations outdate the cached plans; drop them instead of holding two sets of objects.
+            self.planner = advertise::Planner::default();
             let allocated = || plan.applied(complete.as_ref().clone());
             planned(|| Arc::new(advertise::plan_all(&allocated())))
         };
@@ -177,18 +180,12 @@ impl ClusterReconciler {
 
     /// The world with the annotations that Nodes have at this moment.
     async fn listed(&self, world: &World) -> Result<(World, Versions), String> {
-        let api: kube::Api<KubeNode> = kube::Api::all(self.clients.client.clone());
-        let params = ListParams::default();
-        let listed = tokio::time::timeout(CALL_DEADLINE, api.list_metadata(&params)).await;
-        let list = match listed {
-            Ok(Ok(list)) => list,
-            Ok(Err(error)) => return Err(telemetry::Chain(&error).to_string()),
-            Err(_) => return Err(format!("timed out after {CALL_DEADLINE:?}")),
-        };
+        let api: kube::Api<PartialObjectMeta<KubeNode>> =
+            kube::Api::all(self.clients.client.clone());
         let mut now = world.clone();
         let mut versions = Versions::new();
         now.nodes.clear();
-        for item in list.items {
+        let listed = list::each(&api, ListParams::default(), |item| {
             let metadata = item.metadata;
             let uid = metadata.uid.clone().unwrap_or_default();
             let version = metadata.resource_version.clone().unwrap_or_default();
@@ -203,7 +200,9 @@ impl ClusterReconciler {
             }
             versions.insert(node.name.clone(), (uid, version));
             now.nodes.insert(node.name.clone(), node);
-        }
+        });
+        let listed = listed.await;
+        listed.map_err(|error| telemetry::Chain(&error).to_string())?;
         Ok((now, versions))
     }
 }

@@ -10,8 +10,7 @@ use std::sync::Arc;
 use api::cluster_user_defined_network::ClusterUserDefinedNetwork;
 use api::nad::NetworkAttachmentDefinition;
 use kube::api::ListParams;
-use kube_edge::client::CALL_DEADLINE;
-use kube_edge::untyped;
+use kube_edge::{list, untyped};
 use model::ObjectKey;
 use model::intent::Condition;
 use model::user_network::Attachment;
@@ -132,26 +131,23 @@ impl ClusterReconciler {
     async fn listed_attachments(&self) -> Result<Attachments, String> {
         let client = self.clients.client.clone();
         let api = untyped::<NetworkAttachmentDefinition>(client, None);
-        let params = ListParams::default();
-        let listed = tokio::time::timeout(CALL_DEADLINE, api.list(&params)).await;
-        let list = match listed {
-            Ok(Ok(list)) => list,
-            // A kind that is not installed has no objects; where the caches have some it is not served just now.
-            Ok(Err(kube::Error::Api(status)))
-                if status.code == 404 && self.caches.attachments.with(BTreeMap::is_empty) =>
-            {
-                return Ok(Attachments::new());
-            }
-            Ok(Err(error)) => return Err(Chain(&error).to_string()),
-            Err(_) => return Err(format!("timed out after {CALL_DEADLINE:?}")),
-        };
-        let decoded = |object: &kube::core::DynamicObject| {
+        let mut attachments = Attachments::new();
+        let listed = list::each(&api, ListParams::default(), |object| {
             let metadata = &object.metadata;
             let namespace = metadata.namespace.clone().unwrap_or_default();
             let key = ObjectKey::new(namespace, metadata.name.clone().unwrap_or_default());
-            (key, api::read_attachment(object))
-        };
-        Ok(list.items.iter().map(decoded).collect())
+            attachments.insert(key, api::read_attachment(&object));
+        });
+        match listed.await {
+            Ok(()) => Ok(attachments),
+            // A kind that is not installed has no objects; where the caches have some it is not served just now.
+            Err(error)
+                if error.is_not_found() && self.caches.attachments.with(BTreeMap::is_empty) =>
+            {
+                Ok(Attachments::new())
+            }
+            Err(error) => Err(Chain(&error).to_string()),
+        }
     }
 
     /// `TransportAccepted` of each network that has it.
