@@ -36,6 +36,7 @@ mod networks;
 mod operator;
 mod others;
 mod problems;
+mod replacement;
 mod sessions;
 mod user_networks;
 mod writes;

@@ -6,7 +6,6 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use api::frr_configuration::FRRConfiguration;
 use api::route_advertisements::RouteAdvertisements;
 use k8s_openapi::jiff::Timestamp;
 use kube_edge::WriteError;
@@ -55,7 +54,7 @@ impl ClusterReconciler {
             .map_or_else(|| Cow::Owned(advertise::plan_of_gone(name)), Cow::Borrowed);
         let subject = Key::Advertisement(name.to_owned());
         let jobs = self.frr_jobs(&plan);
-        let done = self.write_all::<FRRConfiguration>(&subject, jobs).await;
+        let done = self.write_replacing(world, &subject, jobs).await;
         let key = ObjectKey::new("", name);
         let Some(entry) = self.caches.advertisements.get(&key) else {
             self.forget(name);
@@ -222,9 +221,11 @@ impl ClusterReconciler {
         }
         let conditions = conditions(wanted, &existing.conditions, generation);
         let status = json!({"status": line, "conditions": conditions});
+        let mut obsolete = vec![plan_cluster::sessions::CONDITION, awaited::CONDITION];
+        obsolete.retain(|kind| wanted.iter().all(|w| w.kind != *kind));
         self.clients
             .writer
-            .apply_status::<RouteAdvertisements>(key, status)
+            .apply_status_without::<RouteAdvertisements>(key, status, &obsolete)
             .await?;
         Ok(true)
     }

@@ -35,7 +35,7 @@ impl ClusterReconciler {
         let left_out = i64::try_from(left_out.count()).unwrap_or(i64::MAX);
         self.clients.metrics.nodes_left_out.set(left_out);
         let subject = Key::Fabric;
-        let done = self.bases(&subject, plan.base.as_deref()).await;
+        let done = self.bases(&subject, plan.base.as_ref()).await;
         let jobs = self.managed_advertisements(&plan.advertisements);
         let done = done.and(self.write_all::<RouteAdvertisements>(&subject, jobs).await);
         self.tell_problems(Key::Fabric, &plan.problems);
@@ -44,7 +44,7 @@ impl ClusterReconciler {
     }
 
     /// Writes the base object, and tells of another AS number once it stands there.
-    async fn bases(&mut self, subject: &Key, wanted: Option<&FrrConfiguration>) -> Done {
+    async fn bases(&mut self, subject: &Key, wanted: Option<&Arc<FrrConfiguration>>) -> Done {
         let base: Vec<Job> = wanted.iter().filter_map(|b| self.frr_job(b)).collect();
         let former = self.former_bases(wanted.map(|base| &base.key));
         let keys = base.iter().chain(&former).map(|job| job.key.clone());

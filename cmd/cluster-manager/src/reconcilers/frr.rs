@@ -2,17 +2,20 @@
 //! In: wanted objects, the cache. Out: jobs. Invariant: what stands there as it is wanted is not written.
 //! Not here: their content.
 
+use std::sync::Arc;
+
 use api::frr_configuration::FRRConfiguration;
 use model::NodeName;
 use model::frr::FrrConfiguration;
 use plan_cluster::{RA_KEY, generated};
+use serde_json::Value;
 
 use super::ClusterReconciler;
 use super::writes::{Job, What};
 
 impl ClusterReconciler {
     /// The write that an object needs, if it needs one.
-    pub(super) fn frr_job(&self, wanted: &FrrConfiguration) -> Option<Job> {
+    pub(super) fn frr_job(&self, wanted: &Arc<FrrConfiguration>) -> Option<Job> {
         let existing = self.caches.frr.get(&wanted.key);
         if existing.is_some_and(|e| {
             e.value
@@ -21,17 +24,21 @@ impl ClusterReconciler {
         }) {
             return None;
         }
-        let body = serde_json::to_value(FRRConfiguration::from(wanted)).unwrap_or_default();
-        let identity = wanted.annotations.get(RA_KEY);
-        let node = identity.and_then(|id| id.split('/').nth(2));
         Some(Job {
             key: wanted.key.clone(),
-            node: node.map(NodeName::from),
-            what: What::Apply {
-                uid: None,
-                version: None,
-                body,
-            },
+            node: node_of(wanted),
+            what: What::Configure(Arc::clone(wanted)),
         })
     }
+}
+
+/// The node that an object was generated for.
+pub(super) fn node_of(object: &FrrConfiguration) -> Option<NodeName> {
+    let identity = object.annotations.get(RA_KEY)?;
+    identity.split('/').nth(2).map(NodeName::from)
+}
+
+/// The object as the body of an apply.
+pub(super) fn body(object: &FrrConfiguration) -> Value {
+    serde_json::to_value(FRRConfiguration::from(object)).unwrap_or_default()
 }

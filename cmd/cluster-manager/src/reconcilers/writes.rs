@@ -4,11 +4,11 @@
 //! Not here: what to write.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt;
 use kube_edge::{Only, WriteError, Writer};
+use model::frr::FrrConfiguration;
 use model::{NodeName, ObjectKey};
 use plan_cluster::refused::Refusal;
 use reconcile::{Action, Backoff};
@@ -18,10 +18,8 @@ use tokio::time::Instant;
 use super::ClusterReconciler;
 use crate::key::Key;
 
-/// So many writes are under way at once.
-const AT_ONCE: usize = 8;
-/// After so many calls without an answer the rest of a pass is left to the next one, which begins with it.
-const UNANSWERED: usize = 8;
+mod pacing;
+
 /// From a refusal to the next attempt: doubling from the first to the second.
 const AGAIN: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(30));
 
@@ -34,6 +32,9 @@ pub(super) enum What {
         version: Option<String>,
         body: Value,
     },
+    /// Apply this FRRConfiguration. It is encoded only when it is sent: a JSON tree is several times larger, and a pass can have
+    /// two jobs per node.
+    Configure(Arc<FrrConfiguration>),
     /// Delete the object with this uid.
     Delete { uid: String },
     /// Leave this version of the object these finalizers, whoever put the one there that goes.
@@ -62,7 +63,7 @@ pub(super) struct Job {
 impl What {
     fn verb(&self) -> &'static str {
         match self {
-            Self::Apply { .. } => "apply",
+            Self::Apply { .. } | Self::Configure(_) => "apply",
             Self::Delete { .. } => "delete",
             Self::Release { .. } => "release",
             Self::Unlabel { .. } => "unlabel",
@@ -73,6 +74,7 @@ impl What {
     fn same(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Apply { body: a, .. }, Self::Apply { body: b, .. }) => a == b,
+            (Self::Configure(a), Self::Configure(b)) => a == b,
             (Self::Delete { uid: a }, Self::Delete { uid: b })
             | (Self::Release { uid: a, .. }, Self::Release { uid: b, .. })
             | (Self::Unlabel { uid: a, .. }, Self::Unlabel { uid: b, .. }) => a == b,
@@ -84,7 +86,7 @@ impl What {
     fn is_versioned(&self) -> bool {
         match self {
             Self::Apply { version, .. } => version.is_some(),
-            Self::Delete { .. } => false,
+            Self::Configure(_) | Self::Delete { .. } => false,
             Self::Release { .. } | Self::Unlabel { .. } => true,
         }
     }
@@ -96,6 +98,8 @@ struct Refused {
     refusal: Refusal,
     /// HTTP status; `None`: no answer.
     code: Option<u16>,
+    /// See [`WriteError::is_unavailable`].
+    unavailable: bool,
     what: What,
     again: Instant,
     backoff: Backoff,
@@ -136,10 +140,32 @@ impl Refusals {
         refused.is_some_and(|r| r.what.same(what) && Instant::now() < r.again)
     }
 
-    fn failed(&self, subject: &Key, target: &(String, ObjectKey)) -> bool {
-        self.0
-            .get(subject)
-            .is_some_and(|map| map.contains_key(target))
+    /// When a failed write may be retried; `None` if it has not failed.
+    fn retry_at(&self, subject: &Key, target: &(String, ObjectKey)) -> Option<Instant> {
+        Some(self.0.get(subject)?.get(target)?.again)
+    }
+
+    /// Whether the API server's last response to this write was a decision against the object.
+    pub(super) fn is_denied(&self, subject: &Key, kind: &str, key: &ObjectKey) -> bool {
+        let target = (kind.to_owned(), key.clone());
+        let refused = self.0.get(subject).and_then(|map| map.get(&target));
+        refused.is_some_and(|r| !r.unavailable && matches!(r.code, Some(400..500)))
+    }
+
+    /// Whether a write of this kind and verb, of any subject, is still failing with a timeout or a failed webhook call.
+    fn is_unavailable(&self, kind: &str, verb: &str) -> bool {
+        let mut all = self.0.values().flatten();
+        all.any(|((of, _), r)| r.unavailable && of == kind && r.what.verb() == verb)
+    }
+
+    /// Resets the backoff of these objects, because the cause of their rejection was removed.
+    pub(super) fn retry_now(&mut self, subject: &Key, kind: &str, keys: &BTreeSet<ObjectKey>) {
+        for ((of, key), refused) in self.0.get_mut(subject).into_iter().flatten() {
+            if of == kind && keys.contains(key) {
+                refused.again = Instant::now();
+                refused.backoff.reset();
+            }
+        }
     }
 
     fn written(&mut self, subject: &Key, target: &(String, ObjectKey)) {
@@ -157,7 +183,7 @@ impl Refusals {
         job: Job,
         code: Option<u16>,
         words: String,
-    ) {
+    ) -> &mut Refused {
         let object = if target.1.namespace.is_empty() {
             format!("{} {}", target.0, target.1.name)
         } else {
@@ -181,11 +207,12 @@ impl Refusals {
         let refused = Refused {
             refusal,
             code,
+            unavailable: false,
             what: job.what,
             again,
             backoff,
         };
-        map.insert(target, refused);
+        map.entry(target).insert_entry(refused).into_mut()
     }
 }
 
@@ -194,6 +221,8 @@ impl Refusals {
 pub(super) struct Done {
     /// Objects whose writes were made.
     pub(super) written: BTreeSet<ObjectKey>,
+    /// Objects whose writes failed in this pass.
+    pub(super) rejected: BTreeSet<ObjectKey>,
     /// Writes that have to be tried again: refused now or a moment ago, or not tried.
     pub(super) bad: usize,
     /// Those of `bad` that are applies.
@@ -212,7 +241,7 @@ impl Done {
 
     fn missed(&mut self, what: &What) {
         self.bad += 1;
-        self.unapplied += usize::from(matches!(what, What::Apply { .. }));
+        self.unapplied += usize::from(matches!(what, What::Apply { .. } | What::Configure(_)));
     }
 
     /// Whether none of so many wanted objects stands. Where some stand, all is done that this replica can do.
@@ -223,6 +252,7 @@ impl Done {
     /// Both together.
     pub(super) fn and(mut self, other: Self) -> Self {
         self.written.extend(other.written);
+        self.rejected.extend(other.rejected);
         self.bad += other.bad;
         self.unapplied += other.unapplied;
         self
@@ -249,7 +279,14 @@ impl ClusterReconciler {
         let kind = K::kind(&()).into_owned();
         let mut done = Done::default();
         let due = self.due(subject, &kind, jobs, &mut done);
-        for (job, outcome) in self.attempt::<K>(due).await {
+        let verbs: BTreeSet<&str> = due.iter().map(|job| job.what.verb()).collect();
+        let serial = (verbs.into_iter()).any(|verb| self.refusals.is_unavailable(&kind, verb));
+        let writer = &self.clients.writer;
+        let attempts = pacing::run(due, serial, |job| async move {
+            let outcome = write::<K>(writer, &job).await;
+            (job, outcome)
+        });
+        for (job, outcome) in attempts.await {
             self.evaluate(subject, &kind, job, outcome, &mut done);
         }
         done
@@ -262,31 +299,8 @@ impl ClusterReconciler {
             .into_iter()
             .partition(|job| self.refusals.waits(subject, &target(job), &job.what));
         waiting.iter().for_each(|job| done.missed(&job.what));
-        due.sort_by_key(|job| self.refusals.failed(subject, &target(job)));
+        due.sort_by_key(|job| self.refusals.retry_at(subject, &target(job)));
         due
-    }
-
-    /// Does the jobs, a few at once; `None` for those that are left to the next pass.
-    async fn attempt<K>(&self, due: Vec<Job>) -> Vec<(Job, Option<Result<(), WriteError>>)>
-    where
-        K: kube::Resource<DynamicType = ()>,
-    {
-        let unanswered = AtomicUsize::new(0);
-        let writer = &self.clients.writer;
-        futures::stream::iter(due)
-            .map(|job| async {
-                if unanswered.load(Ordering::Relaxed) >= UNANSWERED {
-                    return (job, None);
-                }
-                let outcome = write::<K>(writer, &job).await;
-                if outcome.as_ref().is_err_and(|e| !e.is_answer()) {
-                    unanswered.fetch_add(1, Ordering::Relaxed);
-                }
-                (job, Some(outcome))
-            })
-            .buffer_unordered(AT_ONCE)
-            .collect()
-            .await
     }
 
     /// Counts a job, and remembers what the API server said against it.
@@ -312,7 +326,9 @@ impl ClusterReconciler {
                 } else {
                     let target = (kind.to_owned(), job.key.clone());
                     let (code, words) = (error.code(), error.words());
-                    self.refusals.refuse(subject, target, job, code, words);
+                    done.rejected.insert(job.key.clone());
+                    let refused = self.refusals.refuse(subject, target, job, code, words);
+                    refused.unavailable = error.is_unavailable();
                 }
             }
             None => done.missed(&job.what),
@@ -334,6 +350,10 @@ where
             };
             let applied = writer.apply_only::<K>(&job.key, only, body.clone());
             applied.await
+        }
+        What::Configure(object) => {
+            let body = super::frr::body(object);
+            writer.apply::<K>(&job.key, None, body).await
         }
         What::Delete { uid } => writer.delete::<K>(&job.key, uid).await,
         What::Release {

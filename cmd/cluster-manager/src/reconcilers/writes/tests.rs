@@ -86,3 +86,21 @@ fn writes_came_to_nothing_only_where_none_of_the_wanted_objects_stands() {
     let both = done(1, 1).and(done(2, 0));
     assert_eq!((both.bad, both.unapplied), (4, 3));
 }
+
+#[tokio::test(start_paused = true)]
+async fn removing_a_conflict_resets_the_backoff_and_keeps_the_report() {
+    let mut refusals = Refusals::default();
+    let (kind, key) = ("FRRConfiguration", job(1).key);
+    let target = (kind.to_owned(), key.clone());
+    for _ in 0..12 {
+        let denied = "denied".to_owned();
+        refusals.refuse(&Key::Fabric, target.clone(), job(1), Some(403), denied);
+    }
+    assert!(refusals.is_denied(&Key::Fabric, kind, &key));
+    assert!(refusals.waits(&Key::Fabric, &target, &job(1).what));
+    refusals.retry_now(&Key::Fabric, kind, &[key].into());
+    assert!(!refusals.waits(&Key::Fabric, &target, &job(1).what));
+    assert_eq!(words(&refusals), ["denied"]);
+    let again = refusals.refuse(&Key::Fabric, target, job(1), Some(403), String::new());
+    assert_eq!(again.again, Instant::now() + AGAIN.0);
+}

@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::process::{Daemon, MANAGED, condition, generated, settled, text, writes_of};
 
 /// A policy that refuses what does not meet `expression`, in the words `not here`.
-fn policy(name: &str, operations: &str, resources: &str, expression: &str) -> String {
+pub(super) fn policy(name: &str, operations: &str, resources: &str, expression: &str) -> String {
     format!(
         "apiVersion: admissionregistration.k8s.io/v1\nkind: ValidatingAdmissionPolicy\nmetadata: {{name: {name}}}\n\
          spec:\n  failurePolicy: Fail\n  matchConstraints:\n    resourceRules:\n\
@@ -20,7 +20,7 @@ fn policy(name: &str, operations: &str, resources: &str, expression: &str) -> St
 }
 
 /// Puts a policy in force: `probe` is refused from then on.
-fn enforce(api: &ApiServer, policy: &str, probe: &[&str]) {
+pub(super) fn enforce(api: &ApiServer, policy: &str, probe: &[&str]) {
     api.apply(policy);
     until("the policy is in force", 30, || {
         match api.try_kubectl(probe) {
@@ -139,6 +139,12 @@ fn deletes(api: &ApiServer) {
         }
     });
     settled(api, 4, 30);
+    let mut lists = api.reads();
+    lists.retain(|read| read.starts_with("list ") && read.contains("/frrnodestates"));
+    assert!(
+        !lists.is_empty() && lists.iter().all(|list| list.contains("limit=")),
+        "{lists:?}"
+    );
 }
 
 #[test]
