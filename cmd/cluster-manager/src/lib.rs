@@ -81,6 +81,14 @@ fn refuse_two_writers(settings: &Settings) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Logs, in the background, the kinds and fields that this mode needs and the cluster lacks.
+fn probe_crds(client: &kube::Client, settings: &Settings) {
+    tokio::spawn(crds::probe(client.clone(), crds::needs::CLUSTER_MANAGER));
+    if settings.ovn.topology != OvnTopology::Adopt {
+        tokio::spawn(crds::probe(client.clone(), crds::needs::BUILD_MODE));
+    }
+}
+
 /// Runs as `identity` until `ended` resolves.
 ///
 /// # Errors
@@ -94,7 +102,7 @@ pub async fn serve(
     let settings = configuration.now().settings.clone();
     refuse_two_writers(&settings)?;
     let client = connect(settings.kubeconfig.as_deref()).await?;
-    tokio::spawn(crds::probe(client.clone(), crds::needs::CLUSTER_MANAGER));
+    probe_crds(&client, &settings);
     let mut daemon = Daemon::new(&settings, &["caches", "first pass"]);
     let (readiness, stopped) = (daemon.readiness.clone(), daemon.stopped());
     readiness.set("route advertisements", true);

@@ -53,7 +53,7 @@ pub async fn probe(client: Client, needs: &'static [Need]) -> usize {
             tokio::time::sleep(backoff.pause()).await;
         };
         for what in &missing {
-            tracing::warn!("the installed CRDs lack {what}");
+            tracing::warn!("the installed CRDs lack {what}; {}", needs::advice(need));
         }
         count += missing.len();
     }

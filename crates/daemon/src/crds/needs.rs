@@ -59,9 +59,6 @@ pub const CLUSTER_MANAGER: &[Need] = &[
             "spec.namespaceSelector",
             "spec.network.layer2",
             "spec.network.layer3",
-            "spec.network.noOverlay",
-            "spec.network.noOverlayOptions",
-            "spec.network.transport",
             "status.conditions",
         ],
     },
@@ -84,6 +81,36 @@ pub const CLUSTER_MANAGER: &[Need] = &[
         fields: &["status.networks"],
     },
 ];
+
+/// What the cluster-manager also needs in build mode. In adopt mode, an annotation replaces these fields.
+///
+/// `noOverlayOptions` is not needed: it is an alias of `noOverlay` that only noverlay's own CRD has.
+pub const BUILD_MODE: &[Need] = &[Need {
+    version: "k8s.ovn.org/v1",
+    kind: "ClusterUserDefinedNetwork",
+    fields: &["spec.network.noOverlay", "spec.network.transport"],
+}];
+
+/// What depends on a kind, and where its CRD comes from.
+#[must_use]
+pub fn advice(need: &Need) -> &'static str {
+    match need.kind {
+        "NetworkAttachmentDefinition" => {
+            "in adopt mode only user-defined networks need it; install Multus or manifests/crds/k8s.cni.cncf.io_network-attachment-definitions.yaml"
+        }
+        "ClusterUserDefinedNetwork" => {
+            "only user-defined networks need it; enable network segmentation in OVN-Kubernetes, or in build mode apply manifests/crds"
+        }
+        "EgressIP" => {
+            "only the advertisement of egress IPs needs it; install OVN-Kubernetes' CRD, or in build mode apply manifests/crds"
+        }
+        "RouteAdvertisements" => {
+            "the cluster-manager cannot work without it; install OVN-Kubernetes' CRD or manifests/crds/k8s.ovn.org_routeadvertisements.yaml"
+        }
+        "NodeRoutes" => "apply manifests/crds/noverlay",
+        _ => "install or upgrade frr-k8s, or with frr-agent apply manifests/crds",
+    }
+}
 
 /// What the node-agent needs.
 pub const NODE_AGENT: &[Need] = &[Need {

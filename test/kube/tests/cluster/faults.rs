@@ -18,3 +18,5 @@ mod quiet;
 mod random;
 mod refused;
 mod scraped;
+mod upstream;
+mod webhook;

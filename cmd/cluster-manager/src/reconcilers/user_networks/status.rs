@@ -89,9 +89,8 @@ impl ClusterReconciler {
                 .iter()
                 .any(|s| s.kind == w.kind && s.generation == generation)
         };
-        // An apply that lacks one of ours takes it away.
-        let is_surplus =
-            |s: &ExistingCondition| s.kind == BESIDE && !wanted.iter().any(|w| w.kind == BESIDE);
+        let obsolete = wanted.iter().all(|w| w.kind != BESIDE).then_some(BESIDE);
+        let is_surplus = |s: &ExistingCondition| Some(s.kind.as_str()) == obsolete;
         let has_all = wanted.iter().all(|w| says(w) && is_current(w));
         if has_all && !existing.iter().any(is_surplus) {
             return Ok(());
@@ -99,7 +98,7 @@ impl ClusterReconciler {
         let status = json!({"conditions": conditions(wanted, existing, generation)});
         let writer = &self.clients.writer;
         writer
-            .apply_status::<ClusterUserDefinedNetwork>(&key, status)
+            .apply_status_without::<ClusterUserDefinedNetwork>(&key, status, obsolete.as_slice())
             .await?;
         for condition in wanted.iter().filter(|c| !c.status && !says(c)) {
             let event = Event {

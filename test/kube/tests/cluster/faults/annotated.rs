@@ -10,8 +10,9 @@ use super::process::Daemon;
 
 const CUDN: &str = "clusteruserdefinednetworks";
 const CONDITION: &str = "noverlay.io/TransportAccepted";
-const ASKED: &str = r#"noverlay.io/no-overlay={"outboundSNAT":"Enabled","routing":"Managed"}"#;
-const READY: &str = r#"noverlay.io/underlay-ready={"boot":"b","networks":{"cluster_udn_red":["10.150.1.0/24"],"default":["10.128.1.0/24"]}}"#;
+pub(super) const ASKED: &str =
+    r#"noverlay.io/no-overlay={"outboundSNAT":"Enabled","routing":"Managed"}"#;
+pub(super) const READY: &str = r#"noverlay.io/underlay-ready={"boot":"b","networks":{"cluster_udn_red":["10.150.1.0/24"],"default":["10.128.1.0/24"]}}"#;
 /// For the default network alone.
 const BACK: &str =
     r#"noverlay.io/underlay-ready={"boot":"b","networks":{"default":["10.128.1.0/24"]}}"#;
@@ -22,7 +23,7 @@ const DEFAULT: [&str; 1] = ["10.128.1.0/24"];
 /// The same of n2.
 const OTHER_DEFAULT: &str = "10.128.2.0/24";
 
-fn red(api: &ApiServer) -> Value {
+pub(super) fn red(api: &ApiServer) -> Value {
     let all = api.items_with_managers(CUDN);
     all.into_iter()
         .find(|object| object["metadata"]["name"] == "red")
@@ -40,7 +41,7 @@ fn condition(api: &ApiServer) -> String {
     })
 }
 
-fn says(api: &ApiServer, wanted: &str) {
+pub(super) fn says(api: &ApiServer, wanted: &str) {
     until(&format!("the condition is {wanted:?}"), 30, || {
         let seen = condition(api);
         if seen == wanted { Ok(()) } else { Err(seen) }
