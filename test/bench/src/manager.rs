@@ -2,7 +2,7 @@
 //! In: sizes. Out: seconds, processor time, memory, writes and their bytes, beside goals.
 //! Invariant: the manager is the real binary, a process of its own with the rights it is shipped with; a phase is over only when
 //! the objects are what they should be and nothing more is written.
-//! Not here: kubelets; agents while the manager runs: nobody reports sessions to it.
+//! Not here: kubelets; agents while the manager runs: nobody reports sessions to it, and FRRNodeStates do not change.
 //!
 //! Writes and bytes are those in the API server's audit log, which has the body of each request; leases and events do not count.
 
@@ -33,6 +33,9 @@ pub(crate) struct ManagerArguments {
     /// 24 nodes only, a minute.
     #[arg(long)]
     quick: bool,
+    /// Measures only the cluster-manager, without the baseline client and frr-agent.
+    #[arg(long)]
+    memory: bool,
 }
 
 const NODES: [u32; 5] = [24, 120, 250, 500, 1000];
@@ -104,29 +107,40 @@ pub(crate) fn manager(arguments: &ManagerArguments) -> anyhow::Result<()> {
                     cudns,
                     topology,
                 };
-                runtime.block_on(case(&mut report, &name, size, tools.clone()));
+                runtime.block_on(case(
+                    &mut report,
+                    &name,
+                    size,
+                    tools.clone(),
+                    arguments.memory,
+                ));
             }
         }
     }
     Ok(())
 }
 
-async fn case(report: &mut Report, name: &str, size: Size, tools: std::path::PathBuf) {
+async fn case(
+    report: &mut Report,
+    name: &str,
+    size: Size,
+    tools: std::path::PathBuf,
+    memory: bool,
+) {
     let mut cluster = Cluster::start(tools.clone(), size).await;
+    cluster.add_node_states(size.nodes).await;
     let daemon = Daemon::start(&cluster, size.topology);
     let first = phase(&mut cluster, &daemon, size, async |_| {}).await;
-    let bare = bare::apply_once(tools, size, &first.writes).await;
     put(report, name, "first start", &first, |metric| {
         Goal::first_start(size, metric)
     });
-    report.put(name, "first start: a bare client", "s", bare);
-    report.put(
-        name,
-        "first start: beyond the bare client",
-        "s",
-        first.seconds - bare,
-    );
-    config::sizes(report, name, &cluster).await;
+    if !memory {
+        let bare = bare::apply_once(tools, size, &first.writes).await;
+        report.put(name, "first start: a bare client", "s", bare);
+        let beyond = first.seconds - bare;
+        report.put(name, "first start: beyond the bare client", "s", beyond);
+        config::sizes(report, name, &cluster).await;
+    }
 
     let more = Size {
         nodes: size.nodes + 1,
@@ -142,7 +156,8 @@ async fn case(report: &mut Report, name: &str, size: Size, tools: std::path::Pat
     let left = phase(&mut cluster, &daemon, size, async |cluster| {
         cluster.delete_node(size.nodes).await;
     });
-    put(report, name, "-1 node", &left.await, |_| None);
+    let left = left.await;
+    put(report, name, "-1 node", &left, |_| None);
 
     cluster.add_namespace(size.cudns).await;
     let wider = Size {
@@ -152,7 +167,8 @@ async fn case(report: &mut Report, name: &str, size: Size, tools: std::path::Pat
     let network = phase(&mut cluster, &daemon, wider, async |cluster| {
         cluster.add_cudn(size.cudns).await;
     });
-    put(report, name, "+1 CUDN", &network.await, |_| None);
+    let network = network.await;
+    put(report, name, "+1 CUDN", &network, |_| None);
 
     daemon.stop();
     let daemon = Daemon::start(&cluster, size.topology);
@@ -161,7 +177,14 @@ async fn case(report: &mut Report, name: &str, size: Size, tools: std::path::Pat
         (metric == "writes").then(|| "0".to_owned())
     });
     daemon.stop();
-    if size.nodes == LARGEST || size.nodes == SMALLEST {
+    let phases = [&first, &joined, &left, &network, &again];
+    let peak = phases
+        .map(|phase| phase.peak)
+        .into_iter()
+        .fold(0.0, f64::max);
+    let goal = (size.nodes == LARGEST).then_some("under 150");
+    report.put_with_goal(name, "all phases: peak memory", ("MiB", peak), goal);
+    if !memory && (size.nodes == LARGEST || size.nodes == SMALLEST) {
         agents::cost(report, name, &cluster).await;
     }
 }

@@ -69,8 +69,8 @@ pub struct ApiServer {
 
 /// Bodies of patches of Nodes, which tests look at, and every request of the cluster-manager.
 const OF_NODES: &str = "- level: Request\n  verbs: [patch]\n  resources: [{group: '', resources: [nodes]}]\n- level: Metadata\n  users: ['system:serviceaccount:noverlay-system:cluster-manager']\n";
-/// Bodies of all writes.
-const OF_ALL: &str = "- level: Request\n  verbs: [create, update, patch, delete]\n";
+/// Bodies of all writes except those of running configurations, which would fill the log.
+const OF_ALL: &str = "- level: Metadata\n  verbs: [patch]\n  resources: [{group: frrk8s.metallb.io, resources: [frrnodestates/status]}]\n- level: Request\n  verbs: [create, update, patch, delete]\n";
 
 const USERS: &[(&str, &str)] = &[
     ("admin", "system:masters"),

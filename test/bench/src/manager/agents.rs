@@ -10,12 +10,11 @@ use frr_tests::Frr;
 use plan_cluster::fabric::roles::Role;
 use serde_json::Value;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, STATES};
 use super::record::now;
 use crate::process::Watched;
 use crate::report::Report;
 
-const STATES: &str = "/apis/frrk8s.metallb.io/v1beta1/frrnodestates";
 const SESSIONS: &str = "/apis/frrk8s.metallb.io/v1beta1/bgpsessionstates";
 /// Nothing more is reported for so long: all is.
 const QUIET: f64 = 15.0;
@@ -54,10 +53,13 @@ pub(crate) async fn cost(report: &mut Report, case: &str, cluster: &Cluster) {
 
 async fn one(report: &mut Report, (case, words): (&str, &str), cluster: &Cluster, node: &str) {
     let frr = tokio::task::block_in_place(Frr::start).expect("a FRR");
+    // The agent writes its own FRRNodeState.
+    let path = format!("{STATES}/{node}");
+    let deleted = cluster.call("DELETE", &path, "application/json", &Value::Null);
+    deleted.await.expect("it is deleted");
     let begun = now();
     let agent = start(cluster, &frr, node);
     let process = Watched::new(agent.0.id());
-    let path = format!("{STATES}/{node}");
     until(begun, "FRR has the configuration", async || {
         let state = cluster.get(&path).await;
         let result = state.as_ref()?.pointer("/status/lastReloadResult")?;

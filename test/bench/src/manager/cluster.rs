@@ -19,6 +19,7 @@ const NAMESPACES: &str = "/api/v1/namespaces";
 const CUDNS: &str = "/apis/k8s.ovn.org/v1/clusteruserdefinednetworks";
 const RAS: &str = "/apis/k8s.ovn.org/v1/routeadvertisements";
 pub(crate) const CONFIGURATIONS: &str = "/apis/frrk8s.metallb.io/v1beta1/frrconfigurations";
+pub(crate) const STATES: &str = "/apis/frrk8s.metallb.io/v1beta1/frrnodestates";
 
 /// So many calls are under way at once; as many as the manager's.
 pub(crate) const AT_ONCE: usize = 8;
@@ -67,6 +68,20 @@ impl Cluster {
 
     pub(crate) async fn add_node(&self, number: u32) {
         self.create(NODES, objects::node(number)).await;
+    }
+
+    /// Gives each node an FRRNodeState. Each status is written once, so 1,000 nodes take a quarter of etcd's 2 GiB quota.
+    pub(crate) async fn add_node_states(&self, nodes: u32) {
+        self.create_all(STATES, (0..nodes).map(objects::node_state))
+            .await;
+        let status = &objects::node_status();
+        let calls = (0..nodes).map(|number| async move {
+            let path = format!("{STATES}/{}/status", objects::node_name(number));
+            let said = self.call("PATCH", &path, "application/merge-patch+json", status);
+            said.await.expect("the status is stored");
+        });
+        let calls = futures::stream::iter(calls).buffer_unordered(AT_ONCE);
+        calls.collect::<()>().await;
     }
 
     pub(crate) async fn delete_node(&self, number: u32) {

@@ -30,6 +30,25 @@ pub(crate) fn node(number: u32) -> Value {
     })
 }
 
+/// Bytes of a running configuration: that of a full mesh of 250 nodes with ten networks.
+const RUNNING_CONFIG: usize = 500_000;
+
+/// A node's FRRNodeState as frr-agent creates it, without a status.
+pub(crate) fn node_state(number: u32) -> Value {
+    json!({
+        "apiVersion": "frrk8s.metallb.io/v1beta1", "kind": "FRRNodeState",
+        "metadata": {"name": node_name(number), "labels": {"app.kubernetes.io/managed-by": "noverlay"}},
+        "spec": {},
+    })
+}
+
+/// The status of an FRRNodeState, as a merge patch.
+pub(crate) fn node_status() -> Value {
+    let line = "ip prefix-list 172.16.0.1-inpl-ipv4 seq 1 permit 10.128.0.0/13 le 24 ge 24\n";
+    let running = line.repeat(RUNNING_CONFIG / line.len());
+    json!({"status": {"lastConversionResult": "success", "lastReloadResult": "success", "runningConfig": running}})
+}
+
 fn network_name(number: u32) -> String {
     format!("net-{number:02}")
 }
