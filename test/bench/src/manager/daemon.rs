@@ -121,8 +121,9 @@ impl Daemon {
 fn environment() -> BTreeMap<String, String> {
     let template = kube_tests::top().join("manifests/base/cluster-manager.yaml");
     let text = std::fs::read_to_string(template).expect("the pod template");
-    let template: Value = serde_saphyr::from_str(&text).expect("YAML");
-    let container = template.pointer("/spec/template/spec/containers/0/env");
+    let documents: Vec<Value> = serde_saphyr::from_str_multiple::<Value, _>(&text).expect("YAML");
+    let path = "/spec/template/spec/containers/0/env";
+    let container = documents.iter().find_map(|object| object.pointer(path));
     let all = container.and_then(Value::as_array).into_iter().flatten();
     let plain = all.filter_map(|variable| {
         let text = |key: &str| variable.get(key)?.as_str().map(str::to_owned);
@@ -136,5 +137,13 @@ impl Drop for Daemon {
         // It may be gone already.
         drop(self.child.kill());
         drop(self.child.wait());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_environment_is_read_from_the_shipped_manifest() {
+        assert!(super::environment().contains_key("MALLOC_ARENA_MAX"));
     }
 }
