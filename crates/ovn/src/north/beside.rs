@@ -12,14 +12,14 @@ use model::NetworkName;
 use model::nb::{BESIDE, ByGateway, Columns, OWNER, RowKey, Table, Value, priority};
 use ovsdb::{AccessError, Condition, Datum, MonitorTable, Name, Record, Replica};
 
-use super::{OwnerKeys, external_id, monitor, prerequisites, signs};
+use super::{OwnerKeys, external_id, features, monitor, prerequisites, signs};
 use crate::columns::decode as decode_columns;
 
 const LOAD_BALANCER: &str = "Load_Balancer";
 
 /// Rows of ours, those that have one of the names in `keys` or a priority of ours, NAT rows of the router ports in `keys`, routers and their routes, switches
 /// without what they refer to, what tells that OVN-Kubernetes routes or advertises a network itself, and how far flows have followed
-/// (`NB_Global.nb_cfg`, `hv_cfg`); and the load balancers of [`by_gateway`].
+/// (`NB_Global.nb_cfg`, `hv_cfg`); `NB_Global.ipsec`; and the load balancers of [`by_gateway`].
 #[must_use]
 pub fn monitor_beside(keys: &[RowKey]) -> Vec<MonitorTable> {
     let mut tables = monitor();
@@ -30,6 +30,7 @@ pub fn monitor_beside(keys: &[RowKey]) -> Vec<MonitorTable> {
         if *table.table == *crate::global::TABLE {
             let columns = crate::in_force::COLUMNS.map(Cow::Borrowed);
             table.columns.extend(columns);
+            table.columns.push(Cow::Borrowed(features::IPSEC));
         }
         let of_table = conditions.get(&table.table);
         table
