@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use self::host::Host;
 use self::north::{Kept, Moment};
 use crate::apiserver::{get, kubectl};
-use crate::look::{entry, rows};
+use crate::look::{entry, rows, word};
 use crate::node::ovs::{br_ex, nbctl};
 use crate::objects::{self, items};
 use crate::run::{now, rest, tell, tool};
@@ -81,6 +81,16 @@ fn done_file(lab: &Lab, node: &str) -> PathBuf {
 
 fn flows_file(lab: &Lab, node: &str) -> PathBuf {
     lab.node_dir(node).join("br-ex.flows")
+}
+
+/// Deletes the Address_Sets that OVN-Kubernetes has only with `enable-route-advertisements`; build mode creates them too.
+pub(super) fn disable_route_advertisements(lab: &Lab, node: &Node) -> Result<()> {
+    let named = "external_ids:k8s.ovn.org/name=advertised-network-subnets";
+    for set in rows(lab, &node.name, "address_set", &[named])? {
+        let destroy = format!("destroy address_set {}", word(&set, "_uuid"));
+        nbctl(lab, &node.name).words(&destroy).run()?;
+    }
+    Ok(())
 }
 
 /// How often it has done what on a node.
