@@ -5,16 +5,57 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use model::node::{Node, OvnRouteAdvertisements};
 use model::{Network, NetworkName, Problem};
 use ovn::north;
 use ovsdb::Client;
 use plan_node::beside::signs;
 use plan_node::{NetworkView, Snapshot};
 
+use super::Beside;
+
 /// What OVN_Northbound last showed of each network.
 #[derive(Debug, Default)]
 pub(super) struct Signs {
     networks: BTreeMap<NetworkName, north::Signs>,
+    /// `NB_Global.ipsec`.
+    ipsec: bool,
+    /// `[no-overlay] allow-unencrypted`.
+    allow_unencrypted: bool,
+    route_advertisements: Option<OvnRouteAdvertisements>,
+}
+
+impl Beside {
+    /// Reads the features of OVN-Kubernetes that affect all networks; call it before [`Beside::advance`]. `own` is this node's
+    /// object. The features are read with `transport = geneve` too, because the cluster-manager needs the report first.
+    pub(crate) fn read_features(
+        &mut self,
+        snapshot: &Snapshot,
+        own: Option<&Node>,
+        allow_unencrypted: bool,
+    ) {
+        let state = &mut self.signs;
+        state.allow_unencrypted = allow_unencrypted;
+        let Some(Ok(features)) = self.north.with_replica(north::features) else {
+            return;
+        };
+        state.ipsec = features.ipsec;
+        let Some(own) = own else { return };
+        let mut networks = snapshot.here().map(|(_, view)| &view.share.network);
+        let evidence = signs::Evidence {
+            routers: features.routers,
+            address_set: features.advertised_set,
+            in_use: features.advertised_subnets || networks.any(|network| is_its(None, network)),
+            is_ready: !own.underlay_ready.is_empty(),
+        };
+        let before = state.route_advertisements.or(own.ovn_route_advertisements);
+        state.route_advertisements = signs::route_advertisements(evidence, before);
+    }
+
+    /// What to report of OVN-Kubernetes' route advertisements; `None` until it is known.
+    pub(crate) fn route_advertisements(&self) -> Option<OvnRouteAdvertisements> {
+        self.signs.route_advertisements
+    }
 }
 
 impl Signs {
@@ -55,18 +96,13 @@ impl Signs {
         view: NetworkView<'_>,
     ) -> Option<Problem> {
         let (name, found) = (view.name(), self.look(north, view)?);
-        let is_off = |file: &String| {
-            let path = Path::new("/proc/sys").join(file);
-            // A device that is not there yet is no reason of its own.
-            std::fs::read_to_string(path).is_ok_and(|text| text.trim() == "0")
-        };
+        let read = |file: &str| std::fs::read_to_string(Path::new("/proc/sys").join(file)).ok();
         // The larger of both is in force.
         let strict = ["all", view.node.gateway.bridge.as_str()].map(|device| {
             let file = format!("/proc/sys/net/ipv4/conf/{device}/rp_filter");
             let text = std::fs::read_to_string(file).unwrap_or_default();
             text.trim().parse::<u8>().unwrap_or_default()
         });
-        let not_forwarding = signs::sysctls(view).into_iter().filter(is_off);
         let links = snapshot.machine.links.as_deref().unwrap_or_default();
         let table = plan_node::vrf::table(name, view.share.network.id, links);
         let found = signs::Found {
@@ -78,9 +114,12 @@ impl Signs {
             own_subnet_route: found.own_subnet_route,
             built: found.built,
             advertised: is_its(Some(found), &view.share.network),
+            route_advertisements: self.route_advertisements
+                == Some(OvnRouteAdvertisements::Enabled),
+            must_encrypt: self.ipsec && !self.allow_unencrypted,
             several_nodes: found.several_nodes,
             is_strict: strict.into_iter().max() == Some(1),
-            not_forwarding: not_forwarding.map(|file| file.replace('/', ".")).collect(),
+            not_forwarding: signs::not_forwarding(view, read),
         };
         let others = signs::has_others(view, snapshot.machine.claims.get(name));
         signs::forbids(view, &found, others)

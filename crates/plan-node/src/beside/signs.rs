@@ -4,6 +4,7 @@
 //! undone in order. Not here: reading (`ovn`, `host`), the order (`steps`).
 
 use model::address::{Family, Prefix};
+use model::node::OvnRouteAdvertisements;
 use model::problem::Problem;
 
 use crate::snapshot::NetworkView;
@@ -27,6 +28,10 @@ pub struct Found {
     pub built: bool,
     /// OVN-Kubernetes advertises the network itself.
     pub advertised: bool,
+    /// OVN-Kubernetes runs with `enable-route-advertisements`; see [`route_advertisements`].
+    pub route_advertisements: bool,
+    /// IPsec encrypts the tunnels, and `[no-overlay] allow-unencrypted` is not set.
+    pub must_encrypt: bool,
     /// The database holds gateway routers of several nodes.
     pub several_nodes: bool,
     /// Sysctls that must be 1 for pods' packets to be forwarded and are not.
@@ -40,6 +45,8 @@ pub const OVN_KUBERNETES_ROUTES: &str = "OvnKubernetesRoutes";
 /// Reason of a problem: nothing leads to other nodes over tunnels, as where OVN-Kubernetes leads the network past them itself, or where
 /// the other nodes are only coming.
 pub const NO_ROUTES_OVER_TUNNELS: &str = "NoRoutesOverTunnels";
+
+const IPV6_FORWARDING: &str = "net/ipv6/conf/all/forwarding";
 
 /// What forbids it; `others`: there are other nodes with subnets of the network.
 #[must_use]
@@ -87,7 +94,58 @@ pub fn forbids(view: NetworkView<'_>, found: &Found, others: bool) -> Option<Pro
         let text = "the cluster router has no Geneve route to another node (external_ids:ic-node): either no other node is up, or OVN-Kubernetes runs the network in no-overlay mode itself; in that case, noverlay cannot take over this network, see docs/migration.md";
         return problem(NO_ROUTES_OVER_TUNNELS, text.to_owned());
     }
-    of_the_host(view, found)
+    of_features(view, found).or_else(|| of_the_host(view, found))
+}
+
+/// The feature of OVN-Kubernetes that forbids it.
+fn of_features(view: NetworkView<'_>, found: &Found) -> Option<Problem> {
+    let name = view.name();
+    let problem = |reason, text: &str| Some(Problem::new(format!("network {name}"), reason, text));
+    if found.route_advertisements {
+        let text = "OVN-Kubernetes has its own route advertisements enabled (Address_Set advertised-network-subnets exists), so a RouteAdvertisements would make it stop SNAT for pods; set enable-route-advertisements=false in OVN-Kubernetes and wait for its rollout; it leaves the Address_Set behind, so then run on each node: ovn-nbctl --bare --columns=_uuid find Address_Set external_ids:k8s.ovn.org/name=advertised-network-subnets | xargs ovn-nbctl destroy Address_Set";
+        return problem("RouteAdvertisementsEnabled", text);
+    }
+    // If the default network is only advertised, traffic from hosts to remote pods still leaves the tunnels.
+    let leaves_tunnels = view.no_overlay().is_some() || name.is_default();
+    if found.must_encrypt && leaves_tunnels {
+        let text = "IPsec is enabled (NB_Global ipsec=true) and OVN encrypts only tunnels, so pod traffic would cross the underlay in clear text; to accept that, set [no-overlay] allow-unencrypted = true";
+        return problem("IpsecEnabled", text);
+    }
+    None
+}
+
+/// What a node shows of OVN-Kubernetes' route advertisements.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Evidence {
+    /// OVN-Kubernetes has created a router. It would have created the Address_Set first.
+    pub routers: bool,
+    /// The Address_Set `advertised-network-subnets` exists.
+    pub address_set: bool,
+    /// OVN-Kubernetes advertises a network.
+    pub in_use: bool,
+    /// The Node has the `underlay-ready` annotation.
+    pub is_ready: bool,
+}
+
+/// What the node reports; `before` is its last report. A database that OVN-Kubernetes has not filled yet changes nothing.
+///
+/// The Address_Set outlives the feature. A node that is ready without ever having reported was run by an older node-agent, and an
+/// upgrade must not roll it back for an Address_Set that nothing uses.
+#[must_use]
+pub fn route_advertisements(
+    evidence: Evidence,
+    before: Option<OvnRouteAdvertisements>,
+) -> Option<OvnRouteAdvertisements> {
+    use OvnRouteAdvertisements::{Disabled, Enabled, Leftover};
+    if !evidence.address_set {
+        return evidence.routers.then_some(Disabled).or(before);
+    }
+    let is_inherited = before.map_or(evidence.is_ready, |before| before == Leftover);
+    Some(if is_inherited && !evidence.in_use {
+        Leftover
+    } else {
+        Enabled
+    })
 }
 
 /// What of the host forbids it.
@@ -133,10 +191,29 @@ pub fn sysctls(view: NetworkView<'_>) -> Vec<String> {
                 let devices = [bridge.as_str(), device.as_str()].into_iter().chain(vrf);
                 all.extend(devices.map(|device| format!("net/ipv4/conf/{device}/forwarding")));
             }
-            Family::V6 => all.push("net/ipv6/conf/all/forwarding".to_owned()),
+            Family::V6 => all.push(IPV6_FORWARDING.to_owned()),
         }
     }
     all
+}
+
+/// The sysctls that keep the host from forwarding the network's traffic. `read` gives the value of a file below `/proc/sys`, or
+/// `None` if it does not exist; a device that is not there yet is no reason of its own.
+///
+/// If the kernel has `force_forwarding`, OVN-Kubernetes sets that instead of the global IPv6 switch. The kernel checks it on the
+/// device that received the packet, so a VRF device does not need it.
+#[must_use]
+pub fn not_forwarding(view: NetworkView<'_>, read: impl Fn(&str) -> Option<String>) -> Vec<String> {
+    let is_off = |file: &String| read(file).is_some_and(|text| text.trim() == "0");
+    let forced = |device: &str| format!("net/ipv6/conf/{device}/force_forwarding");
+    let mut off: Vec<String> = sysctls(view).into_iter().filter(is_off).collect();
+    if off.iter().any(|file| file == IPV6_FORWARDING) && read(&forced("lo")).is_some() {
+        off.retain(|file| file != IPV6_FORWARDING);
+        let port = model::names::management_device(view.share.network.id);
+        let devices = [view.node.gateway.bridge.as_str(), port.as_str()];
+        off.extend(devices.map(forced).into_iter().filter(is_off));
+    }
+    off.iter().map(|file| file.replace('/', ".")).collect()
 }
 
 /// Whether other nodes have subnets of the network.
