@@ -1,6 +1,8 @@
 //! Whether OVN-Kubernetes advertises networks itself beside us.
 //! In: the world. Out: by which object it is known, and what follows. Invariant: what we write ourselves is no sign.
-//! Not here: what is left undone (the cluster-manager).
+//! Not here: which objects may be written meanwhile (`hold`).
+
+mod hold;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,19 +11,38 @@ use model::problem::Problem;
 use model::user_network::attachment::ROUTE_ADVERTISEMENTS;
 use model::user_network::{Attachment, ClusterUserDefinedNetwork};
 
-use crate::fabric;
+pub use self::hold::{Cause, Hold, hold};
 use crate::world::World;
+use crate::{fabric, generated};
 
 /// Reason of the problem: two programs would answer the same RouteAdvertisements.
 pub const ADVERTISED: &str = "AdvertisedByOvnKubernetes";
 
-/// The NetworkAttachmentDefinition by which it is known that OVN-Kubernetes serves RouteAdvertisements itself: it names there those that
-/// select the network, and beside it nobody else does ([`World::beside`]). Whoever may write such objects in some namespace may annotate
-/// them as it likes: only the default network's (`default`, `[default] cluster-default-nad`) and those that a
-/// ClusterUserDefinedNetwork owns in a namespace that it selects are believed, and of RouteAdvertisements those that exist.
-/// One object is enough: OVN-Kubernetes writes to one after the other. So a tenant who may edit one can name one.
+/// The NetworkAttachmentDefinition that shows that OVN-Kubernetes serves RouteAdvertisements itself; see [`served`].
 #[must_use]
 pub fn advertises(world: &World, default: &ObjectKey) -> Option<(ObjectKey, Problem)> {
+    let (key, names) = served(world, default).into_iter().next()?;
+    let names = Vec::from_iter(names).join(", ");
+    let text = format!(
+        "annotation {ROUTE_ADVERTISEMENTS} names RouteAdvertisements {names}: OVN-Kubernetes advertises networks itself, so noverlay only withdraws subnets and deletes its own objects; set enable-route-advertisements=false in OVN-Kubernetes, then remove the annotation manually"
+    );
+    let subject = format!("NetworkAttachmentDefinition/{key}");
+    Some((key.clone(), Problem::new(subject, ADVERTISED, text)))
+}
+
+/// For each network, the RouteAdvertisements that OVN-Kubernetes serves, and a NetworkAttachmentDefinition whose annotation names
+/// them. In adopt mode ([`World::beside`]) only OVN-Kubernetes is meant to write that annotation.
+///
+/// The default network's object (`default`, `[default] cluster-default-nad`) is trusted. A tenant may be able to edit the objects of a
+/// ClusterUserDefinedNetwork, so those count only if OVN-Kubernetes has also generated an FRRConfiguration for the
+/// RouteAdvertisements, which it does first. Names of RouteAdvertisements that do not exist are ignored.
+fn served<'a>(world: &'a World, default: &ObjectKey) -> Vec<(&'a ObjectKey, BTreeSet<String>)> {
+    if !world.beside {
+        return Vec::new();
+    }
+    let generated = generated::all(world)
+        .filter(|object| !object.is_ours() && object.key.namespace == world.frr_namespace);
+    let generated: BTreeSet<&str> = generated.filter_map(|object| object.label()).collect();
     let cudns: BTreeMap<&str, &ClusterUserDefinedNetwork> =
         (world.cudns.values().map(|cudn| (cudn.uid.as_str(), cudn))).collect();
     let selects = |cudn: &ClusterUserDefinedNetwork, namespace: &str| {
@@ -44,12 +65,13 @@ pub fn advertises(world: &World, default: &ObjectKey) -> Option<(ObjectKey, Prob
         .map(|network| fabric::advertisement_name(&network.name))
         .collect();
     let is_there = |name: &String| world.ras.contains_key(name) || of_fabric.contains(name);
-    let attachments = world.attachments.iter().filter(|_| world.beside);
+    let attachments = world.attachments.iter();
     let attachments = attachments.filter(|(key, of)| is_of_network(key, of));
     let mut networks: BTreeMap<Option<&str>, (&ObjectKey, BTreeSet<String>)> = BTreeMap::new();
     for (key, attachment) in attachments {
         let mut named = attachment.advertisements();
-        named.retain(is_there);
+        named
+            .retain(|name| is_there(name) && (key == default || generated.contains(name.as_str())));
         if named.is_empty() {
             continue;
         }
@@ -60,13 +82,7 @@ pub fn advertises(world: &World, default: &ObjectKey) -> Option<(ObjectKey, Prob
         said.and_modify(|(_, all)| all.extend(named.iter().cloned()))
             .or_insert((key, named));
     }
-    let (key, names) = networks.into_values().next()?;
-    let names = Vec::from_iter(names).join(", ");
-    let text = format!(
-        "annotation {ROUTE_ADVERTISEMENTS} names RouteAdvertisements {names}: OVN-Kubernetes advertises networks itself, so noverlay writes no FRRConfigurations or RouteAdvertisements, except to withdraw subnets of nodes that are no longer ready for underlay traffic; set enable-route-advertisements=false in OVN-Kubernetes, then remove the annotation manually"
-    );
-    let subject = format!("NetworkAttachmentDefinition/{key}");
-    Some((key.clone(), Problem::new(subject, ADVERTISED, text)))
+    networks.into_values().collect()
 }
 
 #[cfg(test)]
@@ -74,7 +90,43 @@ mod tests {
     use model::user_network::Namespace;
 
     use super::*;
-    use crate::samples::{mk_cudn, mk_managed, mk_world};
+    use crate::samples::{add, mk_cudn, mk_managed, mk_source, mk_world};
+    use crate::{MANAGED_BY, RA_KEY};
+
+    /// An FRRConfiguration as OVN-Kubernetes generates it for a RouteAdvertisements.
+    fn generated_for(ra: &str) -> model::frr::FrrConfiguration {
+        let mut object = mk_source(&format!("ovnk-generated-{ra}"), &[]);
+        object.labels = [(RA_KEY.to_owned(), ra.to_owned())].into();
+        object
+    }
+
+    #[test]
+    fn a_tenants_annotation_counts_only_with_an_frrconfiguration_of_ovn_kubernetes() {
+        let mut world = mk_managed();
+        world.beside = true;
+        let name = world.ras.keys().next().unwrap().clone();
+        let red = mk_cudn("red", 1);
+        let attachment = Attachment {
+            annotations: [(ROUTE_ADVERTISEMENTS.to_owned(), format!("[{name:?}]"))].into(),
+            owner: Some(red.uid.clone()),
+            ..Attachment::default()
+        };
+        world.cudns = [("red".to_owned(), red)].into();
+        select(&mut world, "tenant");
+        world.attachments = [(ObjectKey::new("tenant", "red"), attachment)].into();
+        let default = ObjectKey::new("ovn-kubernetes", "default");
+        assert_eq!(advertises(&world, &default), None);
+        let (mut ours, mut tenants) = (generated_for(&name), generated_for(&name));
+        let (key, value) = MANAGED_BY;
+        ours.labels.insert(key.to_owned(), value.to_owned());
+        tenants.key = ObjectKey::new("tenant", "ovnk-generated-x");
+        for object in [ours, tenants, generated_for("another")] {
+            add(&mut world, object);
+            assert_eq!(advertises(&world, &default), None);
+        }
+        add(&mut world, generated_for(&name));
+        assert!(advertises(&world, &default).is_some());
+    }
 
     #[test]
     fn what_ovn_kubernetes_serves_is_known_by_its_annotation_and_beside_it_only() {
@@ -130,6 +182,7 @@ mod tests {
         let owner = red.uid.clone();
         world.cudns = [("red".to_owned(), red)].into();
         select(&mut world, "tenant");
+        add(&mut world, generated_for("a"));
         let said = |owner: Option<&str>| Attachment {
             annotations: [(ROUTE_ADVERTISEMENTS.to_owned(), r#"["a"]"#.to_owned())].into(),
             owner: owner.map(str::to_owned),
@@ -157,6 +210,7 @@ mod tests {
         let mut world = mk_world();
         for name in ["a", "b"] {
             world.ras.insert(name.to_owned(), Err("unread".to_owned()));
+            add(&mut world, generated_for(name));
         }
         world.beside = true;
         let red = mk_cudn("red", 1);

@@ -1,61 +1,119 @@
-//! OVN-Kubernetes' own route advertisements beside us: two programs would answer one RouteAdvertisements.
-//! In: the world. Out: which passes are left undone, and an event on the object by which it is known. Invariant: while it lasts nothing is
-//! announced that was not, and of what is only pods go that their node takes no packets for any more, from objects of ours: else a node
-//! that goes back into the tunnels would wait for it. When it ends, passes go on where they were.
-//! Not here: by what it is known (`plan_cluster::others`).
+//! The passes of the fabric and of RouteAdvertisements while OVN-Kubernetes' own route advertisements are, or may be, enabled.
+//! In: the world. Out: withdrawals, deletions, and an event on the object that shows the cause. Invariant: nothing is created and
+//! nothing new is advertised; when the hold ends, the usual passes resume.
+//! Not here: when writes are held, and which objects stay (`plan_cluster::others`).
 
 use api::frr_configuration::FRRConfiguration;
 use api::nad::NetworkAttachmentDefinition;
+use api::route_advertisements::RouteAdvertisements;
+use k8s_openapi::api::core::v1::Node as KubeNode;
+use model::ObjectKey;
 use model::intent::Event;
-use plan_cluster::{World, advertise, others};
+use plan_cluster::fabric;
+use plan_cluster::others::{self, Cause, Hold};
 use reconcile::Action;
 
 use super::ClusterReconciler;
+use super::writes::{Job, What};
+use crate::caches::Snapshots;
 use crate::key::Key;
 
 impl ClusterReconciler {
-    /// Whether a key's pass is left to OVN-Kubernetes. Tells it once.
-    pub(super) fn is_left_to_others(&mut self, key: &Key, world: &World) -> bool {
-        if !matches!(key, Key::Fabric | Key::Advertisement(_)) {
-            return false;
+    /// The pass of a key whose writes are held; `None` if the usual pass applies.
+    pub(super) async fn held_pass(&mut self, key: &Key, snapshots: &Snapshots) -> Option<Action> {
+        // The conditions of user-defined networks report the hold.
+        if !matches!(key, Key::Fabric | Key::Advertisement(_) | Key::UserNetworks) {
+            return None;
         }
-        let found = others::advertises(world, &self.settings.network.nad);
-        let problem = found.as_ref().map(|(_, problem)| problem.clone());
-        let is_news = self.others != problem;
-        match &found {
-            Some((of, problem)) if is_news => {
-                tracing::warn!(reason = problem.reason, "{problem}");
-                let uid = self.caches.attachments.get(of).map(|entry| entry.uid);
-                let event = Event {
-                    warning: true,
-                    reason: problem.reason,
-                    message: problem.message.clone(),
-                };
-                let uid = uid.unwrap_or_default();
-                self.clients
-                    .events
-                    .publish::<NetworkAttachmentDefinition>(of, &uid, &event);
-            }
-            None if is_news => {
-                tracing::info!("OVN-Kubernetes no longer advertises any network itself")
-            }
-            Some(_) | None => {}
+        let hold = self.update_hold(snapshots)?;
+        if let Key::Advertisement(name) = key {
+            let jobs = self.frr_jobs(&hold.plan(&snapshots.complete, name)?);
+            return Some(self.write_all::<FRRConfiguration>(key, jobs).await.action());
         }
-        self.others = problem.clone();
-        if *key == Key::Fabric && problem.is_some() {
-            let problems: Vec<_> = problem.into_iter().collect();
-            self.tell_problems(Key::Fabric, &problems);
+        if *key != Key::Fabric {
+            return None;
         }
-        found.is_some()
+        let action = if hold.keeps_fabric {
+            let jobs = self.unwanted_advertisements(&hold);
+            self.write_all::<RouteAdvertisements>(key, jobs)
+                .await
+                .action()
+        } else {
+            self.fabric(&fabric::Plan::default(), &snapshots.complete)
+                .await
+        };
+        self.tell_problems(Key::Fabric, &[hold.problem]);
+        Some(action)
     }
 
-    /// What is left of the pass of such a key.
-    pub(super) async fn left_to_others(&mut self, key: &Key, world: &World) -> Action {
-        let Key::Advertisement(name) = key else {
-            return Action::Done;
+    /// Evaluates the hold, and reports each change once.
+    fn update_hold(&mut self, snapshots: &Snapshots) -> Option<Hold> {
+        let before = self.others.take();
+        let hold = others::hold(
+            &snapshots.world,
+            &snapshots.fabric,
+            &self.settings.network.nad,
+            self.in_force.configured.network_stays,
+            before.as_ref(),
+        );
+        if before.as_ref().map(|hold| &hold.problem) != hold.as_ref().map(|hold| &hold.problem) {
+            match &hold {
+                Some(hold) => self.report_hold(hold),
+                None => {
+                    tracing::info!("writes of RouteAdvertisements and FRRConfigurations resume")
+                }
+            }
+        }
+        self.others.clone_from(&hold);
+        hold
+    }
+
+    fn report_hold(&self, Hold { cause, problem, .. }: &Hold) {
+        let events = &self.clients.events;
+        let event = Event {
+            warning: true,
+            reason: problem.reason,
+            message: problem.message.clone(),
         };
-        let jobs = self.frr_jobs(&advertise::only_withdrawn(world, name));
-        let done = self.write_all::<FRRConfiguration>(key, jobs).await;
-        done.action()
+        match cause {
+            // Expected whenever the cluster-manager starts before the first node-agent.
+            Cause::Unreported => return tracing::info!(reason = problem.reason, "{problem}"),
+            Cause::Reported(node) => {
+                let key = ObjectKey::new("", node.as_str());
+                let uid = self.caches.nodes.get(&key).map(|entry| entry.uid);
+                events.publish::<KubeNode>(&key, &uid.unwrap_or_default(), &event);
+            }
+            Cause::Accepted(key) | Cause::Annotated(key) => {
+                let uid = self.caches.attachments.get(key).map(|entry| entry.uid);
+                events.publish::<NetworkAttachmentDefinition>(
+                    key,
+                    &uid.unwrap_or_default(),
+                    &event,
+                );
+            }
+        }
+        tracing::warn!(reason = problem.reason, "{problem}");
+    }
+
+    /// Deletions of the managed RouteAdvertisements that the hold does not keep.
+    fn unwanted_advertisements(&self, hold: &Hold) -> Vec<Job> {
+        let ours = fabric::labels();
+        self.caches.advertisements.with(|all| {
+            let unwanted = all.iter().filter(|(key, entry)| {
+                let labels = &entry.value.labels;
+                let is_ours = ours
+                    .iter()
+                    .all(|(key, value)| labels.get(key) == Some(value));
+                is_ours && !hold.advertisements.contains(&key.name)
+            });
+            let jobs = unwanted.map(|(key, entry)| Job {
+                key: key.clone(),
+                node: None,
+                what: What::Delete {
+                    uid: entry.uid.clone(),
+                },
+            });
+            jobs.collect()
+        })
     }
 }
