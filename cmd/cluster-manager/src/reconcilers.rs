@@ -84,8 +84,8 @@ pub(crate) struct ClusterReconciler {
     written: networks::Written,
     /// The AS number of the fabric that was told last, until the caches have it.
     renumbered: Option<fabric_objects::Renumbered>,
-    /// Why what is announced is left to OVN-Kubernetes, as it was told.
-    others: Option<Problem>,
+    /// Why writes are held because of OVN-Kubernetes' own route advertisements, as last reported.
+    others: Option<plan_cluster::others::Hold>,
 }
 
 impl ClusterReconciler {
@@ -219,15 +219,15 @@ impl ClusterReconciler {
 
     /// What a key's pass does with this moment's world.
     async fn pass(&mut self, key: &Key, snapshots: Snapshots) -> Action {
+        if let Some(action) = self.held_pass(key, &snapshots).await {
+            return action;
+        }
         let Snapshots {
             world,
             complete,
             fabric,
             generations,
         } = snapshots;
-        if self.is_left_to_others(key, &world) {
-            return self.left_to_others(key, &world).await;
-        }
         match key {
             Key::Operator => self.operator().await,
             Key::Networks => self.networks(&world, &complete).await,

@@ -29,7 +29,7 @@ use crate::refused_vrfs::RefusedVrfs;
 use crate::world::{FactsChanged, NodeEntry};
 
 /// Annotations that this agent publishes where it builds the topology.
-const PUBLISHED: [&str; 7] = [
+const PUBLISHED: [&str; 8] = [
     annotation::ENCAP_IPS,
     annotation::PRIMARY_IFADDR,
     annotation::HOST_CIDRS,
@@ -37,9 +37,14 @@ const PUBLISHED: [&str; 7] = [
     annotation::CHASSIS_ID,
     annotation::HOST_MTU,
     annotation::UNDERLAY_READY,
+    annotation::OVN_ROUTE_ADVERTISEMENTS,
 ];
 /// Beside OVN-Kubernetes, whose the others are.
-const PUBLISHED_BESIDE: [&str; 2] = [annotation::HOST_MTU, annotation::UNDERLAY_READY];
+const PUBLISHED_BESIDE: [&str; 3] = [
+    annotation::HOST_MTU,
+    annotation::UNDERLAY_READY,
+    annotation::OVN_ROUTE_ADVERTISEMENTS,
+];
 
 /// What sources follow, and whom they tell.
 #[derive(Clone)]
@@ -102,7 +107,8 @@ async fn north(sources: Sources, ready: Readiness) {
             let owners = ovn::north::owners(replica).ok()?;
             let translations = is_beside.then(|| ovn::north::translations(replica));
             let by_gateway = ovn::north::by_gateway(replica).ok();
-            Some((owners, translations.transpose().ok()?, by_gateway))
+            let features = ovn::north::features(replica).ok();
+            Some((owners, translations.transpose().ok()?, by_gateway, features))
         };
         let now = north.with_replica(look).flatten();
         let now = now.map(|now| (now, north.has_conditions()));

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use k8s_openapi::api::core::v1::Node as KubeNode;
-use model::node::{Fact, NODE_IDS, Node, NodeSubnets, Salvaged, annotation};
+use model::node::{
+    Fact, NODE_IDS, Node, NodeSubnets, OvnRouteAdvertisements, Salvaged, annotation,
+};
 use model::{InterfaceAddr, NetworkName, NodeName, Prefix};
 use serde::Deserialize;
 
@@ -82,6 +84,9 @@ pub fn decode_node(object: &KubeNode) -> Node {
         drain: annotations.contains_key(annotation::DRAIN),
         advertised_overlays: underlay_ready::overlays(annotations.get(annotation::UNDERLAY_READY)),
         takeover: annotations.get(annotation::TAKEOVER).map(String::as_str) == Some("allow"),
+        ovn_route_advertisements: annotations
+            .get(annotation::OVN_ROUTE_ADVERTISEMENTS)
+            .and_then(|text| OvnRouteAdvertisements::parse(text)),
         cordoned: object.spec.as_ref().and_then(|s| s.unschedulable) == Some(true),
     }
 }

@@ -34,6 +34,8 @@ pub mod annotation {
     /// the node takes from the physical network, its subnets of each, and the boot of the host that this was said in; written by the
     /// node-agent.
     pub const UNDERLAY_READY: &str = "noverlay.io/underlay-ready";
+    /// See [`super::OvnRouteAdvertisements`]; written by the node-agent in adopt mode.
+    pub const OVN_ROUTE_ADVERTISEMENTS: &str = "noverlay.io/ovn-route-advertisements";
     /// Any text; written by the admin before maintenance. A Node that has it and is cordoned has its pods' packets beside
     /// OVN-Kubernetes taken back to the tunnels.
     pub const DRAIN: &str = "noverlay.io/drain";
@@ -144,6 +146,36 @@ impl<'a> IntoIterator for &'a NodeSubnets {
     }
 }
 
+/// Whether OVN-Kubernetes runs with `enable-route-advertisements` on a node, as its node-agent reports it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OvnRouteAdvertisements {
+    /// The Address_Set that OVN-Kubernetes creates for the feature exists.
+    Enabled,
+    /// OVN-Kubernetes has created the node's topology, and not that Address_Set.
+    Disabled,
+    /// The Address_Set exists but is unused, and an older node-agent already ran a network next to it.
+    Leftover,
+}
+
+impl OvnRouteAdvertisements {
+    /// The annotation's value.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Enabled => "enabled",
+            Self::Disabled => "disabled",
+            Self::Leftover => "leftover",
+        }
+    }
+
+    /// Reads the annotation's value.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let all = [Self::Enabled, Self::Disabled, Self::Leftover];
+        all.into_iter().find(|value| value.word() == text)
+    }
+}
+
 /// One Node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Node {
@@ -185,6 +217,8 @@ pub struct Node {
     pub drain: bool,
     /// Annotation `noverlay.io/takeover` is `allow`.
     pub takeover: bool,
+    /// `noverlay.io/ovn-route-advertisements`; `None` if it is absent or has an unknown value.
+    pub ovn_route_advertisements: Option<OvnRouteAdvertisements>,
 }
 
 impl Node {
@@ -256,6 +290,7 @@ mod tests {
             cordoned: false,
             drain: false,
             takeover: false,
+            ovn_route_advertisements: None,
             advertised_overlays: Vec::new(),
         };
         for (internal, primary, wanted) in [

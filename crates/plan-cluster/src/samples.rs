@@ -44,6 +44,7 @@ pub(crate) fn mk_node(name: &str, ip: &str, id: Option<u32>, subnet: Option<&str
         cordoned: false,
         drain: false,
         takeover: false,
+        ovn_route_advertisements: None,
         advertised_overlays: Vec::new(),
     }
 }

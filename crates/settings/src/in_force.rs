@@ -39,6 +39,7 @@ impl Settings {
             }
             Daemon::NodeAgent => {
                 taken.network.transport = new.network.transport;
+                taken.allow_unencrypted = new.allow_unencrypted;
                 taken.limits = new.limits;
             }
             Daemon::FrrAgent => {}

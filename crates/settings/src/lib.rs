@@ -298,6 +298,9 @@ pub struct Logging {
 pub struct Settings {
     /// `[default]`, and `[no-overlay]` where the transport is that.
     pub network: DefaultNetwork,
+    /// `[no-overlay] allow-unencrypted`, default false: in adopt mode, pod traffic may leave the tunnels that IPsec encrypts. It
+    /// applies to all networks, whatever the default network's transport is.
+    pub allow_unencrypted: bool,
     /// `[ovnkubernetesfeature]`.
     pub features: Features,
     /// `[openshift] operator-file`, default /etc/noverlay-operator/operator.toml, where `[openshift] enable` is true: what the

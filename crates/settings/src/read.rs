@@ -167,6 +167,7 @@ impl Keys<'_> {
                 mtu,
                 nad,
             },
+            allow_unencrypted: r.word("no-overlay", "allow-unencrypted", BOOL)? == Some(true),
             features,
             openshift,
             managed,
@@ -324,6 +325,10 @@ impl Keys<'_> {
             ],
         )?;
         if !without_overlay {
+            // `allow-unencrypted` also applies to user-defined networks.
+            let applies = self.0.text(SECTION, "allow-unencrypted")?.is_some();
+            let given =
+                snat.is_some() || routing.is_some() || missing.is_some() || (given && !applies);
             let text = "[no-overlay] configuration specified but transport is \"geneve\"; configuration will be ignored";
             return Ok((Transport::Geneve, given.then(|| text.to_owned())));
         }

@@ -306,6 +306,7 @@ pub fn mk_node(name: &str, subnets: &[(&str, &[&str])]) -> Node {
         cordoned: false,
         drain: false,
         takeover: false,
+        ovn_route_advertisements: None,
         advertised_overlays: Vec::new(),
     }
 }

@@ -349,9 +349,11 @@ impl ApiServer {
     }
 
     /// Makes a Node with an InternalIP (none where `ip` is empty) and Ready.
+    /// It has the report that a cluster-manager in adopt mode needs from a node-agent.
     pub fn node(&self, name: &str, ip: &str) {
         self.apply(&format!(
-            "apiVersion: v1\nkind: Node\nmetadata: {{name: {name}, labels: {{kubernetes.io/hostname: {name}}}}}\n"
+            "apiVersion: v1\nkind: Node\nmetadata: {{name: {name}, labels: {{kubernetes.io/hostname: {name}}}, \
+             annotations: {{noverlay.io/ovn-route-advertisements: disabled}}}}\n"
         ));
         let address = if ip.is_empty() {
             String::new()

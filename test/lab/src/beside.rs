@@ -104,6 +104,7 @@ fn hand_over(lab: &mut Lab, steps: Steps) -> Result<()> {
     for stopped in each(&lab.nodes, |node| {
         process::stop(lab, &node.name, "node-agent", Signal::SIGTERM)?;
         unmark(lab, node)?;
+        player::disable_route_advertisements(lab, node)?;
         mark_tunnels(lab, node)?;
         users::translate(lab, node)?;
         keep(lab, node)

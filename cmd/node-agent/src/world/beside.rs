@@ -43,6 +43,9 @@ impl World {
     ) -> Option<Advanced> {
         let own = self.own();
         let beside = self.beside.as_mut()?;
+        let allow_unencrypted = self.configuration.now().settings.allow_unencrypted;
+        let node = own.as_ref().map(|own| &*own.node);
+        beside.read_features(snapshot, node, allow_unencrypted);
         let asked = self.networks.asked().unwrap_or_default();
         let mut advanced = beside
             .advance(snapshot, own.as_ref(), (&asked, &overlays))
@@ -93,6 +96,14 @@ impl World {
             |name: &&NetworkName| routed.overlays.contains_key(*name) || before.contains(name);
         let overlays: Vec<NetworkName> = told.keys().filter(is_overlay).cloned().collect();
         let ready = beside.and_then(|beside| beside.annotation(&told, &overlays));
+        if let Some(all) = &mut plan.annotations {
+            let key = annotation::OVN_ROUTE_ADVERTISEMENTS;
+            let report = beside.and_then(Beside::route_advertisements);
+            let report = report.map(|report| report.word().to_owned());
+            // The last process's report stays until the database has been read.
+            let report = report.or_else(|| published.get(key).cloned());
+            all.extend(report.map(|report| (key.to_owned(), report)));
+        }
         if let (Some(all), Some(beside)) =
             (&mut plan.annotations, beside.filter(|b| b.is_leaving()))
         {

@@ -12,6 +12,7 @@
 mod annotations;
 mod beside;
 mod beside_external;
+mod beside_features;
 mod beside_prerequisites;
 mod beside_users;
 mod check;

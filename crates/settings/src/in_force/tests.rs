@@ -8,6 +8,16 @@ fn read(text: &str) -> Settings {
 }
 
 #[test]
+fn allow_unencrypted_is_reloaded_and_also_applies_with_geneve() {
+    let running = read("");
+    assert!(!running.allow_unencrypted);
+    let file = read("[no-overlay]\nallow-unencrypted = true\n");
+    assert_eq!(file.warnings, Vec::<String>::new());
+    let kept = file.replacing(&running, Daemon::NodeAgent);
+    assert!(kept.settings.allow_unencrypted && kept.refused.is_empty());
+}
+
+#[test]
 fn what_may_change_at_run_time_is_taken_over_and_nothing_is_said() {
     let running = read(RUNNING);
     let file = RUNNING

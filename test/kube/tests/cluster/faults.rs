@@ -10,6 +10,7 @@ mod allocations;
 pub(crate) mod annotated;
 mod events;
 mod foreign;
+mod held;
 mod leading;
 mod missing;
 pub(crate) mod process;

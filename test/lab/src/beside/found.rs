@@ -27,6 +27,8 @@ const APART: [&str; 3] = ["NB_Global", "Connection", "Logical_Router"];
 const OF_ROUTER: &str = "--columns=_uuid,name,enabled,ports,static_routes,nat,load_balancer,load_balancer_group,copp,options,external_ids";
 /// What an agent that runs says of its host, whatever it leads where.
 pub(super) const HOST_MTU: &str = "noverlay.io/host-mtu";
+/// The other annotation that a running agent always has.
+const OVN_ROUTE_ADVERTISEMENTS: &str = "noverlay.io/ovn-route-advertisements";
 
 /// Lines of each part, and how often each is there.
 type Lines = BTreeMap<String, BTreeMap<String, usize>>;
@@ -58,7 +60,9 @@ pub(crate) fn counted(difference: &Difference) -> String {
 
 /// The same where the node's agent runs.
 pub(crate) fn but_for_running_agents(difference: Difference) -> Difference {
-    let of_agent = |part: &str, line: &String| part == NODE && line.contains(HOST_MTU);
+    let of_agent = |part: &str, line: &String| {
+        part == NODE && (line.contains(HOST_MTU) || line.contains(OVN_ROUTE_ADVERTISEMENTS))
+    };
     let kept = difference.into_iter().map(|(part, lines)| {
         let lines = lines.into_iter().filter(|line| !of_agent(&part, line));
         let lines: Vec<String> = lines.collect();

@@ -6,6 +6,7 @@
 use std::process::Child;
 use std::time::Duration;
 
+use crate::beside_features;
 use crate::beside_writers;
 use crate::cluster;
 
@@ -83,9 +84,9 @@ fn a_drained_node_keeps_its_guard_while_its_pods_are_advertised() {
 #[test]
 fn a_node_rolls_back_while_ovn_kubernetes_advertises() {
     if able() {
-        beside_writers::a_node_goes_back_while_ovn_kubernetes_advertises(&Standing::up(&[
-            "--adopt",
-        ]));
+        let lab = Standing::up(&["--adopt"]);
+        beside_writers::a_node_goes_back_while_ovn_kubernetes_advertises(&lab);
+        beside_features::route_advertisements_of_ovn_kubernetes_are_refused(&lab);
     }
 }
 
@@ -116,6 +117,8 @@ fn a_node_waits_for_its_flows_and_for_conflicts_to_be_removed() {
     let lab = local_without_snat();
     what_is_written_counts_when_flows_have_followed(&lab);
     nothing_is_written_where_something_is_in_the_way(&lab, &lab.node(0));
+    beside_features::ipsec_is_refused_unless_allowed(&lab, &lab.node(0));
+    beside_features::force_forwarding_is_enough_for_ipv6(&lab, &lab.node(0));
 }
 
 /// Who reaches pods in each form of the network.
@@ -286,7 +289,7 @@ fn what_others_change_meanwhile_is_told_from_ours(lab: &Standing, node: &str) {
 }
 
 /// Whether a node leads its pods past the tunnels.
-fn is_steered(lab: &Standing, node: &str) -> bool {
+pub(crate) fn is_steered(lab: &Standing, node: &str) -> bool {
     let words = [
         "ovn-nbctl",
         "--bare",

@@ -16,6 +16,7 @@
 mod adopt_failover;
 mod advertised;
 mod beside;
+mod beside_features;
 mod beside_writers;
 mod cluster;
 mod egress_ip;

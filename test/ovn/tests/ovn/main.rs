@@ -4,6 +4,7 @@ mod beside;
 mod beside_users;
 mod cuts;
 mod egress;
+mod features;
 mod following;
 mod global;
 mod imports;

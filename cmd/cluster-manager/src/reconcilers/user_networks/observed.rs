@@ -9,7 +9,7 @@ use api::cluster_user_defined_network::ClusterUserDefinedNetwork;
 use model::ObjectKey;
 use model::intent::Condition;
 use plan_cluster::attachments::NAME_LABEL;
-use plan_cluster::{World, others, transport};
+use plan_cluster::{World, transport};
 use reconcile::Action;
 use serde_json::json;
 use telemetry::Chain;
@@ -53,8 +53,7 @@ impl ClusterReconciler {
 
     /// The condition of each network whose annotation asks for something.
     fn annotated(&mut self, world: &Arc<World>) -> BTreeMap<String, Condition> {
-        let advertised = others::advertises(world, &self.settings.network.nad);
-        let advertised = advertised.map(|(_, problem)| problem);
+        let advertised = self.others.as_ref().map(|hold| hold.problem.clone());
         let planner = &mut self.planner;
         planned(|| {
             let plans = planner.plan_all(world);

@@ -215,6 +215,10 @@ fn while_ovn_kubernetes_advertises_itself_nothing_is_announced_anew_but_what_a_n
     let advertisements = api.items("routeadvertisements");
     let name = advertisements[0]["metadata"]["name"].as_str().unwrap();
     annotate(&format!("k8s.ovn.org/route-advertisements=[{name:?}]"));
+    api.apply(&format!(
+        "{{apiVersion: frrk8s.metallb.io/v1beta1, kind: FRRConfiguration, spec: {{}}, \
+         metadata: {{name: ovnk-generated-theirs, namespace: frr-k8s-system, labels: {{k8s.ovn.org/route-advertisements: {name}}}}}}}"
+    ));
     until("it is told in an event", 20, || {
         let events = api.items("events.events.k8s.io");
         let is_ours = |event: &&Value| event["reason"] == "AdvertisedByOvnKubernetes";
@@ -249,7 +253,14 @@ fn while_ovn_kubernetes_advertises_itself_nothing_is_announced_anew_but_what_a_n
     assert_eq!(announced(&api, "n2"), Vec::<String>::new());
     assert_eq!(advertisements(), before);
     assert_eq!(configured(), configured_before);
-    annotate("k8s.ovn.org/route-advertisements-");
+    api.kubectl(&[
+        "delete",
+        "frrconfiguration",
+        "-n",
+        "frr-k8s-system",
+        "ovnk-generated-theirs",
+    ]);
+    // The annotation alone, which a tenant can write, holds nothing.
     announces(&api, "n1", &BOTH);
     announces(&api, "n2", &[OTHER_DEFAULT]);
     says(&api, "True NoOverlayTransportAccepted");
