@@ -1,48 +1,62 @@
 //! The gcfg form of ovnkube.conf (the dialect of git's configuration files) into a TOML table.
-//! In: text. Out: a table of tables whose values are strings, lists of strings or `true`. Invariant: errors carry the line number.
-//! Not here: what sections and keys mean.
+//! In: text. Out: a table of tables whose values are strings, `true`, or lists of them. Invariant: errors carry the line number.
+//! Not here: what sections and keys mean, booleans and numbers (`reader`).
 
 use toml::{Table, Value};
 
-/// Reads the text. A key without `=` is true, a repeated key is a list, `#` and `;` begin comments outside quotes,
-/// a backslash at the end of a line continues it, `\\ \" \n \t` are escapes inside quotes.
+/// Reads the text. Names of sections and keys become lower case. A key without `=` is true, and a repeated key is a list.
+/// `#` and `;` begin comments outside quotes. A backslash at the end of a value's line continues it, and `\\ \" \n \t` are escapes.
 ///
 /// # Errors
 /// A message with the number of the line.
 pub(crate) fn parse(text: &str) -> Result<Table, String> {
     let mut out = Table::new();
     let mut section: Option<String> = None;
-    for (number, line) in logical_lines(text) {
+    let mut lines = (1_usize..).zip(text.lines());
+    while let Some((number, line)) = lines.next() {
         let line = line.trim_start();
-        let fail = |message: &str| Err(format!("line {number}: {message}"));
-        if line.is_empty() || line.starts_with(['#', ';']) {
+        let at_line = |message: &str| format!("line {number}: {message}");
+        if is_blank(line) {
             continue;
         }
         if let Some(rest) = line.strip_prefix('[') {
-            let Some((name, after)) = rest.split_once(']') else {
-                return fail("a section has no closing bracket");
-            };
-            let name = name.trim();
-            let after = after.trim();
-            if name.is_empty() || !(after.is_empty() || after.starts_with(['#', ';'])) {
-                return fail("a section header must have the form [name]");
-            }
-            out.entry(name)
+            let name = section_name(rest).map_err(at_line)?;
+            out.entry(name.as_str())
                 .or_insert_with(|| Value::Table(Table::new()));
-            section = Some(name.to_owned());
+            section = Some(name);
             continue;
         }
-        let Some(table) = section
+        let table = section
             .as_ref()
             .and_then(|name| out.get_mut(name))
             .and_then(Value::as_table_mut)
-        else {
-            return fail("a key appears before the first [section]");
-        };
-        let (key, value) = key_and_value(line).map_err(|m| format!("line {number}: {m}"))?;
+            .ok_or_else(|| at_line("a key appears before the first [section]"))?;
+        let mut following = lines.by_ref().map(|(_, line)| line);
+        let (key, value) = key_and_value(line, &mut following).map_err(|m| at_line(&m))?;
         insert(table, key, value);
     }
     Ok(out)
+}
+
+fn is_blank(text: &str) -> bool {
+    text.is_empty() || text.starts_with(['#', ';'])
+}
+
+/// The name in a header, given the text after `[`. A quoted subsection stays part of the name, so that its keys are not read.
+fn section_name(rest: &str) -> Result<String, &'static str> {
+    let (mut quoted, mut escaped) = (false, false);
+    let is_end = |c: char| {
+        quoted ^= c == '"' && !escaped;
+        escaped = c == '\\' && !escaped;
+        c == ']' && !quoted
+    };
+    let (name, after) = rest
+        .split_once(is_end)
+        .ok_or("a section has no closing bracket")?;
+    if name.trim().is_empty() || !is_blank(after.trim()) {
+        return Err("a section header must have the form [name]");
+    }
+    Ok(name.trim().to_lowercase())
 }
 
 fn insert(table: &mut Table, key: String, value: Value) {
@@ -55,46 +69,31 @@ fn insert(table: &mut Table, key: String, value: Value) {
     }
 }
 
-fn logical_lines(text: &str) -> Vec<(usize, String)> {
-    let mut out = Vec::new();
-    let mut open: Option<(usize, String)> = None;
-    for (at, line) in text.lines().enumerate() {
-        let (number, mut whole) = open.take().unwrap_or((at + 1, String::new()));
-        match line.strip_suffix('\\') {
-            Some(part) if !part.ends_with('\\') => {
-                whole.push_str(part);
-                open = Some((number, whole));
-            }
-            _ => {
-                whole.push_str(line);
-                out.push((number, whole));
-            }
-        }
-    }
-    out.extend(open);
-    out
-}
-
-fn key_and_value(line: &str) -> Result<(String, Value), String> {
+fn key_and_value<'a>(
+    line: &'a str,
+    following: &mut impl Iterator<Item = &'a str>,
+) -> Result<(String, Value), String> {
     let end = line.find(['=', '#', ';']).unwrap_or(line.len());
     let (key, rest) = line.split_at(end);
     let key = key.trim();
-    if key.is_empty()
-        || !key
-            .bytes()
-            .all(|c| c.is_ascii_alphanumeric() || matches!(c, b'-' | b'_' | b'.'))
-    {
+    let is_allowed = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
+    if key.is_empty() || !key.chars().all(is_allowed) {
         return Err(format!(
             "{key:?} is not a key (letters, digits, dash, underscore, dot)"
         ));
     }
-    match rest.strip_prefix('=') {
-        None => Ok((key.to_owned(), Value::Boolean(true))),
-        Some(rest) => Ok((key.to_owned(), Value::String(unquote(rest)?))),
-    }
+    let value = match rest.strip_prefix('=') {
+        None => Value::Boolean(true),
+        Some(rest) => Value::String(unquote(rest, following)?),
+    };
+    Ok((key.to_lowercase(), value))
 }
 
-fn unquote(text: &str) -> Result<String, String> {
+/// The value that starts with `text`; it takes lines from `following` if it is continued.
+fn unquote<'a>(
+    text: &'a str,
+    following: &mut impl Iterator<Item = &'a str>,
+) -> Result<String, String> {
     let mut out = String::new();
     let mut kept = 0;
     let mut quoted = false;
@@ -110,7 +109,11 @@ fn unquote(text: &str) -> Result<String, String> {
                     Some('n') => '\n',
                     Some('t') => '\t',
                     Some(c @ ('"' | '\\')) => c,
-                    other => return Err(format!("unknown escape \\{}", other.unwrap_or(' '))),
+                    Some(other) => return Err(format!("unknown escape \\{other}")),
+                    None => {
+                        chars = following.next().unwrap_or_default().chars();
+                        continue;
+                    }
                 });
                 kept = out.len();
             }
@@ -129,3 +132,6 @@ fn unquote(text: &str) -> Result<String, String> {
     out.truncate(kept);
     Ok(out)
 }
+
+#[cfg(test)]
+mod tests;

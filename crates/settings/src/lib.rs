@@ -9,6 +9,7 @@ mod limits;
 mod operator;
 mod read;
 mod reader;
+mod selector;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -18,7 +19,7 @@ use std::time::Duration;
 use model::address::ClusterSubnet;
 use model::gateway::{BgpDefault, GatewayMode};
 use model::network::{self, Transport};
-use model::{Asn, Network, NetworkName, ObjectKey, Prefix};
+use model::{Asn, LabelSelector, Network, NetworkName, ObjectKey, Prefix};
 
 pub use in_force::Kept;
 pub use operator::{File, InForce};
@@ -324,6 +325,8 @@ pub struct Settings {
     pub transit_subnets: Vec<Prefix>,
     /// `[kubernetes] service-cidrs`: ranges of the cluster's Services, which no network of users may overlap; default none.
     pub service_cidrs: Vec<Prefix>,
+    /// `[kubernetes] no-hostsubnet-nodes`: selects the Nodes that run neither OVN nor FRR; default none.
+    pub no_hostsubnet_nodes: Option<LabelSelector>,
     /// `[default] udn-allowed-default-services`: Services of the default network that networks of users may use, default
     /// `default/kubernetes` and `kube-system/kube-dns`.
     pub allowed_services: BTreeSet<ObjectKey>,

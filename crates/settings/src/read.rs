@@ -16,9 +16,10 @@ use model::address::{ClusterSubnet, Family, Prefix};
 use model::network::{MissingRoute, NoOverlay, Routing, Transport};
 
 use crate::limits::{limits, seconds};
-use crate::reader::{Reader, one_line};
+use crate::reader::{Reader, Syntax, one_line};
 use crate::{
-    Daemon, DefaultNetwork, Features, Frr, Gateway, Logging, Metrics, Settings, SettingsError, gcfg,
+    Daemon, DefaultNetwork, Features, Frr, Gateway, Logging, Metrics, Settings, SettingsError,
+    gcfg, selector,
 };
 
 const SWITCH: &[(&str, bool)] = &[("enabled", true), ("disabled", false)];
@@ -75,7 +76,8 @@ pub fn parse_over(
         }
     }
     let both = format!("{file} and {name}");
-    Keys(Reader::new(&both, &table)).settings(Some(daemon), daemon.metrics_default())
+    Keys(Reader::new(&both, Syntax::of(file), &table))
+        .settings(Some(daemon), daemon.metrics_default())
 }
 
 /// Reads text for one of the daemons; the grammar is chosen by the file's name (`.toml`: TOML, otherwise ovnkube.conf (gcfg) syntax).
@@ -101,17 +103,14 @@ fn settings(
     metrics: SocketAddr,
 ) -> Result<Settings, SettingsError> {
     let table = table(file, text)?;
-    Keys(Reader::new(file, &table)).settings(daemon, metrics)
+    Keys(Reader::new(file, Syntax::of(file), &table)).settings(daemon, metrics)
 }
 
 fn table(file: &str, text: &str) -> Result<toml::Table, SettingsError> {
-    let strict = Path::new(file)
-        .extension()
-        .is_some_and(|e| e.eq_ignore_ascii_case("toml"));
-    if strict {
-        text.parse::<toml::Table>().map_err(|err| err.to_string())
-    } else {
-        gcfg::parse(text)
+    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    match Syntax::of(file) {
+        Syntax::Toml => text.parse::<toml::Table>().map_err(|err| err.to_string()),
+        Syntax::Gcfg => gcfg::parse(text),
     }
     .map_err(|message| syntax(file, &message))
 }
@@ -179,6 +178,7 @@ impl Keys<'_> {
             ovn_south,
             transit_subnets,
             service_cidrs,
+            no_hostsubnet_nodes: selector::read(r, "kubernetes", "no-hostsubnet-nodes")?,
             allowed_services,
             mtu_probe_interval,
             metrics: served(r, daemon, metrics)?,

@@ -4,22 +4,45 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
+use std::path::Path;
 use std::str::FromStr;
 
 use toml::{Table, Value};
 
 use crate::SettingsError;
 
+/// The syntax of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Syntax {
+    Toml,
+    Gcfg,
+}
+
+impl Syntax {
+    /// TOML if the name ends in `.toml`.
+    pub(crate) fn of(file: &str) -> Self {
+        match Path::new(file).extension() {
+            Some(extension) if extension.eq_ignore_ascii_case("toml") => Self::Toml,
+            _ => Self::Gcfg,
+        }
+    }
+}
+
 pub(crate) struct Reader<'a> {
     file: &'a str,
+    syntax: Syntax,
+    /// Warnings about keys that were read.
+    warnings: Vec<String>,
     table: &'a Table,
     seen: BTreeSet<(&'static str, &'static str)>,
 }
 
 impl<'a> Reader<'a> {
-    pub(crate) fn new(file: &'a str, table: &'a Table) -> Self {
+    pub(crate) fn new(file: &'a str, syntax: Syntax, table: &'a Table) -> Self {
         Self {
             file,
+            syntax,
+            warnings: Vec::new(),
             table,
             seen: BTreeSet::new(),
         }
@@ -32,33 +55,82 @@ impl<'a> Reader<'a> {
             .is_some_and(|t| !t.is_empty())
     }
 
-    /// The value as text; lists are joined by commas. Empty text counts as absent.
+    /// The values of a key: the items of a TOML array, or each assignment of a gcfg file.
+    fn items(&mut self, section: &'static str, key: &'static str) -> &'a [Value] {
+        self.seen.insert((section, key));
+        match self.table.get(section).and_then(|s| s.get(key)) {
+            None => &[],
+            Some(Value::Array(items)) => items,
+            Some(value) => std::slice::from_ref(value),
+        }
+    }
+
+    /// The items that count for a key that is not a list: in gcfg the last assignment wins.
+    fn effective(&mut self, section: &'static str, key: &'static str) -> &'a [Value] {
+        match (self.syntax, self.items(section, key)) {
+            (Syntax::Gcfg, [.., last]) => std::slice::from_ref(last),
+            (_, items) => items,
+        }
+    }
+
+    fn joined<'v>(
+        &self,
+        (section, key): (&str, &str),
+        items: impl IntoIterator<Item = &'v Value>,
+    ) -> Result<Option<String>, SettingsError> {
+        let text = |item: &Value| {
+            if self.syntax == Syntax::Gcfg && item.is_bool() {
+                let why = "the key needs a value: only a boolean may omit \"=\"";
+                return Err(self.wrong(section, key, "", why));
+            }
+            let why = "a plain value or a list of them is allowed";
+            plain(item).ok_or_else(|| self.wrong(section, key, &item.to_string(), why))
+        };
+        let texts: Vec<String> = items.into_iter().map(text).collect::<Result<_, _>>()?;
+        let text = texts.join(",").trim().to_owned();
+        Ok((!text.is_empty()).then_some(text))
+    }
+
+    /// The value as text; TOML lists are joined by commas. Empty text counts as absent.
     pub(crate) fn text(
         &mut self,
         section: &'static str,
         key: &'static str,
     ) -> Result<Option<String>, SettingsError> {
-        self.seen.insert((section, key));
-        let Some(value) = self.table.get(section).and_then(|s| s.get(key)) else {
-            return Ok(None);
-        };
-        let text = match value.as_array() {
-            Some(items) => items
-                .iter()
-                .map(plain)
-                .collect::<Option<Vec<_>>>()
-                .map(|v| v.join(",")),
-            None => plain(value),
-        };
-        match text {
-            Some(text) if text.trim().is_empty() => Ok(None),
-            Some(text) => Ok(Some(text.trim().to_owned())),
-            None => Err(self.wrong(
-                section,
-                key,
-                &value.to_string(),
-                "a plain value or a list of them is allowed",
-            )),
+        let items = self.effective(section, key);
+        self.joined((section, key), items)
+    }
+
+    /// The text of a comma-separated list. Several assignments in a gcfg file are combined, so that no entry is lost.
+    pub(crate) fn list_text(
+        &mut self,
+        section: &'static str,
+        key: &'static str,
+    ) -> Result<Option<String>, SettingsError> {
+        let mut items: Vec<&Value> = self.items(section, key).iter().collect();
+        if self.syntax == Syntax::Gcfg {
+            items.retain(|item| item.as_str() != Some(""));
+            items.dedup();
+            if items.len() > 1 {
+                self.warnings.push(format!(
+                    "{}: [{section}] {key} is set more than once; noverlay combines the values, but OVN-Kubernetes uses only the last; write one comma-separated list",
+                    self.file
+                ));
+            }
+        }
+        self.joined((section, key), items)
+    }
+
+    /// The boolean that a key has in gcfg syntax, if it has one.
+    fn gcfg_boolean(&mut self, section: &'static str, key: &'static str) -> Option<bool> {
+        match (self.syntax, self.effective(section, key)) {
+            (Syntax::Gcfg, [Value::Boolean(on)]) => Some(*on),
+            (Syntax::Gcfg, [Value::String(text)]) => match text.to_lowercase().as_str() {
+                "true" | "yes" | "on" | "1" => Some(true),
+                "false" | "no" | "off" | "0" => Some(false),
+                _ => None,
+            },
+            _ => None,
         }
     }
 
@@ -76,7 +148,15 @@ impl<'a> Reader<'a> {
         let Some(text) = self.text(section, key)? else {
             return Ok(None);
         };
-        text.parse()
+        let hex = text
+            .strip_prefix("0x")
+            .filter(|_| self.syntax == Syntax::Gcfg);
+        let number = hex.and_then(|digits| u64::from_str_radix(digits, 16).ok());
+        let decimal = number.map(|number| number.to_string());
+        decimal
+            .as_deref()
+            .unwrap_or(&text)
+            .parse()
             .map(Some)
             .map_err(|err| self.wrong(section, key, &text, &format!("{err}; allowed: {allowed}")))
     }
@@ -92,7 +172,7 @@ impl<'a> Reader<'a> {
         T: FromStr,
         T::Err: Display,
     {
-        let Some(text) = self.text(section, key)? else {
+        let Some(text) = self.list_text(section, key)? else {
             return Ok(None);
         };
         text.split(',')
@@ -110,17 +190,22 @@ impl<'a> Reader<'a> {
             .map(Some)
     }
 
-    /// One of some words.
+    /// One of some words. In gcfg syntax, `true` and `false` have several spellings.
     pub(crate) fn word<T: Copy>(
         &mut self,
         section: &'static str,
         key: &'static str,
         words: &[(&str, T)],
     ) -> Result<Option<T>, SettingsError> {
+        let find = |text: &str| words.iter().find(|(word, _)| *word == text);
+        let boolean = self.gcfg_boolean(section, key);
+        if let Some((_, value)) = boolean.and_then(|on| find(&on.to_string())) {
+            return Ok(Some(*value));
+        }
         let Some(text) = self.text(section, key)? else {
             return Ok(None);
         };
-        if let Some((_, value)) = words.iter().find(|(word, _)| *word == text) {
+        if let Some((_, value)) = find(&text) {
             return Ok(Some(*value));
         }
         let allowed: Vec<String> = words.iter().map(|(word, _)| format!("{word:?}")).collect();
@@ -148,9 +233,11 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// One sentence for each section or key that nobody asked for.
+    /// One sentence for each section or key that nobody asked for, and for each repeated list.
     pub(crate) fn unknown(&self) -> Vec<String> {
-        self.unknown_keys().iter().map(|w| one_line(w)).collect()
+        let unknown = self.unknown_keys();
+        let all = unknown.iter().chain(&self.warnings);
+        all.map(|w| one_line(w)).collect()
     }
 
     fn unknown_keys(&self) -> Vec<String> {

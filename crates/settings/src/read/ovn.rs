@@ -11,7 +11,7 @@ impl Keys<'_> {
         const SECTION: &str = "ovnnorth";
         let address = self
             .0
-            .text(SECTION, "address")?
+            .list_text(SECTION, "address")?
             .unwrap_or_else(|| "unix:/var/run/ovn/ovnnb_db.sock".to_owned());
         let mut files = Vec::new();
         for key in ["client-privkey", "client-cert", "client-cacert"] {

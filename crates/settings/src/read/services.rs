@@ -22,7 +22,7 @@ impl Keys<'_> {
 
     fn allowed_services(&mut self) -> Result<BTreeSet<ObjectKey>, SettingsError> {
         const KEY: &str = "udn-allowed-default-services";
-        let text = self.0.text("default", KEY)?;
+        let text = self.0.list_text("default", KEY)?;
         let text = text.as_deref().unwrap_or(DEFAULT);
         let names = text.split(',').map(str::trim);
         names
