@@ -119,10 +119,8 @@ impl Condition {
     /// With as much of its message as the API server takes.
     #[must_use]
     pub fn fitted(mut self) -> Self {
-        const CUT: &str = " ...";
         if self.message.chars().count() > LONGEST_MESSAGE {
-            let kept = self.message.chars().take(LONGEST_MESSAGE - CUT.len());
-            self.message = kept.chain(CUT.chars()).collect();
+            self.message = crate::text::abridged(&self.message, LONGEST_MESSAGE);
         }
         self
     }

@@ -25,6 +25,7 @@ pub mod scope;
 pub mod selector;
 pub mod steering;
 pub mod subnets;
+pub mod text;
 pub mod user_network;
 
 pub use address::{Family, InterfaceAddr, Mac, Prefix};

@@ -23,8 +23,8 @@ pub struct Refusal {
 
 /// Reason of the condition and of events.
 const REASON: &str = "WriteRefused";
-/// Characters of the server's words for one object.
-const WORDS: usize = 300;
+/// Bytes of the server's words for one object.
+const WORDS: usize = 600;
 /// Characters of all of them together: a condition holds 32,768.
 const MOST: usize = 8000;
 
@@ -58,7 +58,7 @@ pub fn reported(
 }
 
 fn sentence(refusal: &Refusal) -> String {
-    let words: String = refusal.words.chars().take(WORDS).collect();
+    let words = model::text::abridged(&refusal.words, WORDS);
     let whose = refusal.node.as_ref().map(|n| format!("node {n}: "));
     format!(
         "{}cannot {} {}: {words}",
@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn a_thousand_refusals_fit_into_a_condition() {
         let long = |n: u32| Refusal {
-            words: "x".repeat(9000),
+            words: "x".repeat(9000) + " multiple passwords",
             ..refusal(&n.to_string(), None)
         };
         let refusals = (0..1000).map(long).collect();
@@ -175,6 +175,7 @@ mod tests {
             &BTreeSet::new(),
         );
         assert!(seen[1].message.len() < 10_000);
+        assert!(seen[1].message.contains("x multiple passwords; "));
         assert!(seen[1].message.contains(" more; as planned"));
     }
 }

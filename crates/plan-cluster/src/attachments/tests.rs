@@ -539,7 +539,7 @@ fn the_condition_of_a_network_of_very_many_namespaces_is_one_that_the_api_server
     let created = &plan.created["amber"];
     assert!(created.status);
     assert_eq!(created.message.chars().count(), 32_768);
-    assert!(created.message.ends_with(" ..."));
+    assert!(created.message.contains(" ... ") && created.message.contains("0999-"));
     assert!(created.message.contains("0000-"));
     assert!(plan.created["cobalt"].message.ends_with("[mine]"));
 }
