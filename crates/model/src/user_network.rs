@@ -62,10 +62,15 @@ impl ClusterUserDefinedNetwork {
     }
 
     /// The same beside OVN-Kubernetes, where the annotation alone counts: what the object itself says is that one's to follow. An annotation
-    /// that cannot be read is as if it were not there, and the network stays in the tunnels.
+    /// that cannot be read is as if it were not there, and the network stays in the tunnels. If only the spec asks for no-overlay mode,
+    /// `annotated` explains why that has no effect.
     #[must_use]
     pub fn beside(mut self) -> Self {
         if let Ok(network) = &mut self.network {
+            if matches!(network.transport, UserTransport::NoOverlay { .. }) {
+                self.annotated
+                    .get_or_insert_with(|| Err(spec_transport_ignored()));
+            }
             network.transport = match &self.annotated {
                 Some(Ok(asked)) => *asked,
                 Some(Err(_)) | None => UserTransport::Geneve,
@@ -80,6 +85,12 @@ impl ClusterUserDefinedNetwork {
         let selector = self.namespaces.as_ref();
         selector.is_ok_and(|selector| selector.matches(&namespace.labels))
     }
+}
+
+fn spec_transport_ignored() -> String {
+    format!(
+        "noverlay ignores spec.network.transport NoOverlay in adopt mode, so nothing routes this network between nodes. Leave OVN-Kubernetes' route advertisements off. The field is immutable: recreate the network without spec.network.transport and spec.network.noOverlay, and set annotation {NO_OVERLAY}, for example to {{\"outboundSNAT\":\"Enabled\",\"routing\":\"Managed\"}}"
+    )
 }
 
 /// Transport of a network of users. Source: `spec.network.transport`.

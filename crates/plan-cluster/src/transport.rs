@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use model::intent::{Condition, Event};
 use model::network::Routing;
 use model::problem::Problem;
-use model::user_network::{ClusterUserDefinedNetwork, UserTransport};
+use model::user_network::{ClusterUserDefinedNetwork, NO_OVERLAY, UserTransport};
 
 use crate::advertise::Plan;
 use crate::world::World;
@@ -142,7 +142,10 @@ pub fn condition(
 /// The type of the condition beside OVN-Kubernetes, which has `TransportAccepted` for itself.
 pub const BESIDE: &str = "noverlay.io/TransportAccepted";
 
-/// That condition, of a network whose annotation asks for something; `None` where it has none. `advertised`: OVN-Kubernetes advertises
+/// Reason of that condition if `spec.network.transport` asks for no-overlay mode in place of the annotation.
+pub const TRANSPORT_IGNORED: &str = "NoOverlayTransportIgnored";
+
+/// That condition, of a network whose annotation or spec asks for something; otherwise `None`. `advertised`: OVN-Kubernetes advertises
 /// networks itself ([`crate::others::advertises`]), and nothing is announced here.
 #[must_use]
 pub fn beside(
@@ -152,8 +155,12 @@ pub fn beside(
     advertised: Option<&Problem>,
 ) -> Option<Condition> {
     let asked = cudn.annotated.as_ref()?;
+    let is_annotated = cudn.annotations.contains_key(NO_OVERLAY);
     let said = match (asked, advertised) {
         (Ok(_), Some(problem)) => of(false, problem.reason, &problem.to_string()),
+        // Only the spec asks for no-overlay mode, which is correct if OVN-Kubernetes advertises.
+        (Err(_), Some(_)) if !is_annotated => return None,
+        (Err(why), None) if !is_annotated => of(false, TRANSPORT_IGNORED, why),
         (Err(why), _) => of(
             false,
             "NoOverlayAnnotationInvalid",

@@ -182,6 +182,12 @@ fn beside_ovn_kubernetes_it_is_told_of_what_annotations_ask_for_and_what_keeps_i
     assert_eq!(said(&world, None), None, "its annotation asks for nothing");
     let problem = Problem::new("x", crate::others::ADVERTISED, "y".to_owned());
     let blue = world.cudns.get_mut("blue").unwrap();
+    blue.annotated = Some(Err("only its spec asks".to_owned()));
+    assert_eq!(said(&world, None), told("NoOverlayTransportIgnored", false));
+    assert_eq!(said(&world, Some(&problem)), None);
+    let blue = world.cudns.get_mut("blue").unwrap();
+    blue.annotations
+        .insert(NO_OVERLAY.to_owned(), "{}".to_owned());
     blue.annotated = Some(Ok(UNMANAGED));
     assert_eq!(said(&world, None), told("NoOverlayTransportAccepted", true));
     let by_others = told("AdvertisedByOvnKubernetes", false);
