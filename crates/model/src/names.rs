@@ -223,7 +223,10 @@ impl NetworkName {
 pub const TRIED_VRF: &str = "noverlay-try";
 
 /// Names that no network's VRF device has: the kernel keeps `all` and `default` for sysctls of all devices (it refuses `all`).
-pub const NO_VRF_DEVICES: [&str; 3] = ["default", "all", TRIED_VRF];
+pub const NO_VRF_DEVICES: [&str; 4] = ["default", "all", TRIED_VRF, UNIMPORTABLE_VRF];
+
+/// The VRF name that FRR cannot import from: it reads `import vrf route-map` as another command.
+pub const UNIMPORTABLE_VRF: &str = "route-map";
 
 /// Whether a name is one that VRF devices get by network id.
 fn is_vrf_by_id(name: &str) -> bool {

@@ -22,25 +22,24 @@ mod egress;
 mod isolation;
 mod maker;
 mod members;
+mod message;
 mod neighbors;
 mod raw;
 mod select;
+mod unreachable;
 mod withdrawn;
 
 pub(crate) use draft::{Draft, Facts};
 use maker::Maker;
+use message::{cut, shortened};
 use select::Selection;
 pub use withdrawn::only_withdrawn;
 
 /// Message of an accepted RA, OVN-Kubernetes' own.
 pub const ACCEPTED: &str = "ovn-kubernetes cluster-manager validated the resource and requested the necessary configuration changes";
 
-/// Most characters of one entry of a message: nobody's text may hide what is said of others.
-const ENTRY: usize = 300;
 /// Most entries of a message about the same node or object.
 const ENTRIES_OF_ONE: usize = 5;
-/// Most characters of a message, well within what the API server takes in a condition (32768).
-const MESSAGE: usize = 8000;
 
 /// What an RA leads to.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -146,6 +145,7 @@ pub fn plan_all(world: &World) -> Plans {
         members::settle(world, settings, &mut draft, &mut drafts);
         drafts.insert(fabric::base_name(), draft);
     }
+    unreachable::report(world, &mut drafts);
     withdrawn::take_out(world, drafts.values_mut());
     drafts
         .into_iter()
@@ -328,13 +328,6 @@ impl LeftOut {
     }
 }
 
-fn cut(text: &str) -> String {
-    match text.char_indices().nth(ENTRY) {
-        Some((at, _)) => format!("{}...", text.get(..at).unwrap_or_default()),
-        None => text.to_owned(),
-    }
-}
-
 fn condition(kind: &'static str, status: bool, reason: &str, message: String) -> Condition {
     Condition {
         kind,
@@ -342,6 +335,7 @@ fn condition(kind: &'static str, status: bool, reason: &str, message: String) ->
         reason: reason.to_owned(),
         message,
     }
+    .fitted()
 }
 
 fn finish(ra: &str, draft: Draft<'_>) -> Plan {
@@ -417,21 +411,6 @@ fn reported(
         vec![condition("Accepted", true, "Accepted", accepted), complete],
         left_out.chain(noted).collect(),
     )
-}
-
-/// All of it, up to a size that the API server takes in a condition.
-fn shortened(list: &[String]) -> String {
-    let mut text = String::new();
-    for (at, entry) in list.iter().enumerate() {
-        let glue = if at == 0 { "" } else { "; " };
-        if at > 0 && text.len() + glue.len() + entry.len() > MESSAGE {
-            text.push_str(&format!("; and {} more", list.len() - at));
-            return text;
-        }
-        text.push_str(glue);
-        text.push_str(entry);
-    }
-    text
 }
 
 #[cfg(test)]

@@ -27,6 +27,7 @@ use model::{Network, NetworkName, NodeName, ObjectKey, Problem};
 
 use crate::advertise;
 use crate::attachments::NAME_LABEL;
+use crate::generated::label_value;
 use crate::ranges::Ranges;
 use crate::world::{Exclusions, FabricSettings, World};
 use crate::{FABRIC_LABEL, MANAGED_BY};
@@ -50,7 +51,8 @@ pub struct Plan {
     pub base: Option<Arc<FrrConfiguration>>,
     /// The RouteAdvertisements of the managed networks, by their names.
     pub advertisements: BTreeMap<String, RouteAdvertisements>,
-    /// Managed ClusterUserDefinedNetworks, each of which has to bear [`NAME_LABEL`] with its own name.
+    /// ClusterUserDefinedNetworks that need [`NAME_LABEL`], with [`label_value`] of their name: the managed ones, and those for which
+    /// the selector of a RouteAdvertisements depends on it.
     pub labelled: BTreeSet<String>,
     /// The settings that all of it is made with: the AS number is the one that is in force.
     pub settings: Option<FabricSettings>,
@@ -104,7 +106,8 @@ pub fn labels() -> Labels {
 /// True for the fabric's template: its node selector matches nobody, the planner takes it as matching every node.
 #[must_use]
 pub fn is_template(source: &FrrConfiguration) -> bool {
-    source.labels.get(FABRIC_LABEL.0).map(String::as_str) == Some(FABRIC_LABEL.1)
+    let label = source.labels.get(FABRIC_LABEL.0);
+    label.is_some_and(|value| value == FABRIC_LABEL.1) && source.key.name == base_name()
 }
 
 /// Managed ClusterUserDefinedNetworks, as long as they, or their networks, are there.
@@ -140,6 +143,32 @@ fn is_managed(network: &Network) -> bool {
 /// The plan.
 #[must_use]
 pub fn plan(world: &World) -> Plan {
+    let mut plan = managed_plan(world);
+    let by_name = world
+        .cudns
+        .values()
+        .filter(|cudn| is_selected_by_name(world, cudn));
+    plan.labelled.extend(by_name.map(|cudn| cudn.name.clone()));
+    plan
+}
+
+/// Whether [`NAME_LABEL`] decides if some RouteAdvertisements selects the network. Other networks are not written to, and a value
+/// that the user set is kept.
+fn is_selected_by_name(world: &World, cudn: &ClusterUserDefinedNetwork) -> bool {
+    let value = label_value(&cudn.name);
+    let mut without = cudn.labels.clone();
+    if without.remove(NAME_LABEL).is_some_and(|set| set != value) {
+        return false;
+    }
+    let mut with = without.clone();
+    with.insert(NAME_LABEL.to_owned(), value);
+    let ras = world.ras.values().flatten();
+    // The fabric's own RouteAdvertisements can outlive a managed network.
+    let mut ras = ras.filter(|ra| !ra.name.starts_with(MANAGED_PREFIX));
+    ras.any(|ra| ra.selects(Some(&with)) != ra.selects(Some(&without)))
+}
+
+fn managed_plan(world: &World) -> Plan {
     let Some(settings) = &world.fabric else {
         return Plan::default();
     };
@@ -151,7 +180,7 @@ pub fn plan(world: &World) -> Plan {
         .map(|network| advertisement(&network.name, 0, NetworkSelector::DefaultNetwork))
         .collect();
     advertisements.extend(managed_cudns(world).map(|cudn| {
-        let selector = LabelSelector::label(NAME_LABEL, &cudn.name);
+        let selector = LabelSelector::label(NAME_LABEL, &label_value(&cudn.name));
         let selector = NetworkSelector::ClusterUserDefinedNetworks(selector);
         advertisement(&cudn.network_name(), cudn.created, selector)
     }));
@@ -247,7 +276,7 @@ pub fn completed(mut world: World, plan: &Plan) -> World {
     }
     for name in &plan.labelled {
         if let Some(cudn) = world.cudns.get_mut(name) {
-            cudn.labels.insert(NAME_LABEL.to_owned(), name.clone());
+            cudn.labels.insert(NAME_LABEL.to_owned(), label_value(name));
         }
     }
     world

@@ -11,7 +11,7 @@ use model::frr::{FrrConfiguration, Remains};
 use model::intent::RouteAdvertisements;
 use model::node::{Fact, HOSTNAME_LABEL, Node};
 use model::user_network::{Attachment, ClusterUserDefinedNetwork, EgressIp, Namespace, Reach};
-use model::{Asn, Network, NetworkName, NodeName, ObjectKey, Prefix, Problem};
+use model::{Asn, LabelSelector, Network, NetworkName, NodeName, ObjectKey, Prefix, Problem};
 
 use crate::ranges::Ranges;
 use crate::unsupported::Feature;
@@ -132,9 +132,23 @@ pub struct World {
     /// Beside OVN-Kubernetes: pods of a network without overlay are announced by the nodes that say they take packets for them from
     /// the physical network. Source: `[ovn] topology = adopt`, annotation `noverlay.io/underlay-ready`.
     pub beside: bool,
+    /// Selects the Nodes that run neither OVN nor FRR. Source: `[kubernetes] no-hostsubnet-nodes`.
+    pub no_hostsubnet_nodes: Option<LabelSelector>,
 }
 
 impl World {
+    /// Removes the Nodes that run neither OVN nor FRR. In build mode a Node that already has subnets stays, so that they are not
+    /// allocated twice.
+    pub fn remove_nodes_without_ovn(&mut self) {
+        let Some(selector) = &self.no_hostsubnet_nodes else {
+            return;
+        };
+        self.nodes.retain(|_, node| {
+            let has_subnets = !self.beside && node.subnets != Fact::Absent;
+            has_subnets || !selector.matches(&node.labels)
+        });
+    }
+
     /// The default network, where it is declared.
     #[must_use]
     pub fn default_network(&self) -> Option<&Network> {

@@ -12,7 +12,7 @@ use model::frr::{FrrConfiguration, NAMELESS_NEIGHBOR};
 use model::intent::{OUTBOUND_SNAT, RouteAdvertisements, TargetVrf};
 use model::network::Topology;
 use model::node::{Fact, Node};
-use model::user_network::NO_OVERLAY;
+use model::user_network::{CUDN_PREFIX, NO_OVERLAY};
 use model::{Network, NetworkName, ObjectKey, Prefix, Problem};
 
 use super::draft::{Draft, Facts};
@@ -87,7 +87,7 @@ impl<'a, 'f> Maker<'a, 'f> {
     /// Finds the sources; those of another namespace and those that cannot be read are named.
     pub(super) fn find_sources(&mut self) -> Result<(), Refusal> {
         let namespace = &self.world.frr_namespace;
-        let (mut any, mut elsewhere) = (false, Vec::<&FrrConfiguration>::new());
+        let mut any = false;
         for (key, object) in &self.world.frr {
             let selector = &self.ra.frr_selector;
             match object {
@@ -106,25 +106,25 @@ impl<'a, 'f> Maker<'a, 'f> {
                     }
                 }
                 Ok(source) if is_generated(source) || !selector.matches(&source.labels) => {}
-                Ok(source) if key.namespace != *namespace => {
+                // Only the template matters to the fabric, and no tenant may turn its conditions false.
+                Ok(_) if key.namespace != *namespace && self.template.is_some() => {}
+                Ok(_) if key.namespace != *namespace => {
                     let why = format!("it is ignored: only namespace {namespace} is read");
                     self.draft.left_out.source(key, &why);
-                    elsewhere.push(source);
                 }
                 Ok(source) => self.sources.push(source),
             }
         }
         if any || !self.sources.is_empty() {
-            self.sources.extend(elsewhere);
             return Ok(());
         }
-        let text = "no FRRConfigurations selected";
-        let refusal = pending(text);
+        let refusal = pending(&self.no_source());
         // A source that is still there and merely no longer selected: its label may be about to come back.
         let of_existing = |o: &&Generated<'_>| {
-            let names = self.world.frr.keys().map(|key| key.name.as_str());
-            o.source()
-                .is_some_and(|source| names.into_iter().any(|name| name == source))
+            let source = o
+                .source()
+                .map(|name| ObjectKey::new(&o.key.namespace, name));
+            source.is_some_and(|key| self.world.frr.contains_key(&key))
         };
         let keep: BTreeSet<ObjectKey> = self
             .draft
@@ -139,6 +139,31 @@ impl<'a, 'f> Maker<'a, 'f> {
         self.draft.keep = keep;
         self.draft.refusal = Some(refusal);
         Ok(())
+    }
+
+    /// Why there is no source. If the selector matches an object in another namespace, the namespace is the cause.
+    fn no_source(&self) -> String {
+        const NONE: &str = "no FRRConfigurations selected";
+        let world = self.world;
+        let mut selected = world.frr.iter().filter(|(key, object)| {
+            let labels = match object {
+                Ok(source) => Some(&source.labels),
+                Err(_) => world.unreadable.get(*key).map(|remains| &remains.labels),
+            };
+            !key.name.starts_with(GENERATED_PREFIX)
+                && labels.is_some_and(|labels| self.ra.frr_selector.matches(labels))
+        });
+        let Some((key, _)) = selected.next() else {
+            return NONE.to_owned();
+        };
+        let others = match selected.count() {
+            0 => String::new(),
+            more => format!(" (and {more} more)"),
+        };
+        format!(
+            "{NONE} in namespace {namespace}; FRRConfiguration {key}{others} matches the selector but is in another namespace; move it to {namespace}, or set [bgp-managed] frr-namespace to the namespace that frr-k8s reads",
+            namespace = world.frr_namespace
+        )
     }
 
     pub(super) fn node(&mut self, node: &'a Node) {
@@ -161,8 +186,7 @@ impl<'a, 'f> Maker<'a, 'f> {
             if !(fabric::is_template(source) || source.node_selector.matches(&node.labels)) {
                 continue;
             }
-            // One that nobody reads serves no node.
-            any |= source.key.namespace == self.world.frr_namespace;
+            any = true;
             if self.template.as_ref() == Some(&source.key) {
                 self.used.insert(&source.key);
                 self.draft.announced.insert(&node.name, announced.clone());
@@ -370,14 +394,28 @@ impl<'a, 'f> Maker<'a, 'f> {
         self.draft
     }
 
-    /// Nodes without a router for a network that others have one for.
+    /// Nodes without a router for a network that others have one for, and VRFs whose name cannot be guessed.
     fn name_unrouted(&mut self) {
         for (name, nodes) in &self.unrouted {
-            for node in nodes.iter().filter(|_| self.routed.contains(name)) {
+            let Some(vrf) = self.selection.networks.get(name).map(Served::own_vrf) else {
+                continue;
+            };
+            if self.routed.contains(name) {
                 let text = format!(
-                    "network {name}: no selected FRRConfiguration has a router for its VRF"
+                    "network {name}: no selected FRRConfiguration has a router for its VRF {vrf}"
                 );
-                self.draft.left_out.node(node, &text);
+                for node in nodes {
+                    self.draft.left_out.node(node, &text);
+                }
+            } else if name
+                .as_str()
+                .strip_prefix(CUDN_PREFIX)
+                .is_some_and(|own| own != vrf)
+            {
+                let text = format!(
+                    "its VRF is named {vrf}, because the network's name is longer than 15 characters or reserved; a selected FRRConfiguration needs a router with vrf: {vrf}"
+                );
+                self.draft.left_out.field(&format!("network {name}"), &text);
             }
         }
     }

@@ -19,7 +19,7 @@ use super::maker::{Announced, leaking, sorted};
 use super::select::Served;
 use crate::fabric::roles::{self, Awaited, Role, Roles};
 use crate::fabric::{self, layer2, members};
-use crate::generated::{DEFAULT_VRF, Generated, label_value};
+use crate::generated::{DEFAULT_VRF, Generated, label_value, vrf_of};
 use crate::world::{FabricSettings, World};
 
 /// What members load of one another, as it will be when all labels are set.
@@ -212,7 +212,7 @@ fn kept(
 fn obsolete(settings: &FabricSettings, owned: &[Generated<'_>]) -> BTreeSet<ObjectKey> {
     let is_of_fabric = |o: &&Generated<'_>| {
         let mut routers = o.object().into_iter().flat_map(|object| &object.routers);
-        routers.all(|router| !router.vrf.is_empty() || router.asn == settings.asn)
+        routers.all(|router| vrf_of(router) != DEFAULT_VRF || router.asn == settings.asn)
     };
     let others = owned.iter().filter(|o| !is_of_fabric(o));
     others.map(|o| o.key.clone()).collect()

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use model::intent::{RouteAdvertisements, TargetVrf};
+use model::names::UNIMPORTABLE_VRF;
 use model::network::Topology;
 use model::user_network::ClusterUserDefinedNetwork;
 use model::{Network, NetworkName, Prefix};
@@ -55,6 +56,12 @@ impl<'a> Selection<'a> {
         let name = cudn.network_name();
         let who = format!("network {name}");
         match (&cudn.network, world.networks.get_key_value(&name)) {
+            _ if world.beside && cudn.name == UNIMPORTABLE_VRF => {
+                let text = format!(
+                    "OVN-Kubernetes names its VRF {UNIMPORTABLE_VRF}, which FRR reads as a keyword; recreate the network under another name"
+                );
+                self.left_out.field(&who, &text);
+            }
             (Err(why), None) => self.left_out.field(&who, why),
             (Err(why), Some((name, network))) => {
                 let text =
@@ -172,7 +179,8 @@ fn claims_subnets(world: &World, ra: &RouteAdvertisements) -> bool {
                 Ok(source) => Some(&source.labels),
                 Err(_) => world.unreadable.get(key).map(|remains| &remains.labels),
             };
-            !key.name.starts_with(GENERATED_PREFIX)
+            key.namespace == world.frr_namespace
+                && !key.name.starts_with(GENERATED_PREFIX)
                 && labels.is_none_or(|labels| ra.frr_selector.matches(labels))
         })
 }

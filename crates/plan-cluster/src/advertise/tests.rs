@@ -588,13 +588,12 @@ fn a_source_elsewhere_or_a_node_without_source_is_said() {
     some.node_selector = LabelSelector::label("kubernetes.io/hostname", "n1");
     add(&mut world, some);
     let plan = plan(&world, "user");
-    // Where nobody reads them they are harmless.
     let namespaces: Vec<&str> = plan
         .desired
         .keys()
         .map(|key| key.namespace.as_str())
         .collect();
-    assert_eq!(namespaces, ["frr-k8s-system", "other", "other", "other"]);
+    assert_eq!(namespaces, ["frr-k8s-system"]);
     let text = &plan.conditions[0].message;
     for needle in [
         "other/src: it is ignored",
@@ -848,7 +847,7 @@ fn an_entry_is_cut_and_nodes_come_first() {
     assert!(text.starts_with("node n1: xxx"), "{text:.100}");
     assert!(text.contains("node n3: "), "{text}");
     assert!(text.len() < 9000);
-    assert!(plan.problems.iter().all(|p| p.message.len() < 400));
+    assert!(plan.problems.iter().all(|p| p.message.len() <= 1000));
 }
 
 #[test]

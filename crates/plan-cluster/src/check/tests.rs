@@ -702,7 +702,8 @@ fn two_advertisements_over_one_source_follow_its_changes_in_any_order() {
                 let router = &object.routers[0];
                 assert_eq!(router.asn, asn(64_600));
                 assert_eq!(router.neighbors[0].session.hold_time, Some(9));
-                assert_eq!(object.bfd_profiles, [profile("fast", interval)]);
+                let expected = (object.key == key).then(|| profile("fast", interval));
+                assert_eq!(object.bfd_profiles, Vec::from_iter(expected));
             }
         }
     }

@@ -65,7 +65,7 @@ impl<'a> Maker<'a, '_> {
             );
             let leaking = leaking(source, auto, target, &networks, prefixes, neighbors);
             filters.push_str(&self.facts.isolation.text(&vrf, &leaking));
-            routers.extend(leaking);
+            routers.extend(spelled_like(source, leaking));
         }
         if let Some(why) = without.filter(|_| routers.is_empty()) {
             return Err(why);
@@ -79,9 +79,19 @@ impl<'a> Maker<'a, '_> {
         &self,
         source: &FrrConfiguration,
         node: &Node,
-        routers: Vec<Router>,
+        mut routers: Vec<Router>,
         config: String,
     ) -> FrrConfiguration {
+        // The node loads the source too, and frr-k8s takes BFD from any one object. Its webhook would refuse every change of a
+        // profile that has a copy. No node loads the template, so that one is copied.
+        let mut bfd_profiles = Vec::new();
+        if fabric::is_template(source) {
+            bfd_profiles.clone_from(&source.bfd_profiles);
+        } else {
+            for neighbor in routers.iter_mut().flat_map(|router| &mut router.neighbors) {
+                neighbor.session.bfd_profile = None;
+            }
+        }
         let name = &self.ra.name;
         let identity = format!("{name}/{}/{}", source.key.name, node.name);
         let raw = (!config.is_empty()).then_some(Raw {
@@ -97,7 +107,7 @@ impl<'a> Maker<'a, '_> {
             annotations: [(RA_KEY.to_owned(), identity)].into(),
             node_selector: LabelSelector::label(HOSTNAME_LABEL, node.hostname()),
             routers,
-            bfd_profiles: source.bfd_profiles.clone(),
+            bfd_profiles,
             raw,
         }
     }
@@ -257,6 +267,49 @@ pub(in crate::advertise) fn leaking(
     };
     let extra = others.iter().map(|other| with(other, vec![vrf.to_owned()]));
     std::iter::once(target).chain(extra).collect()
+}
+
+/// Puts each neighbor of the default VRF into a router that spells the VRF as the source does: `default`, or not at all.
+///
+/// frr-k8s merges routers by that text, while FRR has one router for both. A neighbor under both spellings gets two pairs of
+/// route-maps, and FRR uses only one pair.
+fn spelled_like(source: &FrrConfiguration, mut routers: Vec<Router>) -> Vec<Router> {
+    let is_imported = routers
+        .iter()
+        .flat_map(|r| &r.imports)
+        .any(|vrf| vrf == DEFAULT_VRF);
+    let Some(unnamed) = routers.first_mut().filter(|router| router.vrf.is_empty()) else {
+        return routers;
+    };
+    let is_under = |vrf: &str, neighbor: &Neighbor| {
+        let routers = source.routers.iter().filter(|router| router.vrf == vrf);
+        routers
+            .flat_map(|r| &r.neighbors)
+            .any(|n| n.peer == neighbor.peer)
+    };
+    if !source
+        .routers
+        .iter()
+        .any(|router| router.vrf == DEFAULT_VRF)
+    {
+        return routers;
+    }
+    let mut named = unnamed.clone();
+    DEFAULT_VRF.clone_into(&mut named.vrf);
+    named.neighbors.retain(|n| is_under(DEFAULT_VRF, n));
+    if named.neighbors.is_empty() {
+        return routers;
+    }
+    unnamed.neighbors.retain(|n| is_under("", n));
+    if unnamed.neighbors.is_empty() {
+        // frr-k8s resolves an import from `default` only to a router without a VRF in the same object.
+        *unnamed = Router::new(unnamed.asn);
+        if !is_imported {
+            routers.remove(0);
+        }
+    }
+    routers.insert(0, named);
+    routers
 }
 
 /// Why no neighbor of a source is one for the node.
