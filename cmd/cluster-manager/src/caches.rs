@@ -205,7 +205,7 @@ impl Caches {
             let object = source.object.as_ref().ok();
             let object = object.filter(|object| generated::is_ours(object));
             let mut routers = object.into_iter().flat_map(|object| &object.routers);
-            routers.any(|router| !router.vrf.is_empty())
+            routers.any(|router| generated::vrf_of(router) != generated::DEFAULT_VRF)
         };
         left_behind && (self.frr).with(|map| map.values().any(|e| of_vrf(&e.value)))
     }

@@ -147,7 +147,7 @@ fn encoded(
         ..ObjectReference::default()
     };
     // The server allows 1024 bytes of note.
-    let note: String = event.message.chars().take(1000).collect();
+    let note = model::text::abridged(&event.message, 1000);
     let event = KubeEvent {
         type_: if event.warning {
             EventType::Warning

@@ -63,7 +63,11 @@ impl Plans {
         let attachments = attachments::plan(&complete, &advertised);
         let conditions = complete.cudns.iter().map(|(name, cudn)| {
             let created = attachments.created.get(name).cloned();
-            let accepted = transport::condition(&complete, cudn, &advertisements);
+            let accepted = if complete.beside && matches!(cudn.annotated, Some(Err(_))) {
+                transport::beside(&complete, cudn, &advertisements, None)
+            } else {
+                transport::condition(&complete, cudn, &advertisements)
+            };
             (name.clone(), created.into_iter().chain(accepted).collect())
         });
         Self {
@@ -231,7 +235,7 @@ fn of_fabric(plans: &Plans, objects: &mut Objects) -> Result<(), String> {
             set(
                 cudn,
                 &["metadata", "labels", NAME_LABEL],
-                name.as_str().into(),
+                generated::label_value(name).into(),
             );
         }
     }

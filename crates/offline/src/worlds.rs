@@ -36,6 +36,7 @@ pub fn empty_world(settings: &Settings) -> World {
             password_secret: managed.password_secret.clone(),
         }),
         beside: settings.ovn.topology == OvnTopology::Adopt,
+        no_hostsubnet_nodes: settings.no_hostsubnet_nodes.clone(),
         frr_namespace: managed.frr_namespace.clone(),
         reserved: reserved(settings),
         features: Features {
@@ -112,6 +113,7 @@ pub fn world(settings: &Settings, objects: &Objects) -> World {
         let attachment = api::read_attachment(object);
         world.attachments.insert(object_key(object), attachment);
     }
+    world.remove_nodes_without_ovn();
     user_networks::keep_led(&mut world);
     let networks = user_networks::networks(&world);
     world.networks.extend(networks);

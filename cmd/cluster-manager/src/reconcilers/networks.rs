@@ -204,6 +204,7 @@ impl ClusterReconciler {
             versions.insert(node.name.clone(), (uid, version));
             now.nodes.insert(node.name.clone(), node);
         }
+        now.remove_nodes_without_ovn();
         Ok((now, versions))
     }
 }

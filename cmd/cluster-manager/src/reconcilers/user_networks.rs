@@ -205,7 +205,8 @@ impl ClusterReconciler {
             let cudn = &entry.value.spec;
             let has_finalizer = cudn.finalizers.contains(FINALIZER);
             let label = labelled.contains(name);
-            let has_label = cudn.labels.get(NAME_LABEL).map(String::as_str) == Some(name.as_str());
+            let value = plan_cluster::generated::label_value(name);
+            let has_label = cudn.labels.get(NAME_LABEL) == Some(&value);
             let what = match (*protected, has_finalizer) {
                 (true, has) if has && (has_label || !label) => continue,
                 // The API server takes no new finalizer of what is being deleted.
@@ -218,7 +219,7 @@ impl ClusterReconciler {
                 },
                 (true, _) => {
                     let labels: BTreeMap<&str, &String> =
-                        label.then_some((NAME_LABEL, name)).into_iter().collect();
+                        label.then_some((NAME_LABEL, &value)).into_iter().collect();
                     What::Apply {
                         uid: Some(entry.uid),
                         version: None,

@@ -69,7 +69,7 @@ fn holders<'a>(
     let has_it = |object: &FrrConfiguration| {
         let mut routers = object.routers.iter();
         routers.any(|router| {
-            let ours = router.vrf.is_empty() || vrfs.contains(vrf_of(router));
+            let ours = vrf_of(router) == generated::DEFAULT_VRF || vrfs.contains(vrf_of(router));
             ours && router.asn == asn
         })
     };

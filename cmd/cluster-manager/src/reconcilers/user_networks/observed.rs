@@ -28,7 +28,11 @@ impl ClusterReconciler {
         generations: &Generations,
     ) -> Action {
         let subject = Key::UserNetworks;
-        let jobs = self.labels(labelled);
+        // A new label could make OVN-Kubernetes advertise the network.
+        let jobs = match others::advertises(world, &self.settings.network.nad) {
+            Some(_) => Vec::new(),
+            None => self.labels(labelled),
+        };
         let done = self
             .write_all::<ClusterUserDefinedNetwork>(&subject, jobs)
             .await;
@@ -73,14 +77,15 @@ impl ClusterReconciler {
             let key = ObjectKey::new("", name);
             let entry = self.caches.cudns.get(&key)?;
             let has = entry.value.spec.labels.get(NAME_LABEL);
-            let lacks = has != Some(name) && !entry.value.spec.deleting;
+            let value = plan_cluster::generated::label_value(name);
+            let lacks = has != Some(&value) && !entry.value.spec.deleting;
             lacks.then(|| Job {
                 key,
                 node: None,
                 what: What::Apply {
                     uid: Some(entry.uid),
                     version: None,
-                    body: json!({"metadata": {"labels": {(NAME_LABEL): name}}}),
+                    body: json!({"metadata": {"labels": {(NAME_LABEL): value}}}),
                 },
             })
         };

@@ -166,7 +166,9 @@ fn a_network_of_others_is_announced_while_its_annotation_asks_for_it_and_its_obj
         .iter()
         .find(|object| object["metadata"]["name"] == "theirs");
     assert_eq!(writers(theirs.unwrap()), Vec::<Value>::new());
-    assert_eq!(theirs.unwrap()["status"], Value::Null);
+    let reported = &theirs.unwrap()["status"]["conditions"][0];
+    assert_eq!(reported["type"], "noverlay.io/TransportAccepted");
+    assert_eq!(reported["reason"], "NoOverlayTransportIgnored");
     let attachments = api.items_with_managers("network-attachment-definitions");
     assert_eq!(attachments.len(), 1);
     assert_eq!(writers(&attachments[0]), Vec::<Value>::new());
