@@ -203,6 +203,7 @@ impl ClusterReconciler {
         });
         let listed = listed.await;
         listed.map_err(|error| telemetry::Chain(&error).to_string())?;
+        now.remove_nodes_without_ovn();
         Ok((now, versions))
     }
 }
