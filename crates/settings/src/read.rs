@@ -326,7 +326,7 @@ impl Keys<'_> {
         )?;
         if !without_overlay {
             // `allow-unencrypted` also applies to user-defined networks.
-            let applies = self.0.text(SECTION, "allow-unencrypted")?.is_some();
+            let applies = self.0.word(SECTION, "allow-unencrypted", BOOL)?.is_some();
             let given =
                 snat.is_some() || routing.is_some() || missing.is_some() || (given && !applies);
             let text = "[no-overlay] configuration specified but transport is \"geneve\"; configuration will be ignored";

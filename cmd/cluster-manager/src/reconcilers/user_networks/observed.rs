@@ -29,7 +29,7 @@ impl ClusterReconciler {
     ) -> Action {
         let subject = Key::UserNetworks;
         // A new label could make OVN-Kubernetes advertise the network.
-        let jobs = match others::advertises(world, &self.settings.network.nad) {
+        let jobs = match &self.others {
             Some(_) => Vec::new(),
             None => self.labels(labelled),
         };
