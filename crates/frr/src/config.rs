@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use model::address::{Family, Prefix};
 use model::asn::Asn;
-use model::frr::{BfdProfile, FrrConfiguration, Peer, PrefixRange, Session};
+use model::frr::{BfdProfile, FrrConfiguration, Peer, PrefixRange, RemoteAs, Session};
 use model::names::{NodeName, ObjectKey};
 use model::problem::Problem;
 use model::selector::Labels;
@@ -112,6 +112,8 @@ pub struct NeighborConfig {
     pub receive: Incoming,
     /// The objects that name it.
     pub sources: BTreeSet<ObjectKey>,
+    /// An object configures it under `vrf: default`, which frr-k8s puts in the names of its filters.
+    pub explicit_default_vrf: bool,
 }
 
 /// Timers as objects ask for them, in seconds.
@@ -200,10 +202,12 @@ impl NeighborConfig {
         Families::of(&self.peer, self.session.dual_stack)
     }
 
-    /// The stem of the neighbor's route-maps and prefix-lists: the peer's text, with `-<vrf>` outside the default VRF.
+    /// The stem of the neighbor's route-maps and prefix-lists: the peer's text, with `-<vrf>` if an object names the VRF.
     #[must_use]
     pub fn id(&self, vrf: &str) -> String {
-        if vrf.is_empty() {
+        if self.explicit_default_vrf {
+            format!("{}-{DEFAULT_VRF}", self.peer.as_str())
+        } else if vrf.is_empty() {
             self.peer.as_str().to_owned()
         } else {
             format!("{}-{vrf}", self.peer.as_str())
@@ -216,7 +220,24 @@ pub(crate) fn subject(key: &ObjectKey) -> String {
     format!("FRRConfiguration/{key}")
 }
 
+/// FRR's name for the default VRF.
+pub(crate) const DEFAULT_VRF: &str = "default";
+
 /// A VRF as messages have it: the default one is called `default`.
 pub(crate) fn vrf_name(vrf: &str) -> &str {
-    if vrf.is_empty() { "default" } else { vrf }
+    if vrf.is_empty() { DEFAULT_VRF } else { vrf }
+}
+
+/// The key of a VRF's router. FRR treats `router bgp N vrf default` and `router bgp N` as one router.
+pub(crate) fn vrf_key(vrf: &str) -> &str {
+    if vrf == DEFAULT_VRF { "" } else { vrf }
+}
+
+/// Whether a session is iBGP.
+pub(crate) fn is_internal(router: Asn, session: &Session) -> bool {
+    match session.remote_as {
+        RemoteAs::Number(asn) => asn == router,
+        RemoteAs::Internal => true,
+        RemoteAs::External => false,
+    }
 }

@@ -4,6 +4,8 @@
 //! Not here: conflicts between objects (`merge`).
 
 mod effect;
+mod ignored;
+mod lines;
 mod listening;
 mod raw;
 mod refused;
@@ -29,9 +31,14 @@ pub fn lint(config: &NodeConfig, own_addresses: &BTreeSet<IpAddr>) -> Vec<Proble
                 problems.push(self_neighbor(config, router, neighbor));
             }
             effect::lint(router, neighbor, &mut problems);
+            ignored::lint_neighbor(config, router, neighbor, &mut problems);
+            lines::lint_neighbor(router, neighbor, &mut problems);
         }
         effect::lint_spellings(router, &mut problems);
+        ignored::lint_router(router, &mut problems);
+        lines::lint_router(router, &mut problems);
     }
+    lines::lint_config(config, &mut problems);
     refused::lint(config, &mut problems);
     raw::lint(config, &mut problems);
     problems.sort();
@@ -83,18 +90,31 @@ fn problem(
     reason: &'static str,
     text: &str,
 ) -> Problem {
-    let sources: Vec<String> = neighbor.sources.iter().map(ObjectKey::to_string).collect();
+    let (vrf, peer) = (vrf_name(&router.vrf), neighbor.peer.as_str());
+    let field = format!("routers[vrf {vrf}].neighbors[{peer}]");
+    field_problem(&field, &neighbor.sources, reason, text)
+}
+
+fn router_problem(router: &RouterConfig, reason: &'static str, text: &str) -> Problem {
+    let field = format!("routers[vrf {}]", vrf_name(&router.vrf));
+    field_problem(&field, &router.sources, reason, text)
+}
+
+fn field_problem(
+    field: &str,
+    sources: &BTreeSet<ObjectKey>,
+    reason: &'static str,
+    text: &str,
+) -> Problem {
+    let all: Vec<String> = sources.iter().map(ObjectKey::to_string).collect();
     Problem::new(
-        neighbor.sources.first().map(subject).unwrap_or_default(),
+        sources.first().map(subject).unwrap_or_default(),
         reason,
-        format!(
-            "routers[vrf {}].neighbors[{}] of {}: {text}",
-            vrf_name(&router.vrf),
-            neighbor.peer.as_str(),
-            sources.join(", ")
-        ),
+        format!("{field} of {}: {text}", all.join(", ")),
     )
 }
 
+#[cfg(test)]
+mod field_tests;
 #[cfg(test)]
 mod tests;

@@ -5,11 +5,12 @@
 //!
 //! Rules, as the code applies them (they are frr-k8s's, whose `internal/controller` conversion and merge they match):
 //! 1. every object must stand for itself: prefixes, BFD profiles and imported VRFs are looked up in the same object;
-//! 2. routers are united by VRF, neighbors by the text of their peer;
+//! 2. routers are united by VRF, neighbors by the text of their peer; unlike in frr-k8s, `vrf: default` is the default VRF;
 //! 3. session fields must be equal, where absent is a value of its own and equal to the default (179, 180 s, 60 s, 60 s);
 //! 4. sets are united; receiving everything beats receiving some.
 
 mod neighbor;
+mod notes;
 mod object;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +21,7 @@ use model::frr::{BfdProfile, FrrConfiguration, Router};
 use model::names::ObjectKey;
 use model::problem::Problem;
 
-use crate::config::{NodeConfig, NodeInput, RawText, RouterConfig, subject, vrf_name};
+use crate::config::{NodeConfig, NodeInput, RawText, RouterConfig, subject, vrf_key, vrf_name};
 use neighbor::Part;
 use object::Scope;
 
@@ -42,7 +43,7 @@ pub fn merge(node: &NodeInput<'_>) -> Result<NodeConfig, Vec<Problem>> {
     let mut by_vrf: BTreeMap<&str, Vec<(&FrrConfiguration, &Router)>> = BTreeMap::new();
     for object in &objects {
         for router in &object.routers {
-            let group = by_vrf.entry(router.vrf.as_str()).or_default();
+            let group = by_vrf.entry(vrf_key(&router.vrf)).or_default();
             group.push((*object, router));
         }
     }
@@ -181,6 +182,7 @@ fn unite_router<'a>(
             owners.entry(*prefix).or_insert(&object.key);
         }
         imports.extend(router.imports.iter().cloned());
+        notes::check(object, router, notes);
         let scope = Scope::new(object, router, node.passwords, problems);
         for neighbor in &router.neighbors {
             let part = scope.decode(neighbor, problems);

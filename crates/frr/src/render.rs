@@ -8,9 +8,9 @@
 mod filters;
 
 use model::address::{Family, Prefix};
-use model::frr::{BfdProfile, RemoteAs};
+use model::frr::BfdProfile;
 
-use crate::config::{Families, NeighborConfig, NodeConfig, RouterConfig};
+use crate::config::{Families, NeighborConfig, NodeConfig, RouterConfig, is_internal};
 
 /// Lines of the file as they grow.
 #[derive(Default)]
@@ -141,11 +141,7 @@ fn render_session(text: &mut Text, router: &RouterConfig, neighbor: &NeighborCon
 
 /// eBGP over a plain IPv6 session to a peer one hop away.
 fn skips_connected_check(router: &RouterConfig, neighbor: &NeighborConfig) -> bool {
-    let external = match neighbor.session.remote_as {
-        RemoteAs::Number(asn) => asn != router.asn,
-        RemoteAs::Internal => false,
-        RemoteAs::External => true,
-    };
+    let external = !is_internal(router.asn, &neighbor.session);
     external && neighbor.families() == Families::V6 && !neighbor.session.ebgp_multi_hop
 }
 

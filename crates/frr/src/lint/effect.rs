@@ -35,6 +35,16 @@ fn lint_timers(router: &RouterConfig, neighbor: &NeighborConfig, problems: &mut 
             problems.push(problem(router, neighbor, "TimersDropped", &text));
         }
     }
+    if let (Some(hold), Some(keepalive)) =
+        (neighbor.session.hold_time, neighbor.session.keepalive_time)
+        && keepalive > hold / 3
+    {
+        let text = format!(
+            "keepaliveTime {keepalive}s is more than a third of holdTime {hold}s, so FRR lowers it to {}s",
+            hold / 3
+        );
+        problems.push(problem(router, neighbor, "KeepaliveLowered", &text));
+    }
     if asked.connect == Some(60) {
         let text = "connectTime 60s is treated as the default and dropped; FRR then uses its own default (120s or 30s, depending on the version)";
         problems.push(problem(router, neighbor, "TimersDropped", text));

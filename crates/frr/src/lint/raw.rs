@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::problem::Problem;
 
-use crate::config::{NodeConfig, RawText, subject, vrf_name};
+use crate::config::{NodeConfig, RawText, subject, vrf_key, vrf_name};
 
 /// A neighbor that a line speaks of.
 struct Mention<'a> {
@@ -219,7 +219,7 @@ fn mentions(raw: &RawText) -> Vec<Mention<'_>> {
     for line in raw.config.lines() {
         let words: Vec<&str> = line.split_whitespace().collect();
         match *words.as_slice() {
-            ["router", "bgp", .., "vrf", name] => vrf = Some(name),
+            ["router", "bgp", .., "vrf", name] => vrf = Some(vrf_key(name)),
             ["router", "bgp", ..] => vrf = Some(""),
             ["router", ..] => vrf = None,
             ["neighbor", peer, ref rest @ ..] => {

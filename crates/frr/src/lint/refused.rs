@@ -5,14 +5,14 @@
 //! Not here: the syntax of raw text; only FRR knows it.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 
 use model::address::Family;
 use model::frr::LONGEST_PASSWORD;
 use model::problem::Problem;
 
-use super::problem;
-use crate::config::{NeighborConfig, NodeConfig, RouterConfig, subject, vrf_name};
+use super::{field_problem, problem, router_problem};
+use crate::config::{NeighborConfig, NodeConfig, RouterConfig};
 
 /// Everything for which FRR will refuse the whole file, or a line without which there is no session, sorted.
 #[must_use]
@@ -31,6 +31,8 @@ pub(super) fn lint(config: &NodeConfig, problems: &mut Vec<Problem>) {
             lint_ranges(router, neighbor, problems);
             lint_password(router, neighbor, problems);
             lint_words(router, neighbor, problems);
+            lint_hold_time(router, neighbor, problems);
+            lint_next_hops(router, neighbor, problems);
         }
     }
     lint_profiles(config, problems);
@@ -42,41 +44,24 @@ fn lint_profiles(config: &NodeConfig, problems: &mut Vec<Problem>) {
     let named: BTreeSet<&str> = neighbors
         .filter_map(|n| n.session.bfd_profile.as_deref())
         .collect();
-    for profile in &config.bfd_profiles {
-        let name = profile.name.as_str();
-        if named.contains(name) || !has_space(name) {
+    for (name, sources) in &config.bfd_sources {
+        let (reason, fault) = if name.is_empty() {
+            ("BfdProfileName", "is empty")
+        } else if has_space(name) && !named.contains(name.as_str()) {
+            ("WhiteSpace", "contains white space")
+        } else {
             continue;
-        }
-        let sources = config.bfd_sources.get(name);
-        let first = sources.and_then(BTreeSet::first);
-        let all: Vec<String> = sources
-            .into_iter()
-            .flatten()
-            .map(ToString::to_string)
-            .collect();
-        problems.push(Problem::new(
-            first.map(subject).unwrap_or_default(),
-            "WhiteSpace",
-            format!(
-                "bfdProfiles[{name}] of {}: the name contains white space; FRR rejects the entire configuration",
-                all.join(", ")
-            ),
-        ));
+        };
+        let field = format!("bfdProfiles[{name}]");
+        let text = format!("the name {fault}; FRR rejects the entire configuration");
+        problems.push(field_problem(&field, sources, reason, &text));
     }
 }
 
 fn lint_router(router: &RouterConfig, problems: &mut Vec<Problem>) {
     let mut say = |reason, text: String| {
-        let sources: Vec<String> = router.sources.iter().map(ToString::to_string).collect();
-        problems.push(Problem::new(
-            router.sources.first().map(subject).unwrap_or_default(),
-            reason,
-            format!(
-                "routers[vrf {}] of {}: {text}; FRR rejects the entire configuration",
-                vrf_name(&router.vrf),
-                sources.join(", ")
-            ),
-        ));
+        let text = format!("{text}; FRR rejects the entire configuration");
+        problems.push(router_problem(router, reason, &text));
     };
     if let Some(id) = &router.id
         && id.parse::<Ipv4Addr>().is_err()
@@ -92,6 +77,10 @@ fn lint_router(router: &RouterConfig, problems: &mut Vec<Problem>) {
     for import in router.imports.iter().filter(|import| has_space(import)) {
         let text = format!("imports names VRF {import:?}, which contains white space");
         say("WhiteSpace", text);
+    }
+    if router.imports.contains("route-map") {
+        let text = "imports names VRF route-map, which FRR reads as a keyword";
+        say("ImportKeyword", text.to_owned());
     }
     if router.imports.contains("") {
         let text = "imports has an entry without a VRF (use default for the default VRF)";
@@ -131,6 +120,39 @@ fn lint_password(router: &RouterConfig, neighbor: &NeighborConfig, problems: &mu
             password.len()
         );
         problems.push(problem(router, neighbor, "PasswordLength", &text));
+    }
+}
+
+fn lint_hold_time(router: &RouterConfig, neighbor: &NeighborConfig, problems: &mut Vec<Problem>) {
+    // The line is written only with both timers, and the keepalive time never exceeds the hold time.
+    let session = &neighbor.session;
+    if let (Some(hold), Some(_)) = (session.hold_time, session.keepalive_time)
+        && hold > u64::from(u16::MAX)
+    {
+        let text = format!(
+            "holdTime {hold}s is out of range; at most 65535s is allowed, and FRR rejects the entire configuration"
+        );
+        problems.push(problem(router, neighbor, "TimerRange", &text));
+    }
+}
+
+/// FRR commits route-maps and prefix-lists in batches, so it rejects other filters together with such a next hop.
+fn lint_next_hops(router: &RouterConfig, neighbor: &NeighborConfig, problems: &mut Vec<Problem>) {
+    let out = &neighbor.advertise;
+    let v4 = out
+        .next_hop_v4
+        .filter(|ip| matches!(ip.octets(), [0 | 127 | 224.., ..]));
+    let v6 = out.next_hop_v6.filter(|ip| {
+        ip.is_unspecified() || ip.is_loopback() || ip.is_multicast() || ip.is_unicast_link_local()
+    });
+    for hop in [v4.map(IpAddr::V4), v6.map(IpAddr::V6)]
+        .into_iter()
+        .flatten()
+    {
+        let text = format!(
+            "toAdvertise.nextHop {hop} is not a global unicast address; FRR rejects it together with other route-maps and prefix-lists"
+        );
+        problems.push(problem(router, neighbor, "NextHopInvalid", &text));
     }
 }
 

@@ -411,7 +411,7 @@ fn entries_that_raw_text_writes_a_second_time_are_reported() {
             None,
         ),
         (
-            "route-map mine deny 10\n match ip address prefix-list l\nexit\nrouter bgp 1\n",
+            "route-map mine deny 10\n match ip address prefix-list l\nexit\nrouter bgp 64512\n",
             "route-map mine deny 10\n match  ip address prefix-list l\nexit\n",
             None,
         ),

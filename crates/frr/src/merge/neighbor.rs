@@ -20,6 +20,8 @@ const SAME: &str =
 pub(super) struct Part<'a> {
     pub(super) key: &'a ObjectKey,
     pub(super) peer: &'a Peer,
+    /// Its router has `vrf: default`.
+    pub(super) explicit_default_vrf: bool,
     /// Without default values, with the password in clear text.
     pub(super) session: Session,
     pub(super) asked: AskedTimers,
@@ -48,6 +50,7 @@ pub(super) fn unite(
     for part in others {
         compare_session(&place, part, first, problems);
         note_graceful_restart(&place, part, first, notes);
+        note_vrf_spelling(&place, part, first, notes);
     }
     let advertise = unite_outgoing(&place, parts, problems);
     note_all_of_nothing(&place, parts, &advertise, owners, notes);
@@ -65,6 +68,7 @@ pub(super) fn unite(
         advertise,
         receive: unite_incoming(parts),
         sources: parts.iter().map(|part| part.key.clone()).collect(),
+        explicit_default_vrf: parts.iter().any(|part| part.explicit_default_vrf),
     })
 }
 
@@ -148,6 +152,26 @@ fn note_graceful_restart(place: &str, part: &Part<'_>, first: &Part<'_>, notes: 
             (part.key, &part.session.graceful_restart.to_string()),
             (first.key, &first.session.graceful_restart.to_string()),
             "frr-agent enables it, but with frr-k8s the result is unpredictable",
+        ));
+    }
+}
+
+/// frr-k8s writes a router for each spelling of the default VRF, and FRR keeps the route-maps of the second one only.
+fn note_vrf_spelling(place: &str, part: &Part<'_>, first: &Part<'_>, notes: &mut Vec<Problem>) {
+    let spelling = |part: &Part<'_>| {
+        if part.explicit_default_vrf {
+            "under vrf: default"
+        } else {
+            "under a router without vrf"
+        }
+    };
+    if part.explicit_default_vrf != first.explicit_default_vrf {
+        notes.push(conflict(
+            "TwoSpellings",
+            place,
+            (part.key, spelling(part)),
+            (first.key, spelling(first)),
+            "frr-agent merges them, but with frr-k8s only the filters under vrf: default apply. Remove vrf: default",
         ));
     }
 }

@@ -7,12 +7,14 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use model::address::{Family, Prefix};
-use model::frr::{FrrConfiguration, Neighbor, Router, Session};
+use model::frr::{FrrConfiguration, Neighbor, RemoteAs, Router, Session};
 use model::names::ObjectKey;
 use model::problem::Problem;
 
 use super::neighbor::Part;
-use crate::config::{AskedTimers, Families, Outgoing, Passwords, subject, vrf_name};
+use crate::config::{
+    AskedTimers, DEFAULT_VRF, Families, Outgoing, Passwords, subject, vrf_key, vrf_name,
+};
 
 const PORT: u16 = 179;
 const HOLD: u64 = 180;
@@ -38,13 +40,9 @@ impl<'a> Scope<'a> {
     ) -> Self {
         let mut prefixes: BTreeSet<Prefix> = router.prefixes.iter().copied().collect();
         for import in &router.imports {
-            let wanted = if import == "default" {
-                ""
-            } else {
-                import.as_str()
-            };
+            let wanted = vrf_key(import);
             let mut found = false;
-            for other in object.routers.iter().filter(|r| r.vrf == wanted) {
+            for other in object.routers.iter().filter(|r| vrf_key(&r.vrf) == wanted) {
                 found = true;
                 prefixes.extend(other.prefixes.iter().copied());
             }
@@ -87,6 +85,7 @@ impl<'a> Scope<'a> {
         Part {
             key: self.key,
             peer: &neighbor.peer,
+            explicit_default_vrf: self.router.vrf == DEFAULT_VRF,
             session,
             asked,
             password_known,
@@ -114,6 +113,14 @@ impl<'a> Scope<'a> {
         if session.local_as == Some(self.router.asn) {
             let text = format!(
                 "localASN {} equals the router's asn; use another number or remove it",
+                self.router.asn
+            );
+            problems.push(self.problem(neighbor, "LocalAsn", &text));
+        } else if let Some(local) = session.local_as
+            && session.remote_as == RemoteAs::Number(self.router.asn)
+        {
+            let text = format!(
+                "localASN {local} is only allowed for eBGP, but the neighbor's asn equals the router's asn {}; remove localASN",
                 self.router.asn
             );
             problems.push(self.problem(neighbor, "LocalAsn", &text));
@@ -238,7 +245,7 @@ impl<'a> Scope<'a> {
         allowed
     }
 
-    /// The prefixes of a local preference or community; those of a family that is not carried are left out silently.
+    /// The prefixes of a local preference or community; those of a family that is not carried are left out (`notes` reports them).
     fn modified(
         &self,
         neighbor: &Neighbor,

@@ -103,10 +103,15 @@ fn a_session_field_that_differs_between_two_objects_is_refused_with_both_values(
         ),
     ];
     for (field, change, wanted) in rows {
-        let problems = refused(&[
+        let mut objects = [
             mk_peering("c1", &[], mk_neighbor(PEER)),
             mk_peering("c2", &[], neighbor_with(change)),
-        ]);
+        ];
+        // localASN needs eBGP.
+        for object in &mut objects {
+            object.routers[0].asn = mk_asn(64500);
+        }
+        let problems = refused(&objects);
         assert_eq!(problems.len(), 1, "{field}: {problems:?}");
         let wanted = format!("routers[vrf default].neighbors[{PEER}].{wanted} frr-k8s-system/c1");
         assert!(problems[0].contains(&wanted), "{field}: {problems:?}");

@@ -117,7 +117,10 @@ fn every_session_field_has_its_line() {
             &["neighbor 172.31.9.2 remote-as internal"],
         ),
         (
-            |n| n.session.local_as = Some(mk_asn(64999)),
+            |n| {
+                n.session.remote_as = RemoteAs::External;
+                n.session.local_as = Some(mk_asn(64999));
+            },
             &["neighbor 172.31.9.2 local-as 64999 no-prepend replace-as"],
         ),
         (
