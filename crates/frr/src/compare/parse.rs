@@ -1,22 +1,20 @@
 //! A text of frr.conf as contexts and lines, in the one form that FRR would show.
 //! In: any text that FRR loads. Out: contexts with their lines.
 //! Invariant: contexts follow from words, not from margins, as in FRR's shell; a second showing of a context adds to the first.
-//! Not here: comparing.
+//! Not here: comparing, the spelling of a single line (`spelling`).
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
-use model::address::Prefix;
-
-use super::Config;
-use model::frr::RETRACTED;
+use super::spelling::{self, Numbers};
+use super::{Config, NHT, vtysh};
 
 /// Lines that say nothing about routing, or that FRR takes from elsewhere.
-const IGNORED: [&[&str]; 14] = [
+const IGNORED: [&[&str]; 15] = [
     &["frr"],
     &["hostname"],
     &["domainname"],
     &["log"],
+    &["debug"],
     &["service"],
     &["no", "service"],
     &["no", "log"],
@@ -29,54 +27,154 @@ const IGNORED: [&[&str]; 14] = [
     &["line", "vty"],
 ];
 
-/// What FRR does not show inside a BFD profile, because it is its default.
-const PROFILE_DEFAULTS: [&str; 6] = [
-    "detect-multiplier 3",
-    "receive-interval 300",
-    "transmit-interval 300",
-    "echo transmit-interval 50",
-    "echo receive-interval 50",
-    "minimum-ttl 254",
+/// `neighbor` commands of the router itself.
+const SESSION_WORDS: [&str; 14] = [
+    "remote-as",
+    "interface",
+    "local-as",
+    "description",
+    "port",
+    "password",
+    "passive",
+    "shutdown",
+    "timers",
+    "update-source",
+    "ebgp-multihop",
+    "disable-connected-check",
+    "graceful-restart",
+    "bfd",
 ];
+
+/// `neighbor` commands of an address family. Directly under the router, they apply to IPv4 unicast.
+const FAMILY_WORDS: [&str; 12] = [
+    "activate",
+    "route-map",
+    "prefix-list",
+    "next-hop-self",
+    "route-reflector-client",
+    "soft-reconfiguration",
+    "allowas-in",
+    "as-override",
+    "default-originate",
+    "maximum-prefix",
+    "send-community",
+    "weight",
+];
+
+pub(super) const IPV4_UNICAST: &str = "address-family ipv4 unicast";
 
 /// Reads a text.
 #[must_use]
 pub fn parse(text: &str) -> Config {
-    let mut config = Config::new();
-    let mut context: Vec<String> = Vec::new();
-    let mut numbers: BTreeMap<String, u32> = BTreeMap::new();
-    for line in text.lines() {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let Some(first) = words.first() else {
-            continue;
-        };
-        if first.starts_with(['!', '#']) || IGNORED.iter().any(|i| words.starts_with(i)) {
-            continue;
-        }
-        match words.as_slice() {
-            ["end"] => context.clear(),
+    let mut reader = Reader::default();
+    for line in vtysh::configuration(text) {
+        reader.read(&line.split_whitespace().collect::<Vec<_>>());
+    }
+    let mut config = reader.config;
+    drop_internal_multihop(&mut config);
+    drop_empty_frames(&mut config);
+    config
+}
+
+/// FRR shows neither an empty family nor the frame around profiles, and every VRF and link of the kernel.
+pub(super) fn drop_empty_frames(config: &mut Config) {
+    config.retain(|context, lines| {
+        let last = context.last().map_or("", String::as_str);
+        let frame = ["address-family ", "vrf ", "interface "];
+        let is_frame = ["", "bfd"].contains(&last) || frame.iter().any(|w| last.starts_with(w));
+        !(lines.is_empty() && is_frame)
+    });
+}
+
+#[derive(Default)]
+struct Reader {
+    config: Config,
+    context: Vec<String>,
+    numbers: Numbers,
+    /// The current line of each setting that has a single value, by context and setting.
+    values: BTreeMap<(Vec<String>, String), String>,
+}
+
+impl Reader {
+    fn read(&mut self, words: &[&str]) {
+        match *words {
+            [] => {}
+            [first, ..] if first.starts_with(['!', '#']) => {}
+            _ if IGNORED.iter().any(|ignored| words.starts_with(ignored)) => {}
+            ["end"] => self.context.clear(),
             ["exit" | "exit-address-family" | "exit-vrf" | "exit-vni"] => {
-                context.pop();
+                self.context.pop();
             }
             _ => {
-                let depth = depth_of(&words, &context);
-                context.truncate(depth);
-                if opens(&words, &context) {
-                    context.push(words.join(" "));
-                    config.entry(context.clone()).or_default();
-                } else if let Some(line) = normal(&words, &context, &mut numbers) {
-                    config.entry(context.clone()).or_default().insert(line);
+                self.context.truncate(depth_of(words, &self.context));
+                if opens(words, &self.context) {
+                    self.context.push(spelling::context(words));
+                    self.config.entry(self.context.clone()).or_default();
+                } else {
+                    for line in spelling::lines(words, &mut self.numbers) {
+                        self.add(words, line);
+                    }
                 }
             }
         }
     }
-    // FRR shows neither an empty family nor the frame around profiles, and every VRF and link of the kernel.
-    config.retain(|context, lines| {
-        let last = context.last().map_or("", String::as_str);
-        let frame = ["address-family ", "vrf ", "interface "];
-        !(lines.is_empty() && (last == "bfd" || frame.iter().any(|word| last.starts_with(word))))
-    });
-    config
+
+    fn add(&mut self, words: &[&str], line: String) {
+        let mut context = self.context.clone();
+        let in_router = matches!(context.as_slice(), [only] if only.starts_with("router bgp"));
+        if in_router && is_family_command(words) {
+            context.push(IPV4_UNICAST.to_owned());
+        }
+        let replaced = spelling::setting(&line)
+            .and_then(|setting| self.values.insert((context.clone(), setting), line.clone()));
+        let is_default = spelling::is_default(&line, &context);
+        let lines = self.config.entry(context).or_default();
+        if let Some(replaced) = replaced {
+            lines.remove(&replaced);
+        }
+        // A command and its negation cancel out. The default of NHT depends on the version, so there the last one stays.
+        let positive = line.strip_prefix("no ");
+        let opposite = positive.map_or_else(|| format!("no {line}"), str::to_owned);
+        let cancelled = lines.remove(&opposite) && !NHT.contains(&positive.unwrap_or(&line));
+        if !cancelled && !is_default {
+            lines.insert(line);
+        }
+    }
+}
+
+fn is_family_command(words: &[&str]) -> bool {
+    match *words {
+        ["no", ref rest @ ..] => rest.first() != Some(&"no") && is_family_command(rest),
+        ["neighbor", _, word, ..] => FAMILY_WORDS.contains(&word),
+        [word, ..] => [
+            "network",
+            "redistribute",
+            "aggregate-address",
+            "maximum-paths",
+        ]
+        .contains(&word),
+        [] => false,
+    }
+}
+
+/// FRR ignores `ebgp-multihop` for an iBGP neighbor, and does not show it.
+fn drop_internal_multihop(config: &mut Config) {
+    for (context, lines) in config {
+        let router = context
+            .last()
+            .and_then(|last| last.strip_prefix("router bgp "));
+        let Some(asn) = router.and_then(|rest| rest.split(' ').next()) else {
+            continue;
+        };
+        let ignored = lines.iter().filter_map(|line| {
+            let (neighbor, _) = line.split_once(" ebgp-multihop ")?;
+            let has = |remote: &str| lines.contains(&format!("{neighbor} remote-as {remote}"));
+            (has(asn) || has("internal")).then(|| line.clone())
+        });
+        for line in ignored.collect::<Vec<_>>() {
+            lines.remove(&line);
+        }
+    }
 }
 
 /// How many of the open contexts a line leaves open.
@@ -86,9 +184,10 @@ fn depth_of(words: &[&str], context: &[String]) -> usize {
         ["address-family", ..] if inside("router ") => 1,
         ["profile" | "peer", ..] if inside("bfd") => 1,
         _ if opens(words, &[]) => 0,
-        [ip, "prefix-list" | "nht" | "route" | "access-list", ..] if ip == "ip" || ip == "ipv6" => {
-            0
+        ["no", "ip" | "ipv6", "nht", ..] | ["ip" | "ipv6", "nht" | "route" | "protocol", ..] => {
+            usize::from(inside("vrf "))
         }
+        ["ip" | "ipv6", "prefix-list" | "access-list", ..] | ["access-list", ..] => 0,
         [
             "bgp",
             "community-list" | "large-community-list" | "extcommunity-list" | "as-path",
@@ -97,7 +196,11 @@ fn depth_of(words: &[&str], context: &[String]) -> usize {
         ["match" | "set" | "on-match" | "call" | "continue", ..] if inside("route-map ") => 1,
         ["description", ..] => context.len(),
         _ if inside("route-map ") => 0,
-        // The lines of a router itself, seen after a family that nobody closed, belong to the family, as in FRR.
+        // FRR leaves an unclosed address family for a command of the router.
+        ["neighbor", _, word, ..] if inside("router ") && SESSION_WORDS.contains(&word) => 1,
+        ["bgp", word, ..] | ["no", "bgp", word, ..] if inside("router ") && word != "dampening" => {
+            1
+        }
         _ => context.len(),
     }
 }
@@ -110,92 +213,4 @@ fn opens(words: &[&str], context: &[String]) -> bool {
         ["profile" | "peer", ..] => context.first().is_some_and(|c| c == "bfd"),
         _ => false,
     }
-}
-
-/// A line as FRR would show it; `None` where it would not.
-fn normal(
-    words: &[&str],
-    context: &[String],
-    numbers: &mut BTreeMap<String, u32>,
-) -> Option<String> {
-    match *words {
-        [ip @ ("ip" | "ipv6"), "prefix-list", name, ref rest @ ..] => {
-            Some(listed(ip, name, rest, numbers))
-        }
-        ["neighbor", peer, "password", ..] => {
-            Some(format!("neighbor {} password {RETRACTED}", address(peer)))
-        }
-        ["neighbor", peer, "ebgp-multihop"] => {
-            Some(format!("neighbor {} ebgp-multihop 255", address(peer)))
-        }
-        ["neighbor", _, "port", "179"] => None,
-        ["neighbor", peer, ref rest @ ..] => {
-            Some(format!("neighbor {} {}", address(peer), rest.join(" ")))
-        }
-        ["network", net, ref rest @ ..] => {
-            let words: Vec<String> = std::iter::once(prefix(net))
-                .chain(rest.iter().map(|w| (*w).to_owned()))
-                .collect();
-            Some(format!("network {}", words.join(" ")))
-        }
-        _ => {
-            let line = words.join(" ");
-            let profile = context.last().is_some_and(|c| c.starts_with("profile "));
-            (!(profile && PROFILE_DEFAULTS.contains(&line.as_str()))).then_some(line)
-        }
-    }
-}
-
-/// A line of a prefix-list: with its number, `ge` before `le`, the prefix without host bits.
-fn listed(ip: &str, name: &str, rest: &[&str], numbers: &mut BTreeMap<String, u32>) -> String {
-    let key = format!("{ip} prefix-list {name}");
-    let last = numbers.entry(key.clone()).or_default();
-    let (number, rest) = match *rest {
-        ["seq", number, ref rest @ ..] => (number.to_owned(), rest),
-        // FRR counts on in fives.
-        [state @ ("permit" | "deny"), ..] if !state.is_empty() => (
-            (*last / 5).saturating_add(1).saturating_mul(5).to_string(),
-            rest,
-        ),
-        _ => return format!("{key} {}", rest.join(" ")),
-    };
-    *last = (*last).max(number.parse().unwrap_or(0));
-    format!("{key} seq {number} {}", list_rule(rest))
-}
-
-/// What follows the number in such a line.
-pub(crate) fn list_rule(rest: &[&str]) -> String {
-    let bound = |word: &str| {
-        let mut pairs = rest.windows(2);
-        pairs.find_map(|pair| match *pair {
-            [found, value] if found == word => Some(value),
-            _ => None,
-        })
-    };
-    let state = rest.first().copied().unwrap_or_default();
-    let net = prefix(rest.get(1).copied().unwrap_or_default());
-    let (ge, le) = (bound("ge"), bound("le"));
-    let net = match (net.as_str(), ge, le) {
-        ("0.0.0.0/0", None, Some("32")) | ("::/0", None, Some("128")) => {
-            return format!("{state} any");
-        }
-        _ => net,
-    };
-    let mut out = format!("{state} {net}");
-    for (word, value) in [("ge", ge), ("le", le)] {
-        if let Some(value) = value {
-            out.push_str(&format!(" {word} {value}"));
-        }
-    }
-    out
-}
-
-fn address(text: &str) -> String {
-    text.parse::<IpAddr>()
-        .map_or_else(|_| text.to_owned(), |ip| ip.to_string())
-}
-
-fn prefix(text: &str) -> String {
-    text.parse::<Prefix>()
-        .map_or_else(|_| text.to_owned(), |prefix| prefix.to_string())
 }

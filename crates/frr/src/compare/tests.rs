@@ -137,3 +137,120 @@ fn passwords_are_not_compared_and_not_shown() {
     let gone = FILE.replace("  neighbor fd00:30:0::2 password s3cret\n", "");
     assert!(!unified(&compare(FILE, &gone)).contains("s3cret"));
 }
+
+const LOADED: &str = include_str!("recorded/loaded.conf");
+const FRR_8: &str = include_str!("recorded/frr-8.4.4.conf");
+const FRR_10: &str = include_str!("recorded/frr-10.3.conf");
+
+fn diff(first: &str, second: &str) -> String {
+    unified(&compare(first, second))
+}
+
+#[test]
+fn what_frr_8_and_frr_10_show_equals_the_file_that_they_loaded() {
+    for shown in [FRR_8, FRR_10] {
+        assert_eq!(diff(shown, LOADED), "");
+        assert_eq!(diff(LOADED, shown), "");
+    }
+    assert_eq!(diff(&FRR_10.replace("frr version 10.3\n", ""), LOADED), "");
+}
+
+#[test]
+fn a_changed_value_is_a_difference_in_every_spelling() {
+    for (from, to, wanted) in [
+        (
+            "65535:65281 additive",
+            "65535:65282 additive",
+            "+ set community no-advertise additive",
+        ),
+        (
+            "65535:65281 additive",
+            "65535:65281",
+            "+ set community no-export\n",
+        ),
+        (
+            "64512:7 0:0",
+            "64512:7",
+            "- set community internet 64512:7 blackhole",
+        ),
+        (
+            "timers 45 90",
+            "timers 29 90",
+            "+ neighbor 198.51.100.1 timers 29 90",
+        ),
+        (
+            "timers 4 12",
+            "timers connect 4",
+            "+ neighbor 198.51.100.2 timers 3 9",
+        ),
+        (
+            "router-id 0.0.0.0",
+            "router-id 0.0.0.1",
+            "+ bgp router-id 0.0.0.1",
+        ),
+        (
+            "64512 vrf default",
+            "64512 vrf blue",
+            "+router bgp 64512 vrf blue",
+        ),
+        (
+            "  neighbor 198.51.100.1 ebgp-multihop\n",
+            "",
+            "- neighbor 198.51.100.1 ebgp-multihop",
+        ),
+        (
+            "    neighbor 198.51.100.1 activate\n",
+            "",
+            "-  neighbor 198.51.100.1 activate",
+        ),
+        ("\nvrf red\n", "\n", "+ip route 10.7.0.0/16 blackhole"),
+    ] {
+        for shown in [FRR_8, FRR_10] {
+            let found = diff(shown, &LOADED.replace(from, to));
+            assert!(found.contains(wanted), "{to}: {found}");
+        }
+    }
+}
+
+#[test]
+fn next_hop_tracking_is_compared_with_the_default_of_the_version() {
+    let (on, off) = (
+        "ipv6 nht resolve-via-default\n",
+        "no ipv6 nht resolve-via-default\n",
+    );
+    let disabled = format!("{LOADED}{off}");
+    let old = FRR_8.replace(on, "");
+    assert_eq!(diff(&old, LOADED), format!("+{on}"));
+    assert_eq!(diff(&old, &disabled), "");
+    let new = FRR_10.replace("service integrated-vtysh-config\n", off);
+    assert_eq!(diff(&new, LOADED), format!("-{off}"));
+    assert_eq!(diff(&new, &disabled), "");
+    let datacenter = FRR_10.replace("defaults traditional", "defaults datacenter");
+    assert!(diff(&datacenter, LOADED).contains(&format!("+{on}")));
+    assert!(diff("", LOADED).contains(&format!("+{on}")));
+}
+
+#[test]
+fn output_of_vtysh_around_the_configuration_is_no_difference() {
+    let pam = "vtysh_pam: Failed in account validation: Permission denied(6)\n";
+    let banner = "Defaulted container \"frr\" out of: frr, reloader\n\nHello, this is FRRouting (version 10.3).\nn1# show running-config\n";
+    let headless = FRR_10.split_once("traditional\n").unwrap().1;
+    for shown in [
+        format!("{FRR_10}{pam}"),
+        format!("{}{FRR_10}", pam.trim_end()),
+        format!("{banner}{FRR_10}n1# exit\n").replace('\n', "\r\n"),
+        format!("\u{feff}{headless}{pam}"),
+        FRR_10.replace(
+            "\nbfd\n",
+            "\n% Can't open configuration file vtysh.conf\nbfd\n",
+        ),
+    ] {
+        assert_eq!(diff(&shown, LOADED), "", "{shown}");
+    }
+}
+
+#[test]
+fn raw_configuration_after_end_is_compared() {
+    let longer = format!("{LOADED}frr version 10.3\nend\nip route 10.6.0.0/16 blackhole\n");
+    assert_eq!(diff(FRR_10, &longer), "+ip route 10.6.0.0/16 blackhole\n");
+}
