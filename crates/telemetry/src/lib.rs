@@ -4,6 +4,7 @@
 //! Not here: what to measure; each binary registers its own metrics.
 
 mod connections;
+mod deprecated;
 mod readiness;
 mod secure;
 mod warn_once;
@@ -28,6 +29,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::reload::{self, Handle};
 use tracing_subscriber::util::SubscriberInitExt;
 
+pub use self::deprecated::deprecated_aliases;
 pub use self::readiness::Readiness;
 pub use self::secure::{Authorizer, CertificateError, CertificateFiles, Secure, Verdict};
 use self::secure::{MetricsListener, Transport};
@@ -109,7 +111,7 @@ pub enum ServeError {
     Serve(#[source] std::io::Error),
 }
 
-/// Serves `/metrics` (the registry's, and `noverlay_ready`), `/healthz` (200 while the process answers) and `/readyz` until the task is dropped.
+/// Serves `/metrics` (the registry's, their deprecated aliases, and `noverlay_ready`), `/healthz` (200 while the process answers) and `/readyz` until the task is dropped.
 /// With `secure`, `/metrics` is served over TLS alone, to those whom its authorizer lets; the rest is served over TLS and plain connections.
 /// `[::]` means all addresses of both families; where the system has no IPv6, all of IPv4.
 ///
@@ -211,6 +213,7 @@ fn listen_on(address: SocketAddr, both: bool) -> std::io::Result<TcpListener> {
 async fn metrics(State((registry, readiness)): State<(Registry, Readiness)>) -> impl IntoResponse {
     let mut families = registry.gather();
     families.extend(readiness.gather());
+    families.extend(deprecated_aliases(&families));
     match TextEncoder::new().encode_to_string(&families) {
         Ok(text) => (StatusCode::OK, text),
         Err(err) => (

@@ -54,11 +54,18 @@ async fn the_endpoints_tell_the_truth() {
     let counter = prometheus::IntCounter::new("noverlay_test_total", "test").unwrap();
     registry.register(Box::new(counter.clone())).unwrap();
     counter.inc();
+    let renamed = prometheus::IntGauge::new("noverlay_excluded_nodes", "test").unwrap();
+    renamed.set(4);
+    registry.register(Box::new(renamed)).unwrap();
     let readiness = Readiness::default();
     readiness.set("caches", false);
     let server = tokio::spawn(serve(address, registry, readiness.clone(), None));
     let scraped = ask(address, "/metrics").await;
     assert!(scraped.contains("noverlay_test_total 1"), "{scraped}");
+    assert!(
+        scraped.contains("\nnoverlay_nodes_left_out 4\n"),
+        "{scraped}"
+    );
     let caches = "noverlay_ready{condition=\"caches\"}";
     assert!(scraped.contains(&format!("{caches} 0\n")), "{scraped}");
     assert!(ask(address, "/healthz").await.contains("200 OK"));
