@@ -112,11 +112,6 @@ fn values_that_invalidate_the_file_block_the_update() {
             "empty",
         ),
     ];
-    let keyword = object(|o| {
-        o.routers[0].imports = vec!["route-map".into()];
-        o.routers.push(mk_router("route-map", &[], Vec::new()));
-    });
-    rows.push((keyword, "ImportKeyword", "route-map"));
     for hop in [
         "0.0.0.0",
         "127.0.0.1",
@@ -140,7 +135,8 @@ fn values_that_invalidate_the_file_block_the_update() {
 #[test]
 #[rustfmt::skip]
 fn rejected_changed_and_ignored_values_are_reported_without_blocking_the_update() {
-    let rows: [(Change, &str, &str); 24] = [
+    let rows: [(Change, &str, &str); 25] = [
+        (|o| { o.routers[0].imports = vec!["route-map".into()]; o.routers.push(mk_router("route-map", &[], Vec::new())) }, "LineRejected", "keyword"),
         (|o| timers(o, 92, 31), "KeepaliveLowered", "lowers it to 30s"),
         (|o| neighbor(o).session.source = Some("10.0.0.1/24".into()), "LineRejected", "sourceaddress"),
         (|o| o.routers[0].imports = vec!["default".into()], "LineRejected", "into itself"),

@@ -56,6 +56,10 @@ pub(super) fn lint_router(router: &RouterConfig, problems: &mut Vec<Problem>) {
         let text = format!("imports names VRF {own}; FRR rejects importing a VRF into itself");
         problems.push(router_problem(router, REASON, &text));
     }
+    if router.imports.contains("route-map") {
+        let text = "imports names VRF route-map; FRR reads that as a keyword and rejects the line";
+        problems.push(router_problem(router, REASON, text));
+    }
     for prefix in &router.prefixes {
         if matches!(prefix.network(), IpAddr::V6(ip) if ip.is_unicast_link_local()) {
             let text = format!("prefixes has {prefix}; FRR rejects link-local prefixes");

@@ -78,10 +78,6 @@ fn lint_router(router: &RouterConfig, problems: &mut Vec<Problem>) {
         let text = format!("imports names VRF {import:?}, which contains white space");
         say("WhiteSpace", text);
     }
-    if router.imports.contains("route-map") {
-        let text = "imports names VRF route-map, which FRR reads as a keyword";
-        say("ImportKeyword", text.to_owned());
-    }
     if router.imports.contains("") {
         let text = "imports has an entry without a VRF (use default for the default VRF)";
         say("ImportEmpty", text.to_owned());
