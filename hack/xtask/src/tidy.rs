@@ -52,6 +52,7 @@ const OPEN: &[&str] = &[
     "kube-tests",
     "netns-tests",
     "import-tests",
+    "compat-tests",
     "vm-tests",
     "bench",
 ];

@@ -56,6 +56,9 @@ impl Unseen {
             {
                 let mut lines = family.lines();
                 let (name, kind) = lines.next().unwrap().split_once(' ').unwrap();
+                if scrape.contains(&format!("# HELP {name} Deprecated: ")) {
+                    continue;
+                }
                 let served = (kind, labels(lines.next().unwrap()));
                 assert_eq!(
                     documented.get(name),
