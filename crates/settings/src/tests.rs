@@ -227,8 +227,8 @@ fn a_wrong_value_names_file_section_key_value_and_what_is_allowed() {
             vec!["[limits] mass-withdraw-share", "101", "0 to 100"],
         ),
         (
-            "[limits]\nmax-imported-routes = 0\n".to_owned(),
-            vec!["[limits] max-imported-routes", "0", "1 to 4294967295"],
+            "[limits]\nmax-imported-routes = -1\n".to_owned(),
+            vec!["[limits] max-imported-routes", "-1", "0 to 4294967295"],
         ),
         (
             "[limits]\nmass-withdraw-window = 0\n".to_owned(),
