@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::Context;
 use api::cluster_user_defined_network::ClusterUserDefinedNetwork;
 use api::frr_state::{BGPSessionState, FRRNodeState};
 use api::nad::NetworkAttachmentDefinition;
@@ -14,21 +13,29 @@ use api::node_routes::{NetworkRoutes, NodeRoutes, NodeRoutesStatus};
 use api::route_advertisements::RouteAdvertisements;
 use daemon::crds::Lacking;
 use k8s_openapi::api::core::v1::{Node as KubeNode, Pod};
+use k8s_openapi::jiff::Timestamp;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use model::NetworkName;
 use model::node::{Fact, Node};
 use serde::Serialize;
-use settings::{OvnTopology, Settings};
+use settings::Settings;
 
 mod advertisements;
+mod conditions;
+pub(crate) mod escape;
 mod fabric;
 mod networks;
+pub(crate) mod read;
+mod sessions;
 mod table;
 
 pub use advertisements::AdvertisementLine;
 pub use fabric::FabricLine;
 pub use networks::NetworkLine;
+pub(crate) use read::lacks_a_kind;
+use read::{custom, list, or_empty};
+use sessions::Clock;
 
 /// One node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -46,6 +53,9 @@ pub struct NodeLine {
     pub sessions_up: usize,
     /// BGP sessions in all that are reported.
     pub sessions: usize,
+    /// The node has all its routes, and frr-k8s has not yet refreshed its first report of the sessions.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub sessions_pending: bool,
     /// FRRNodeState: success, or what is wrong; `unknown` where nobody tells.
     pub frr: String,
     /// Subnets of other nodes that have to be reachable; absent where the agent has not reported.
@@ -83,17 +93,20 @@ impl NodeLine {
     fn is_well(&self) -> bool {
         self.ready == Some(true)
             && self.frr == "success"
-            && self.sessions_up == self.sessions
-            && self.knows_sessions()
-            && self.expected.is_some()
-            && self.expected == self.in_kernel
-            && self.expected == self.in_ovn
+            && (self.has_all_sessions() || self.sessions_pending)
+            && self.has_all_routes()
             && self.problems.is_empty()
             && !self.subnets.is_empty()
     }
-}
 
-impl NodeLine {
+    fn has_all_sessions(&self) -> bool {
+        self.sessions_up == self.sessions && self.knows_sessions()
+    }
+
+    fn has_all_routes(&self) -> bool {
+        self.expected.is_some() && self.expected == self.in_kernel && self.expected == self.in_ovn
+    }
+
     /// None at all are right only where there is no other node.
     fn knows_sessions(&self) -> bool {
         self.sessions > 0 || self.expected == Some(0)
@@ -112,16 +125,14 @@ impl Report {
                 .iter()
                 .all(AdvertisementLine::is_well)
     }
-}
 
-async fn list<K>(api: Api<K>, what: &str) -> anyhow::Result<Vec<K>>
-where
-    K: kube::Resource + Clone + serde::de::DeserializeOwned + std::fmt::Debug,
-{
-    let params = ListParams::default();
-    let answer = tokio::time::timeout(kube_edge::client::CALL_DEADLINE, api.list(&params)).await;
-    let answer = answer.with_context(|| format!("cannot list {what}: timed out"))?;
-    Ok(answer.with_context(|| format!("cannot list {what}"))?.items)
+    /// The report as JSON that is safe to print on a terminal.
+    ///
+    /// # Errors
+    /// If serialization fails.
+    pub fn json(&self) -> serde_json::Result<String> {
+        Ok(escape::json(&serde_json::to_string_pretty(self)?) + "\n")
+    }
 }
 
 /// Namespace of the agents' pods.
@@ -136,29 +147,25 @@ pub(crate) async fn gather(
     frr_namespace: &str,
     settings: Option<&Settings>,
 ) -> anyhow::Result<Report> {
-    let nodes: Vec<KubeNode> = list(Api::all(client.clone()), "nodes").await?;
-    let routes: Vec<NodeRoutes> = list(Api::all(client.clone()), "noderoutes").await?;
-    let states: Vec<FRRNodeState> = list(Api::all(client.clone()), "frrnodestates").await?;
-    let sessions: Vec<BGPSessionState> = list(
-        Api::namespaced(client.clone(), frr_namespace),
-        "bgpsessionstates",
-    )
-    .await?;
-    let ras: Vec<RouteAdvertisements> =
-        list(Api::all(client.clone()), "routeadvertisements").await?;
-    let networks: Vec<ClusterUserDefinedNetwork> =
-        list(Api::all(client.clone()), "clusteruserdefinednetworks").await?;
-    let attachments: Vec<NetworkAttachmentDefinition> =
-        list(Api::all(client.clone()), "network-attachment-definitions").await?;
-    let pods: Vec<Pod> = list(Api::namespaced(client.clone(), NAMESPACE), "pods").await?;
-    let lines = node_lines(&nodes, &routes, &states, &sessions, &pods);
+    let all = ListParams::default();
+    let nodes: Vec<KubeNode> = list(Api::all(client.clone()), "nodes", &all).await?;
+    let routes: Vec<NodeRoutes> = custom(&client, None).await?;
+    let states: Vec<FRRNodeState> = custom(&client, None).await?;
+    let sessions: Vec<BGPSessionState> = custom(&client, Some(frr_namespace)).await?;
+    let ras: Vec<RouteAdvertisements> = custom(&client, None).await?;
+    // A cluster without user-defined networks needs neither kind.
+    let networks: Vec<ClusterUserDefinedNetwork> = or_empty(custom(&client, None).await)?;
+    let attachments: Vec<NetworkAttachmentDefinition> = or_empty(custom(&client, None).await)?;
+    let pods: Vec<Pod> = list(Api::namespaced(client.clone(), NAMESPACE), "pods", &all).await?;
+    let clock = clock(&ras, Timestamp::now());
+    let lines = node_lines(&nodes, &routes, &states, &sessions, &pods, clock);
     let nodes: Vec<Node> = nodes.iter().map(api::decode_node).collect();
-    let in_force = networks::InForce::of(&attachments);
+    let default = networks::default_attachment(settings, frr_namespace);
+    let in_force = networks::InForce::of(&attachments, &default);
     let declared = settings.map(|settings| &settings.network.transport);
     let mut all = vec![networks::default_line(&ras, &nodes, in_force, declared)];
-    // Where nobody says who builds the topology it is OVN-Kubernetes.
-    let beside = settings.is_none_or(|settings| settings.ovn.topology == OvnTopology::Adopt);
-    all.extend(networks::lines(&networks, &attachments, &nodes, beside));
+    let mode = settings.map(|settings| settings.ovn.topology);
+    all.extend(networks::lines(&networks, &attachments, &nodes, mode));
     Ok(Report {
         nodes: lines,
         fabric: fabric::line(&nodes),
@@ -168,11 +175,10 @@ pub(crate) async fn gather(
     })
 }
 
-/// Whether the cluster cannot be read since a kind is not installed.
-pub(crate) fn lacks_a_kind(error: &anyhow::Error) -> bool {
-    let is_not_found = |cause: &kube::Error| matches!(cause, kube::Error::Api(s) if s.code == 404);
-    let mut causes = error.chain().filter_map(|cause| cause.downcast_ref());
-    causes.any(is_not_found)
+fn clock(ras: &[RouteAdvertisements], now: Timestamp) -> Clock<'_> {
+    let created = ras.iter().map(|ra| ra.metadata.creation_timestamp.as_ref());
+    let advertised = created.max().flatten();
+    Clock { now, advertised }
 }
 
 /// What is told of custom resource definitions. None of it is an error: what cannot be done without is told where it is needed.
@@ -196,6 +202,7 @@ fn node_lines(
     states: &[FRRNodeState],
     sessions: &[BGPSessionState],
     pods: &[Pod],
+    clock: Clock<'_>,
 ) -> Vec<NodeLine> {
     let agents = AGENTS.map(|app| Agents::of(app, pods));
     let routes: BTreeMap<String, &NodeRoutes> = routes.iter().map(|r| (r.name_any(), r)).collect();
@@ -208,7 +215,12 @@ fn node_lines(
         };
         let own: Vec<&BGPSessionState> = sessions.iter().filter(of_node).collect();
         let status = routes.get(&name).and_then(|r| r.status.as_ref());
-        node_line(object, status, states.get(&name).copied(), &own, &agents)
+        let state = states.get(&name).copied();
+        let mut line = node_line(object, status, state, &own, &agents);
+        if let Some(state) = state {
+            sessions::allow_for_polling(&mut line, state, &own, clock);
+        }
+        line
     };
     let mut lines: Vec<NodeLine> = nodes.iter().map(line).collect();
     lines.sort_by(|a, b| a.name.cmp(&b.name));
@@ -234,11 +246,10 @@ fn node_line(
         let conditions = conditions.clone().filter(move |c| c.status == status);
         conditions.map(|c| format!("{}: {}", c.reason, c.message))
     };
-    let is_up = |s: &&&BGPSessionState| {
-        s.status.as_ref().and_then(|s| s.bgp_status.as_deref()) == Some("Established")
-    };
+    let is_up = |session: &&&BGPSessionState| sessions::is_established(session);
     let faults = [
         not_ready(object),
+        ovn_route_advertisements(object),
         node_agents.fault(&name),
         frr_agents.fault(&name),
         malformed(&node.node_id),
@@ -257,6 +268,7 @@ fn node_line(
             .collect(),
         sessions_up: sessions.iter().filter(is_up).count(),
         sessions: sessions.len(),
+        sessions_pending: false,
         frr: state.map_or_else(|| "unknown".to_owned(), frr_word),
         expected: report.map(|r| r.expected),
         in_kernel: report.map(|r| r.in_kernel),
@@ -298,6 +310,14 @@ fn not_ready(node: &KubeNode) -> Option<String> {
             "condition Ready is {} ({why}): the node's status may be stale",
             ready.status
         )
+    })
+}
+
+/// The node-agent reports this even if it runs no network, and the cluster-manager then advertises nothing.
+fn ovn_route_advertisements(node: &KubeNode) -> Option<String> {
+    let key = "noverlay.io/ovn-route-advertisements";
+    (node.annotations().get(key)? == "enabled").then(|| {
+        format!("OVN-Kubernetes has its own route advertisements enabled (annotation {key}), so noverlay advertises nothing new; see docs/migration.md")
     })
 }
 

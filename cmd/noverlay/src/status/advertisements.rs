@@ -8,6 +8,8 @@ use kube::ResourceExt;
 use plan_cluster::fabric::awaited::CONDITION as TOPOLOGY;
 use serde::Serialize;
 
+use super::conditions;
+
 /// One RouteAdvertisements.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -45,11 +47,7 @@ pub(super) fn is_accepted(ra: &RouteAdvertisements) -> bool {
 
 fn line(ra: &RouteAdvertisements) -> AdvertisementLine {
     let status = ra.status.clone().unwrap_or_default();
-    let current = ra.metadata.generation;
-    let find = |kind: &str| {
-        let mut all = status.conditions.iter();
-        all.find(|c| c.type_ == kind && (c.observed_generation == current || current.is_none()))
-    };
+    let find = |kind: &str| conditions::current(&status.conditions, kind, ra.metadata.generation);
     let is = |kind: &str| find(kind).is_some_and(|c| c.status == "True");
     let sessions = find("SessionsUp");
     let kinds = ["Accepted", "Complete"].into_iter();

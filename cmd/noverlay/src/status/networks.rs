@@ -8,20 +8,25 @@ use api::cluster_user_defined_network::{
 };
 use api::nad::NetworkAttachmentDefinition;
 use api::route_advertisements::{Advertisement, NetworkSelectionType, RouteAdvertisements};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
-use model::NetworkName;
 use model::network::IN_FORCE;
 use model::network::{self, Transport};
 use model::node::Node;
 use model::user_network::CUDN_PREFIX;
+use model::{NetworkName, ObjectKey};
 use plan_cluster::attachments::REFUSED;
 use plan_cluster::fabric;
 use plan_cluster::transport::BESIDE;
 use plan_cluster::user_networks::{NETWORK_ID, NETWORK_NAME};
 use serde::Serialize;
-use settings::Settings;
+use settings::{OvnTopology, Settings};
 
 use super::advertisements::is_accepted;
+use super::conditions;
+
+const CREATED: &str = "NetworkCreated";
+const ACCEPTED: &str = "TransportAccepted";
 
 /// The default network, or one of a ClusterUserDefinedNetwork.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -53,13 +58,24 @@ pub struct NetworkLine {
     /// Of the default network: what the configuration file says and is not in force.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub configuration_refused: Vec<String>,
+    /// OVN-Kubernetes alone manages this overlay network, so its conditions do not affect the exit code.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub third_party: bool,
 }
 
 impl NetworkLine {
     pub(super) fn is_well(&self) -> bool {
-        self.created != Some(false)
-            && self.accepted != Some(false)
-            && self.configuration_refused.is_empty()
+        let is_ready = self.created != Some(false) && self.accepted != Some(false);
+        (is_ready || self.third_party) && self.configuration_refused.is_empty()
+    }
+}
+
+/// The default network's NetworkAttachmentDefinition. Without a configuration file, frr-k8s' namespace identifies OpenShift.
+pub(super) fn default_attachment(settings: Option<&Settings>, frr_namespace: &str) -> ObjectKey {
+    match (settings, frr_namespace) {
+        (Some(settings), _) => settings.network.nad.clone(),
+        (None, "openshift-frr-k8s") => ObjectKey::new("openshift-ovn-kubernetes", "default"),
+        (None, _) => ObjectKey::new("ovn-kubernetes", "default"),
     }
 }
 
@@ -71,9 +87,15 @@ pub(super) struct InForce {
 }
 
 impl InForce {
-    /// Of these objects that of the default network is the one that says anything.
-    pub(super) fn of(attachments: &[NetworkAttachmentDefinition]) -> Self {
-        let mut said = attachments.iter().map(|a| a.annotations());
+    /// Reads only the object `default`: tenants can set any annotation on the others.
+    pub(super) fn of(attachments: &[NetworkAttachmentDefinition], default: &ObjectKey) -> Self {
+        let is_default = |a: &&NetworkAttachmentDefinition| {
+            ObjectKey::new(a.namespace().unwrap_or_default(), a.name_any()) == *default
+        };
+        let mut said = attachments
+            .iter()
+            .filter(is_default)
+            .map(|a| a.annotations());
         let Some(said) = said.find(|all| all.contains_key(IN_FORCE)) else {
             return Self::default();
         };
@@ -146,6 +168,7 @@ pub(super) fn default_line(
         accepted,
         message,
         configuration_refused: in_force.refused,
+        third_party: false,
         name: name.to_string(),
     }
 }
@@ -163,14 +186,14 @@ fn with_subnets(nodes: &[Node], network: &NetworkName) -> usize {
     of_network.filter(|subnets| !subnets.is_empty()).count()
 }
 
-/// A line for each ClusterUserDefinedNetwork, by name.
+/// A line for each ClusterUserDefinedNetwork, by name. `mode` is known if the configuration file is given.
 pub(super) fn lines(
     networks: &[ClusterUserDefinedNetwork],
     attachments: &[NetworkAttachmentDefinition],
     nodes: &[Node],
-    beside: bool,
+    mode: Option<OvnTopology>,
 ) -> Vec<NetworkLine> {
-    let all = networks.iter().map(|n| line(n, attachments, nodes, beside));
+    let all = networks.iter().map(|n| line(n, attachments, nodes, mode));
     let mut lines: Vec<NetworkLine> = all.collect();
     lines.sort_by(|a, b| a.name.cmp(&b.name));
     lines
@@ -180,7 +203,7 @@ fn line(
     object: &ClusterUserDefinedNetwork,
     attachments: &[NetworkAttachmentDefinition],
     nodes: &[Node],
-    beside: bool,
+    mode: Option<OvnTopology>,
 ) -> NetworkLine {
     let name = object.name_any();
     let network = format!("{CUDN_PREFIX}{name}");
@@ -191,26 +214,10 @@ fn line(
     let ids = own
         .iter()
         .filter_map(|a| a.annotations().get(NETWORK_ID)?.parse().ok());
-    let current = object.metadata.generation;
-    let status = object.status.clone().unwrap_or_default();
-    let find = |kind: &str| {
-        let mut all = status.conditions.iter();
-        all.find(|c| c.type_ == kind && (c.observed_generation == current || current.is_none()))
-    };
-    let is = |kind: &str| find(kind).is_some_and(|c| c.status == "True");
-    // Beside OVN-Kubernetes the annotation counts, and has a condition of its own.
-    let annotated = api::read_cudn(object).annotated.filter(|_| beside);
-    let accepted = if annotated.is_some() {
-        BESIDE
-    } else {
-        "TransportAccepted"
-    };
-    let mut bad = ["NetworkCreated", accepted]
-        .into_iter()
-        .filter(|kind| !is(kind));
-    let message = bad.next().map(|kind| {
-        find(kind).map_or_else(|| format!("{kind} is not known yet"), |c| c.message.clone())
-    });
+    // Adopt mode is the default. Only there does the annotation count.
+    let adopts = mode != Some(OvnTopology::Build);
+    let annotated = api::read_cudn(object).annotated.filter(|_| adopts);
+    let health = health(object, annotated.is_some(), mode);
     let spec = &object.spec.network;
     let mut namespaces: Vec<String> = own.iter().filter_map(|a| a.namespace()).collect();
     namespaces.sort();
@@ -235,10 +242,56 @@ fn line(
         routing: options.map(|options| options.routing).or(asked),
         nodes_with_subnets: is_layer3.then(|| with_subnets(nodes, &network.as_str().into())),
         namespaces,
-        created: Some(is("NetworkCreated")),
-        accepted: Some(is(accepted)),
-        message: message.unwrap_or_default(),
+        created: Some(health.created),
+        accepted: Some(health.accepted),
+        message: health.message,
+        third_party: health.third_party,
         configuration_refused: Vec::new(),
         name,
+    }
+}
+
+/// What a ClusterUserDefinedNetwork's conditions report.
+struct Health {
+    created: bool,
+    accepted: bool,
+    message: String,
+    third_party: bool,
+}
+
+fn health(
+    object: &ClusterUserDefinedNetwork,
+    annotated: bool,
+    mode: Option<OvnTopology>,
+) -> Health {
+    let all = object.status.as_ref().map(|s| s.conditions.as_slice());
+    let all = all.unwrap_or_default();
+    let find = |kind: &str| conditions::current(all, kind, object.metadata.generation);
+    // The cluster-manager always writes `observedGeneration`, and OVN-Kubernetes never does.
+    let by_ovn_kubernetes = mode.map_or_else(
+        || find(CREATED).is_some_and(|c| c.observed_generation.is_none()),
+        |mode| mode == OvnTopology::Adopt,
+    );
+    let transport = object.spec.network.transport;
+    let no_overlay = transport == Some(UserTransport::NoOverlay);
+    let third_party = by_ovn_kubernetes && !annotated && !no_overlay;
+    let accepted_by = if annotated || (no_overlay && by_ovn_kubernetes && find(BESIDE).is_some()) {
+        BESIDE
+    } else {
+        ACCEPTED
+    };
+    let problem = |kind: &str| match find(kind) {
+        Some(Condition { status, .. }) if status == "True" => None,
+        Some(condition) => Some(condition.message.clone()),
+        // OVN-Kubernetes does not write it for Geneve.
+        None if third_party && kind == ACCEPTED => None,
+        None => Some(format!("{kind} is not known yet")),
+    };
+    let (not_created, not_accepted) = (problem(CREATED), problem(accepted_by));
+    Health {
+        created: not_created.is_none(),
+        accepted: not_accepted.is_none(),
+        message: not_created.or(not_accepted).unwrap_or_default(),
+        third_party,
     }
 }

@@ -7,7 +7,7 @@ use std::fmt::Display;
 
 use comfy_table::{Table, presets};
 
-use super::{FabricLine, NodeLine, Report};
+use super::{FabricLine, NodeLine, Report, escape};
 
 impl Report {
     /// The report for people.
@@ -16,11 +16,12 @@ impl Report {
         let mut text = self.nodes_table();
         for n in &self.nodes {
             for line in n.missing.iter().chain(&n.problems).chain(&n.notes) {
-                text.push_str(&format!("{}: {line}\n", n.name));
+                text.push_str(&escape::line(&format!("{}: {line}", n.name)));
             }
         }
         if let Some(fabric) = &self.fabric {
-            text.push_str(&format!("\n{}\n", fabric_text(fabric)));
+            text.push('\n');
+            text.push_str(&escape::line(&fabric_text(fabric)));
         }
         text.push_str(&self.networks_table());
         text.push_str(&self.advertisements_table());
@@ -28,7 +29,7 @@ impl Report {
             text.push_str("no RouteAdvertisements: nothing is advertised\n");
         }
         for line in &self.definitions {
-            text.push_str(&format!("{line}\n"));
+            text.push_str(&escape::line(line));
         }
         text.lines()
             .map(|l| l.trim_end().to_owned() + "\n")
@@ -41,17 +42,20 @@ impl Report {
         ]);
         for n in &self.nodes {
             let frr: String = n.frr.chars().take(40).collect();
-            nodes.add_row([
-                n.name.clone(),
-                known(n.node_id),
-                n.subnets.join(","),
-                sessions_text(n),
-                frr,
-                known(n.expected),
-                known(n.in_kernel),
-                known(n.in_ovn),
-                if n.is_well() { "ok" } else { "NOT OK" }.to_owned(),
-            ]);
+            add_row(
+                &mut nodes,
+                &[
+                    n.name.clone(),
+                    known(n.node_id),
+                    n.subnets.join(","),
+                    sessions_text(n),
+                    frr,
+                    known(n.expected),
+                    known(n.in_kernel),
+                    known(n.in_ovn),
+                    if n.is_well() { "ok" } else { "NOT OK" }.to_owned(),
+                ],
+            );
         }
         format!("{nodes}\n")
     }
@@ -72,22 +76,26 @@ impl Report {
             let transport = n.transport.map(|transport| format!("{transport:?}"));
             let routing = n.routing.map(|routing| format!("{routing:?}"));
             let subnets = n.nodes_with_subnets;
-            networks.add_row([
-                n.name.clone(),
-                known(n.id),
-                known(transport),
-                applies(routing),
-                applies(subnets.map(|with| format!("{with}/{}", self.nodes.len()))),
-                n.namespaces.join(","),
-                applies(n.created),
-                known(n.accepted),
-                n.message.clone(),
-            ]);
+            add_row(
+                &mut networks,
+                &[
+                    n.name.clone(),
+                    known(n.id),
+                    known(transport),
+                    applies(routing),
+                    applies(subnets.map(|with| format!("{with}/{}", self.nodes.len()))),
+                    n.namespaces.join(","),
+                    applies(n.created),
+                    known(n.accepted),
+                    n.message.clone(),
+                ],
+            );
         }
         let mut text = format!("\n{networks}\n");
         for n in &self.networks {
             for refused in &n.configuration_refused {
-                text.push_str(&format!("{}: configuration rejected: {refused}\n", n.name));
+                let line = format!("{}: configuration rejected: {refused}", n.name);
+                text.push_str(&escape::line(&line));
             }
         }
         text
@@ -102,13 +110,16 @@ impl Report {
             "MESSAGE",
         ]);
         for ra in &self.route_advertisements {
-            ras.add_row([
-                ra.name.clone(),
-                ra.accepted.to_string(),
-                ra.complete.to_string(),
-                applies(ra.sessions_up.as_ref().map(|word| word.to_lowercase())),
-                ra.message.clone(),
-            ]);
+            add_row(
+                &mut ras,
+                &[
+                    ra.name.clone(),
+                    ra.accepted.to_string(),
+                    ra.complete.to_string(),
+                    applies(ra.sessions_up.as_ref().map(|word| word.to_lowercase())),
+                    ra.message.clone(),
+                ],
+            );
         }
         format!("\n{ras}\n")
     }
@@ -119,6 +130,10 @@ fn table(header: &[&str]) -> Table {
     table.load_style(presets::NOTHING);
     table.set_header(header);
     table
+}
+
+fn add_row(table: &mut Table, cells: &[String]) {
+    table.add_row(cells.iter().map(|cell| escape::cell(cell)));
 }
 
 fn known<T: Display>(value: Option<T>) -> String {

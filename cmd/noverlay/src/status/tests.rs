@@ -4,6 +4,11 @@ use super::*;
 use api::cluster_user_defined_network::Transport as UserTransport;
 use model::network::{MissingRoute, NoOverlay, Routing, Transport};
 use serde_json::json;
+use settings::OvnTopology;
+
+mod third_party;
+
+const NOW: &str = "2026-01-01T12:00:00Z";
 
 struct Objects {
     nodes: Vec<KubeNode>,
@@ -19,11 +24,11 @@ struct Objects {
 impl Objects {
     fn report(&self, declared: Option<&Transport>) -> Report {
         let nodes: Vec<Node> = self.nodes.iter().map(api::decode_node).collect();
-        let in_force = networks::InForce::of(&self.nads);
+        let in_force = networks::InForce::of(&self.nads, &networks::default_attachment(None, ""));
         let mut networks = vec![networks::default_line(
             &self.ras, &nodes, in_force, declared,
         )];
-        networks.extend(networks::lines(&self.cudns, &self.nads, &nodes, true));
+        networks.extend(networks::lines(&self.cudns, &self.nads, &nodes, None));
         Report {
             nodes: node_lines(
                 &self.nodes,
@@ -31,6 +36,7 @@ impl Objects {
                 &self.states,
                 &self.sessions,
                 &self.pods,
+                clock(&self.ras, NOW.parse().unwrap()),
             ),
             fabric: fabric::line(&nodes),
             networks,
@@ -533,11 +539,11 @@ fn where_noverlay_builds_the_topology_nobody_reads_the_annotation() {
     let asked = ("noverlay.io/no-overlay".to_owned(), asked.to_owned());
     led.metadata.annotations = Some([asked].into());
     (led.spec.network.transport, led.spec.network.no_overlay) = (None, None);
-    for (beside, transport, accepted) in [
-        (false, UserTransport::Geneve, true),
-        (true, UserTransport::NoOverlay, false),
+    for (mode, transport, accepted) in [
+        (OvnTopology::Build, UserTransport::Geneve, true),
+        (OvnTopology::Adopt, UserTransport::NoOverlay, false),
     ] {
-        let lines = networks::lines(&[led.clone()], &[], &[], beside);
+        let lines = networks::lines(&[led.clone()], &[], &[], Some(mode));
         assert_eq!(lines[0].transport, Some(transport));
         assert_eq!(lines[0].accepted, Some(accepted));
     }
