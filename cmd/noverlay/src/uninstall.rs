@@ -16,7 +16,9 @@ use model::node::annotation::{HOST_MTU, UNDERLAY_READY, UNINSTALL};
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::print;
+use crate::status::escape;
+
+mod leftovers;
 
 /// Between two looks at the Nodes.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -35,7 +37,12 @@ pub struct UninstallArguments {
     pub timeout: u32,
 }
 
-/// Whether no agent of these nodes reports anything any more.
+/// Prints one line, which may contain text from the cluster.
+fn print(line: &str) {
+    crate::print(&escape::line(line));
+}
+
+/// Whether the agents of these nodes have finished and, with `--all`, no remaining object affects pod traffic.
 pub(crate) async fn uninstall(
     arguments: &UninstallArguments,
     kubeconfig: Option<&Path>,
@@ -60,7 +67,7 @@ pub(crate) async fn uninstall(
         patched.with_context(|| format!("cannot annotate Node {name}"))?;
     }
     print(&format!(
-        "waiting for node-agents; to undo: kubectl annotate node NODE {UNINSTALL}-\n"
+        "waiting for node-agents; to undo: kubectl annotate node NODE {UNINSTALL}-"
     ));
     let deadline = Instant::now() + Duration::from_secs(arguments.timeout.into());
     loop {
@@ -68,7 +75,7 @@ pub(crate) async fn uninstall(
         if let Ok(now) = installed(&nodes).await {
             for name in open.extract_if(.., |name| now.get(name) != Some(&true)) {
                 print(&format!(
-                    "{name}: {}\n",
+                    "{name}: {}",
                     ended(existing.get(&name) == Some(&true), now.contains_key(&name))
                 ));
             }
@@ -84,17 +91,18 @@ pub(crate) async fn uninstall(
             "its NodeRoutes reports no reason; check that a node-agent with [ovn] topology = adopt runs on the node",
         );
         print(&format!(
-            "{name}: not done after {} s: {why}\n",
+            "{name}: not done after {} s: {why}",
             arguments.timeout
         ));
     }
-    Ok(open.is_empty())
+    let is_harmless = !arguments.all || leftovers::report(&client).await;
+    Ok(open.is_empty() && is_harmless)
 }
 
 /// What is known of a node that has no annotation of an agent now.
 fn ended(had_agent: bool, exists: bool) -> &'static str {
     match (had_agent, exists) {
-        (true, true) => "cleanup is complete",
+        (true, true) => "cleanup of the node is complete",
         (false, true) => {
             "no node-agent reports on this node: it was already uninstalled, or has never run there"
         }
@@ -118,6 +126,7 @@ async fn reported(reports: &Api<NodeRoutes>, node: &str) -> Option<String> {
     status.networks.iter().find_map(|network| {
         let mut conditions = network.conditions.iter();
         let built = conditions.find(|c| c.type_ == BUILT && c.status == "False")?;
-        Some(format!("network {}: {}", network.name, built.message))
+        let (reason, message) = (&built.reason, &built.message);
+        Some(format!("network {}: {reason}: {message}", network.name))
     })
 }

@@ -354,3 +354,77 @@ fn status_shows_what_the_installed_definitions_lack() {
         told.then_some(()).ok_or(said)
     });
 }
+
+#[test]
+fn status_reads_a_cluster_without_the_kinds_of_user_defined_networks() {
+    let Some(tools) = tools() else { return };
+    let api = ApiServer::start(tools);
+    api.node("n1", "172.30.0.1");
+    // The CRD allows an object without a spec.
+    api.apply("{apiVersion: frrk8s.metallb.io/v1beta1, kind: FRRNodeState, metadata: {name: n1}}");
+    shows(&api, "n1 ?");
+    api.delete_crd("network-attachment-definitions.k8s.cni.cncf.io");
+    api.delete_crd("clusteruserdefinednetworks.k8s.ovn.org");
+    shows(&api, "the installed CRDs lack k8s.cni.cncf.io/v1");
+    let ran = status(&api, &[]);
+    assert_eq!((ran.status, ran.err.as_str()), (Some(1), ""), "{}", ran.out);
+}
+
+#[test]
+fn uninstall_reports_remaining_objects_and_fails_if_ovn_kubernetes_uses_them() {
+    let Some(tools) = tools() else { return };
+    let api = ApiServer::start(tools);
+    api.node("n1", "172.30.0.1");
+    let kubeconfig = api.kubeconfig("admin");
+    let kubeconfig = format!("--kubeconfig={}", kubeconfig.display());
+    let uninstall = |status: i32, line: &str| {
+        let ran = noverlay(&["uninstall-node", "--all", "--timeout=0", &kubeconfig], "");
+        let is_printed = ran.out.lines().any(|printed| printed.starts_with(line));
+        assert!(is_printed, "{line}\n{}{}", ran.out, ran.err);
+        assert_eq!(ran.status, Some(status), "{}{}", ran.out, ran.err);
+        ran.out
+    };
+    let labels = "labels: {app.kubernetes.io/managed-by: noverlay}";
+    api.apply(OBJECT);
+    api.apply(&format!(
+        "{{apiVersion: frrk8s.metallb.io/v1beta1, kind: FRRConfiguration, metadata: {{name: generated, namespace: frr-k8s-system, {labels}}}}}\n---\n\
+         {{apiVersion: k8s.ovn.org/v1, kind: RouteAdvertisements, metadata: {{name: managed, {labels}}}, spec: {{advertisements: [PodNetwork], \
+         nodeSelector: {{}}, frrConfigurationSelector: {{}}, networkSelectors: [{{networkSelectionType: DefaultNetwork}}]}}}}"
+    ));
+    uninstall(0, "1 RouteAdvertisements and 1 FRRConfigurations");
+    api.apply(
+        "{apiVersion: k8s.cni.cncf.io/v1, kind: NetworkAttachmentDefinition, metadata: {name: default, namespace: ovn-kubernetes, \
+         annotations: {k8s.ovn.org/route-advertisements: '[\"managed\"]'}}, spec: {config: '{}'}}",
+    );
+    let out = uninstall(
+        1,
+        "not done: OVN-Kubernetes has accepted RouteAdvertisements managed",
+    );
+    let remedy = out
+        .lines()
+        .find_map(|line| line.split_once("run: kubectl "));
+    api.kubectl(&remedy.unwrap().1.split(' ').collect::<Vec<_>>());
+    uninstall(0, "no RouteAdvertisements or FRRConfigurations");
+    assert_eq!(api.items("frrconfigurations").len(), 1, "the user's stays");
+
+    api.kubectl(&["annotate", "node", "n1", "noverlay.io/host-mtu=1500"]);
+    api.apply(
+        "{apiVersion: noverlay.io/v1alpha1, kind: NodeRoutes, metadata: {name: n1}, spec: {}}",
+    );
+    let built = serde_json::json!({"type": "Built", "status": "False", "reason": "StillSteered",
+        "message": "a\u{1b}[2J\nb", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+    let patch = serde_json::json!({"status": {"networks": [{"name": "default", "expected": 0,
+        "inKernel": 0, "inOvn": 0, "imported": 0, "digest": "", "conditions": [built]}]}});
+    let words = [
+        "patch",
+        "noderoutes/n1",
+        "--subresource=status",
+        "--type=merge",
+        "-p",
+    ];
+    api.kubectl(&[&words[..], &[&patch.to_string()]].concat());
+    uninstall(
+        1,
+        r"n1: not done after 0 s: network default: StillSteered: a\u{1b}[2J\nb",
+    );
+}
