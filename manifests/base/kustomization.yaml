@@ -6,6 +6,7 @@ labels:
 resources:
 - namespace.yaml
 - rbac.yaml
+- gateway-annotations.yaml
 - cluster-manager.yaml
 - node-agent.yaml
 # The ConfigMap name includes a hash of the content, so a change restarts the daemons.

@@ -38,6 +38,27 @@ spec:
       variables.session
       ? request.name.startsWith(variables.node + '-') && !request.name.substring(size(variables.node) + 1).contains('-')
       : request.name == variables.node
+  - name: before
+    expression: "oldObject.metadata.?annotations.orValue({})"
+  - name: after
+    expression: "object.metadata.?annotations.orValue({})"
+  # Annotations that the request adds, changes or removes.
+  - name: changed
+    expression: >-
+      variables.after.filter(key, !(key in variables.before) || variables.before[key] != variables.after[key])
+      + variables.before.filter(key, !(key in variables.after))
+  # In build mode, the node-agent publishes its node's gateway. In adopt mode, these annotations belong to OVN-Kubernetes.
+  - name: gateway
+    expression: >-
+      ['k8s.ovn.org/host-cidrs', 'k8s.ovn.org/l3-gateway-config', 'k8s.ovn.org/node-chassis-id',
+      'k8s.ovn.org/node-encap-ips', 'k8s.ovn.org/node-primary-ifaddr']
+  - name: administrators
+    expression: "['noverlay.io/drain', 'noverlay.io/release-withdrawals', 'noverlay.io/takeover', 'noverlay.io/uninstall']"
+  - name: changedGateway
+    expression: "variables.changed.filter(key, key in variables.gateway)"
+  - name: denied
+    expression: >-
+      variables.changed.filter(key, key in variables.administrators || !(key.startsWith('noverlay.io/') || key in variables.gateway))
   validations:
   - expression: variables.node != ''
     messageExpression: "'the token of ' + request.userInfo.username + ' names no node; use a token that is bound to a pod'"
@@ -55,7 +76,7 @@ spec:
     messageExpression: >-
       'an agent on node ' + variables.node + ' may not report sessions of another node; set label frrk8s.metallb.io/node and status.node of ' + request.name + ' to its own node'
     reason: Forbidden
-  # Of its Node it writes annotations with the prefixes of OVN-Kubernetes and its own, and nothing that schedules or keeps it.
+  # On its Node, an agent may change only its own annotations.
   - expression: >-
       request.resource.resource != 'nodes' ||
       (object.spec == oldObject.spec
@@ -67,15 +88,18 @@ spec:
       && (!has(object.metadata.ownerReferences) || object.metadata.ownerReferences == oldObject.metadata.ownerReferences))
     messageExpression: "'an agent may not change the spec, labels, finalizers or owners of its Node ' + request.name"
     reason: Forbidden
+  - expression: request.resource.resource != 'nodes' || size(variables.denied) == 0
+    messageExpression: >-
+      'an agent may not change annotation ' + variables.denied[0] + ' of its Node ' + request.name
+      + '; it may change noverlay.io/ annotations except ' + variables.administrators.join(', ')
+      + ', and in build mode ' + variables.gateway.join(', ')
+    reason: Forbidden
   - expression: >-
-      request.resource.resource != 'nodes' ||
-      ((!has(object.metadata.annotations) || object.metadata.annotations.all(key,
-      key.startsWith('k8s.ovn.org/') || key.startsWith('noverlay.io/')
-      || (has(oldObject.metadata.annotations) && key in oldObject.metadata.annotations && oldObject.metadata.annotations[key] == object.metadata.annotations[key])))
-      && (!has(oldObject.metadata.annotations) || oldObject.metadata.annotations.all(key,
-      key.startsWith('k8s.ovn.org/') || key.startsWith('noverlay.io/')
-      || (has(object.metadata.annotations) && key in object.metadata.annotations))))
-    messageExpression: "'an agent may change only k8s.ovn.org/ and noverlay.io/ annotations of its Node ' + request.name"
+      request.resource.resource != 'nodes' || size(variables.changedGateway) == 0
+      || authorizer.group('').resource('nodes').check('annotate-gateway').allowed()
+    messageExpression: >-
+      'an agent may not change annotation ' + variables.changedGateway[0] + ' of its Node ' + request.name
+      + ' in adopt mode; in build mode, the ClusterRole noverlay-gateway-annotations must grant the verb annotate-gateway on nodes'
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -85,3 +109,17 @@ metadata:
 spec:
   policyName: noverlay-agents
   validationActions: [Deny]
+---
+# The role is defined in the base. Overlays for adopt mode remove its rule.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: noverlay-gateway-annotations
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: noverlay-gateway-annotations
+subjects:
+- kind: ServiceAccount
+  name: node-agent
+  namespace: noverlay-system

@@ -42,18 +42,60 @@ spec:
       apiVersions: ["*"]
       operations: [CREATE, UPDATE]
       resources: [frrconfigurations]
+  matchConditions:
+  - name: lacks-verb-raw
+    expression: "!authorizer.group('frrk8s.metallb.io').resource('frrconfigurations').namespace(object.metadata.namespace).check('raw').allowed()"
   variables:
   - name: raw
     expression: "has(object.spec) && has(object.spec.raw) && has(object.spec.raw.rawConfig) ? object.spec.raw.rawConfig : ''"
+  - name: routers
+    expression: "object.?spec.?bgp.?routers.orValue([])"
+  # The text of every field of spec.bgp that reaches frr.conf. frr-k8s does not escape it, so a line break starts a new command.
+  - name: texts
+    expression: >-
+      {
+      'bfdProfiles.name': object.?spec.?bgp.?bfdProfiles.orValue([]).map(p, p.?name.orValue('')).join(),
+      'routers.id': variables.routers.map(r, r.?id.orValue('')).join(),
+      'routers.vrf': variables.routers.map(r, r.?vrf.orValue('')).join(),
+      'routers.prefixes': variables.routers.map(r, r.?prefixes.orValue([]).join()).join(),
+      'routers.imports.vrf': variables.routers.map(r, r.?imports.orValue([]).map(i, i.?vrf.orValue('')).join()).join(),
+      'routers.evpn.advertiseVNIs': variables.routers.map(r, r.?evpn.?advertiseVNIs.orValue('')).join(),
+      'routers.evpn.l2vnis': variables.routers.map(r, r.?evpn.?l2vnis.orValue([]).map(v,
+      v.?rd.orValue('') + v.?importRTs.orValue([]).join() + v.?exportRTs.orValue([]).join()).join()).join(),
+      'routers.evpn.l3vni': variables.routers.map(r,
+      r.?evpn.?l3vni.?rd.orValue('') + r.?evpn.?l3vni.?importRTs.orValue([]).join() + r.?evpn.?l3vni.?exportRTs.orValue([]).join()).join(),
+      'routers.neighbors.address': variables.routers.map(r, r.?neighbors.orValue([]).map(n, n.?address.orValue('')).join()).join(),
+      'routers.neighbors.bfdProfile': variables.routers.map(r, r.?neighbors.orValue([]).map(n, n.?bfdProfile.orValue('')).join()).join(),
+      'routers.neighbors.interface': variables.routers.map(r, r.?neighbors.orValue([]).map(n, n.?interface.orValue('')).join()).join(),
+      'routers.neighbors.password': variables.routers.map(r, r.?neighbors.orValue([]).map(n, n.?password.orValue('')).join()).join(),
+      'routers.neighbors.sourceaddress': variables.routers.map(r, r.?neighbors.orValue([]).map(n, n.?sourceaddress.orValue('')).join()).join(),
+      'routers.neighbors.toAdvertise.allowed': variables.routers.map(r, r.?neighbors.orValue([]).map(n,
+      n.?toAdvertise.?allowed.?prefixes.orValue([]).join()).join()).join(),
+      'routers.neighbors.toAdvertise.nextHop': variables.routers.map(r, r.?neighbors.orValue([]).map(n,
+      n.?toAdvertise.?nextHop.?ipv4.orValue('') + n.?toAdvertise.?nextHop.?ipv6.orValue('')).join()).join(),
+      'routers.neighbors.toAdvertise.withCommunity': variables.routers.map(r, r.?neighbors.orValue([]).map(n,
+      n.?toAdvertise.?withCommunity.orValue([]).map(c, c.?community.orValue('') + c.?prefixes.orValue([]).join()).join()).join()).join(),
+      'routers.neighbors.toAdvertise.withLocalPref': variables.routers.map(r, r.?neighbors.orValue([]).map(n,
+      n.?toAdvertise.?withLocalPref.orValue([]).map(l, l.?prefixes.orValue([]).join()).join()).join()).join(),
+      'routers.neighbors.toReceive.allowed': variables.routers.map(r, r.?neighbors.orValue([]).map(n,
+      n.?toReceive.?allowed.?prefixes.orValue([]).map(p, p.?prefix.orValue('')).join()).join()).join()
+      }
+  - name: withControlCharacters
+    expression: >-
+      variables.texts.filter(field, variables.texts[field].matches(r'[\p{Cc}\p{Zl}\p{Zp}]'))
   validations:
   # What is there already may stay: whoever changes something else need not be who wrote it.
   - expression: >-
       variables.raw == '' || (oldObject != null && has(oldObject.spec) && has(oldObject.spec.raw) && object.spec.raw == oldObject.spec.raw &&
       has(object.spec.nodeSelector) == has(oldObject.spec.nodeSelector) &&
-      (!has(object.spec.nodeSelector) || object.spec.nodeSelector == oldObject.spec.nodeSelector)) ||
-      authorizer.group('frrk8s.metallb.io').resource('frrconfigurations').namespace(object.metadata.namespace).check('raw').allowed()
+      (!has(object.spec.nodeSelector) || object.spec.nodeSelector == oldObject.spec.nodeSelector))
     messageExpression: >-
       request.userInfo.username + ' may not write spec.raw.rawConfig; grant the verb raw on frrconfigurations in namespace ' + object.metadata.namespace
+    reason: Forbidden
+  - expression: >-
+      (oldObject != null && object.?spec == oldObject.?spec) || size(variables.withControlCharacters) == 0
+    messageExpression: >-
+      'spec.bgp.' + variables.withControlCharacters[0] + ' contains a control character, which can add commands to frr.conf; only printable characters are allowed'
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

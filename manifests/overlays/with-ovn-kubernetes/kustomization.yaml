@@ -7,6 +7,7 @@ resources:
 - ../../crds/noverlay
 patches:
 - path: node-agent.yaml
+- path: no-gateway-annotations.yaml
 configMapGenerator:
 - name: noverlay-config
   namespace: noverlay-system

@@ -8,8 +8,11 @@
 use std::path::PathBuf;
 
 use kube_tests::{ApiServer, tools, top, until};
+use model::node::annotation;
 
 use crate::harness::{Manager, condition, served};
+
+mod control_characters;
 
 const SYSTEM: &str = "noverlay-system";
 
@@ -151,7 +154,7 @@ fn agents_write_what_is_their_nodes(api: &ApiServer) {
 
 fn of_annotations_those_that_are_theirs(api: &ApiServer) {
     let own = agent(api, "node-agent", Some("n1"));
-    let prefixes = "may change only k8s.ovn.org/ and noverlay.io/ annotations";
+    let prefixes = "an agent may not change annotation";
     api.kubectl(&["annotate", "node", "n1", "somebody/else=1"]);
     for annotation in ["x=1", "somebody/else-"] {
         own.may_not(&["annotate", "node", "n1", annotation], "", prefixes);
@@ -171,6 +174,72 @@ fn of_annotations_those_that_are_theirs(api: &ApiServer) {
         ],
         "",
     );
+}
+
+fn agents_leave_allocations_and_administrators_annotations_alone(api: &ApiServer) {
+    let own = agent(api, "node-agent", Some("n1"));
+    for key in [
+        annotation::NODE_ID,
+        annotation::NODE_SUBNETS,
+        "k8s.ovn.org/zone-name",
+        annotation::DRAIN,
+        annotation::RELEASE_WITHDRAWALS,
+        annotation::TAKEOVER,
+        annotation::UNINSTALL,
+    ] {
+        let reason = format!("may not change annotation {key} of its Node n1");
+        let is_denied = |change: String| {
+            own.may_not(
+                &["annotate", "--overwrite", "node", "n1", &change],
+                "",
+                &reason,
+            );
+        };
+        is_denied(format!("{key}=1"));
+        api.kubectl(&["annotate", "node", "n1", &format!("{key}=1")]);
+        is_denied(format!("{key}=2"));
+        is_denied(format!("{key}-"));
+        api.kubectl(&["annotate", "node", "n1", &format!("{key}-")]);
+    }
+}
+
+/// Leaves the installation in adopt mode.
+fn gateway_annotations_are_allowed_only_in_build_mode(api: &ApiServer) {
+    let own = agent(api, "node-agent", Some("n1"));
+    let changes = [
+        annotation::CHASSIS_ID,
+        annotation::ENCAP_IPS,
+        annotation::HOST_CIDRS,
+        annotation::L3_GATEWAY,
+        annotation::PRIMARY_IFADDR,
+    ];
+    let annotate = |key: &str| {
+        let change = format!("{key}=x");
+        let words = [
+            "annotate",
+            "--overwrite",
+            "--dry-run=server",
+            "node",
+            "n1",
+            &change,
+        ];
+        own.write(&words, "")
+    };
+    for key in changes {
+        annotate(key).unwrap();
+    }
+    let adopt = top().join("manifests/overlays/with-ovn-kubernetes");
+    api.kubectl(&["apply", "--server-side", "-k", adopt.to_str().unwrap()]);
+    for key in changes {
+        // The authorizer takes a moment to see the changed role.
+        until(&format!("{key} is denied"), 10, || match annotate(key) {
+            Err(error) if error.contains("may not change annotation") => Ok(()),
+            other => Err(format!("{other:?}")),
+        });
+    }
+    for key in [annotation::HOST_MTU, annotation::UNDERLAY_READY] {
+        annotate(key).unwrap();
+    }
 }
 
 fn and_the_reports_that_are_their_nodes(api: &ApiServer) {
@@ -359,8 +428,11 @@ fn what_rbac_cannot_keep_apart_admission_does() {
     api.node("n2", "192.0.2.2");
     agents_write_what_is_their_nodes(&api);
     of_annotations_those_that_are_theirs(&api);
+    agents_leave_allocations_and_administrators_annotations_alone(&api);
     and_the_reports_that_are_their_nodes(&api);
     and_the_states_of_their_nodes_frr(&api);
     tenants_neither_advertise_nor_write_frrs_language(&api);
     the_manager_does_its_work(&api);
+    control_characters::need_the_verb_raw(&api);
+    gateway_annotations_are_allowed_only_in_build_mode(&api);
 }
