@@ -9,11 +9,11 @@
 use std::collections::BTreeSet;
 
 use kube_tests::{ApiServer, tools, top, until};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::faults::annotated::{mk_red, nodes};
 use crate::harness::Manager;
-use crate::page::{blocks, run};
+use crate::page::{AGENT_REPORT, blocks, run};
 
 /// Where the fixture's commands wait: what the manager has not written yet is looked for again.
 const WAIT: &str = r#"kubectl() {
@@ -41,6 +41,7 @@ fn cluster(api: &ApiServer, is_beside: bool) {
     if is_beside {
         nodes(api);
         mk_red(api);
+        api.kubectl(&["annotate", "--overwrite", "nodes", "--all", AGENT_REPORT]);
         return;
     }
     for n in 1..=2 {
@@ -106,7 +107,7 @@ fn announced(api: &ApiServer) -> BTreeSet<String> {
         .collect()
 }
 
-fn announces(api: &ApiServer, wanted: &[&str]) {
+pub(crate) fn announces(api: &ApiServer, wanted: &[&str]) {
     let wanted: BTreeSet<String> = wanted.iter().map(|&prefix| prefix.to_owned()).collect();
     until("what is announced", 20, || {
         let seen = announced(api);
@@ -257,33 +258,85 @@ fn ovn_kubernetes_configuration_is_read_as_the_page_says() {
     );
 }
 
-/// The migration's safety check fails if OVN-Kubernetes runs a network in no-overlay mode, or if its configuration is missing.
-fn check_passes_only_if_all_networks_use_geneve(api: &ApiServer, check: &str) {
-    // The ConfigMap of OVN-Kubernetes' Helm chart.
-    let configure = |text: &str| {
-        let map = serde_json::json!({
-            "apiVersion": "v1", "kind": "ConfigMap",
-            "metadata": {"name": "ovnkube-config", "namespace": "ovn-kubernetes"},
-            "data": {"ovnkube.conf": text},
-        });
-        api.apply(&map.to_string());
-    };
+/// OVN-Kubernetes' Helm chart and OpenShift's operator both keep the configuration file in this ConfigMap.
+fn ovnkube_config(data: &Value) -> Value {
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "data": data,
+        "metadata": {"name": "ovnkube-config", "namespace": "ovn-kubernetes"}})
+}
+
+fn ovnkube_node(args: &[&str], no_overlay: &str) -> Value {
+    let labels = json!({"app": "ovnkube-node"});
+    let env = json!([{"name": "OVN_EVPN_ENABLE", "value": "false"}, {"name": "OVN_NO_OVERLAY_ENABLE", "value": no_overlay}]);
+    json!({"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "ovnkube-node", "namespace": "ovn-kubernetes"},
+        "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels},
+        "spec": {"containers": [{"name": "ovnkube", "image": "none", "args": args, "env": env}]}}}})
+}
+
+fn attachment(name: &str, config: &str) -> Value {
+    json!({"apiVersion": "k8s.cni.cncf.io/v1", "kind": "NetworkAttachmentDefinition",
+        "metadata": {"name": name, "namespace": "ovn-kubernetes"}, "spec": {"config": config}})
+}
+
+#[test]
+fn the_migration_check_passes_only_if_every_network_uses_geneve() {
+    let Some(tools) = tools() else { return };
+    let api = ApiServer::start(tools);
+    let check = blocks("migration.md", "Migrate", "sh").remove(0);
     let fails_with = |wanted: &str| {
-        let output = run(api, &top(), check).unwrap_err();
-        assert!(output.contains(wanted), "{output}");
+        let output = run(&api, &top(), &check).unwrap_err();
+        assert!(output.contains(wanted), "{wanted}: {output}");
+        assert!(!output.contains("safe to migrate"), "{output}");
     };
+    // The default network's object is the same for every transport.
+    let default =
+        r#"{"cniVersion": "1.1.0", "name": "ovn-kubernetes", "type": "ovn-k8s-cni-overlay"}"#;
+    api.apply(&attachment("default", default).to_string());
     fails_with("not found");
-    configure("[default]\ntransport = no-overlay\n");
-    fails_with("transport = no-overlay");
-    configure("");
+    let file = |text: &str| ovnkube_config(&json!({"ovnkube.conf": text}));
+    let geneve = [
+        file(""),
+        ovnkube_node(&[], "false"),
+        attachment("blue", "{}"),
+    ];
+    let geneve = json!({"apiVersion": "v1", "kind": "List", "items": geneve}).to_string();
+    api.apply(&geneve);
+    for (object, wanted) in [
+        (ovnkube_config(&json!({"another.conf": ""})), "not found"),
+        (
+            file("[default]\ntransport = no-overlay\n"),
+            "transport = no-overlay",
+        ),
+        (
+            file("[default]\nmtu=\"1500\"\ntransport=\"no-overlay\"\n"),
+            "no-overlay",
+        ),
+        (file("[Default]\nTransport\t= no-overlay\n"), "no-overlay"),
+        (
+            ovnkube_node(&["--transport=no-overlay"], "false"),
+            "--transport",
+        ),
+        (
+            ovnkube_node(&["--transport", "no-overlay"], "false"),
+            "--transport",
+        ),
+        (ovnkube_node(&[], "true"), "OVN_NO_OVERLAY_ENABLE"),
+        (
+            attachment("blue", r#"{"transport":"no-overlay"}"#),
+            "no-overlay",
+        ),
+        (attachment("blue", r#"{"transport": "evpn"}"#), "evpn"),
+    ] {
+        api.apply(&object.to_string());
+        fails_with(wanted);
+        api.apply(&geneve);
+    }
+    run(&api, &top(), &check).unwrap();
     api.apply(
         "{apiVersion: k8s.ovn.org/v1, kind: ClusterUserDefinedNetwork, metadata: {name: theirs}, \
          spec: {namespaceSelector: {matchLabels: {tenant: theirs}}, network: {topology: Layer3, layer3: {role: Primary, subnets: [{cidr: 10.152.0.0/16, hostSubnet: 24}]}, \
          transport: NoOverlay, noOverlay: {outboundSNAT: Enabled, routing: Managed}}}}\n",
     );
     fails_with("NoOverlay");
-    api.kubectl(&["delete", "clusteruserdefinednetwork", "theirs"]);
-    run(api, &top(), check).unwrap();
 }
 
 /// docs/migration.md: what OVN-Kubernetes left is taken away, and nothing else.
@@ -317,8 +370,7 @@ fn what_ovn_kubernetes_left_goes_and_nothing_of_others() {
             .to_owned(),
     ];
     api.apply(&all.concat());
-    let [check, cleanup]: [String; 2] = blocks("migration.md", "Migrate", "sh").try_into().unwrap();
-    check_passes_only_if_all_networks_use_geneve(&api, &check);
+    let [_, cleanup]: [String; 2] = blocks("migration.md", "Migrate", "sh").try_into().unwrap();
     run(&api, &top(), &cleanup).unwrap();
     let names = |kind: &str| {
         let all = api.items(kind);

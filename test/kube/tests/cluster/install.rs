@@ -10,10 +10,12 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::symlink;
 
 use kube_tests::{ApiServer, tools, top, until};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::harness::Manager;
-use crate::page::{blocks, run};
+use crate::page::{AGENT_REPORT, blocks, run};
+
+mod openshift;
 
 const SYSTEM: &str = "noverlay-system";
 
@@ -83,6 +85,7 @@ fn follow(api: &ApiServer, section: &str, advertisements: &[Option<usize>], then
     let folder = tempfile::tempdir().unwrap();
     symlink(top().join("manifests"), folder.path().join("manifests")).unwrap();
     api.node("n1", "192.0.2.1");
+    api.kubectl(&["annotate", "node", "n1", AGENT_REPORT]);
     let before = inventory(api);
     let mut steps = blocks("install.md", section, "sh");
     let removal = steps.pop().unwrap();
@@ -155,39 +158,38 @@ fn the_page_on_installation_does_what_it_says_of_ovn_kubernetes() {
 }
 
 #[test]
-fn the_page_on_installation_does_what_it_says_of_openshift() {
+fn the_pages_patch_makes_the_bgpd_of_frr_k8s_listen() {
     let Some(tools) = tools() else { return };
     let api = ApiServer::start_empty(tools);
-    foreign(&api);
-    let operator = "apiVersion: operator.openshift.io/v1\nkind: Network\nmetadata: {name: cluster}\nspec: {defaultNetwork: {type: OVNKubernetes, \
-         ovnKubernetesConfig: {routeAdvertisements: Enabled, transport: NoOverlay, noOverlayConfig: {outboundSNAT: Enabled, routing: Managed}, \
-         bgpManagedConfig: {bgpTopology: FullMesh}}}, additionalRoutingCapabilities: {providers: [FRR]}}";
-    until("the kind is served", 20, || {
-        api.try_kubectl_with(&["apply", "-f", "-"], operator)
-    });
-    follow(&api, "Install on OpenShift", &[Some(1), Some(1)], || {
-        assert!(may_use(&api, "node-agent", "privileged"));
-        assert!(may_use(&api, "cluster-manager", "hostnetwork-v2"));
-        assert!(!may_use(&api, "cluster-manager", "privileged"));
-        let context = |kind: &str| container(&api.items(kind)[0])["securityContext"].clone();
-        assert_eq!(context("daemonsets")["seLinuxOptions"]["type"], "spc_t");
-        assert_eq!(
-            context("daemonsets")["capabilities"]["add"][2],
-            "DAC_OVERRIDE"
-        );
-        assert_eq!(context("deployments")["runAsUser"], Value::Null);
-        assert_eq!(context("deployments")["runAsNonRoot"], true);
-    });
-}
-
-/// Whether RBAC lets an account use these SecurityContextConstraints.
-fn may_use(api: &ApiServer, account: &str, name: &str) -> bool {
-    let review = serde_json::json!({"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": {
-        "user": format!("system:serviceaccount:{SYSTEM}:{account}"),
-        "resourceAttributes": {"namespace": SYSTEM, "verb": "use", "group": "security.openshift.io", "resource": "securitycontextconstraints", "name": name},
-    }});
-    let words = ["create", "-f", "-", "-o", "jsonpath={.status.allowed}"];
-    api.try_kubectl_with(&words, &review.to_string()).unwrap() == "true"
+    let daemons = |port: &str| {
+        format!(
+            "bgpd=yes\nzebra_options=\"  -A 127.0.0.1\"\nbgpd_options=\"   -A 127.0.0.1{port} --limit-fds 100000\"\nripd_options=\" -p 0 -A ::1\"\n"
+        )
+    };
+    let labels = json!({"app.kubernetes.io/name": "frr-k8s"});
+    let metadata =
+        |name: &str| json!({"name": name, "namespace": "frr-k8s-system", "labels": labels});
+    let objects = json!({"apiVersion": "v1", "kind": "List", "items": [
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "frr-k8s-system"}},
+        {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata("frr-k8s-frr-startup"),
+            "data": {"daemons": daemons(" -p 0"), "vtysh.conf": "!\n"}},
+        {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": metadata("frr-k8s-daemon"),
+            "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels},
+            "spec": {"containers": [{"name": "frr", "image": "none"}]}}}},
+    ]});
+    api.apply(&objects.to_string());
+    let [patch, restart]: [String; 2] = blocks("install.md", "Prerequisites", "sh")
+        .try_into()
+        .unwrap();
+    for step in [&patch, &patch, &restart] {
+        assert_eq!(run(&api, &top(), step), Ok(()), "{step}");
+    }
+    let maps = api.items("configmaps");
+    let is_startup = |map: &&Value| map["metadata"]["name"] == "frr-k8s-frr-startup";
+    let wanted = json!({"daemons": daemons(""), "vtysh.conf": "!\n"});
+    assert_eq!(maps.iter().find(is_startup).unwrap()["data"], wanted);
+    let pod = &api.items("daemonsets")[0]["spec"]["template"]["metadata"];
+    assert!(pod["annotations"]["kubectl.kubernetes.io/restartedAt"].is_string());
 }
 
 #[test]

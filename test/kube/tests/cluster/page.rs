@@ -6,6 +6,9 @@ use std::process::Command;
 
 use kube_tests::{ApiServer, tools, top};
 
+/// The annotation by which a node-agent reports that OVN-Kubernetes' own route advertisements are off.
+pub(crate) const AGENT_REPORT: &str = "noverlay.io/ovn-route-advertisements=disabled";
+
 /// The blocks of code of a language in a section of the second level, in order.
 pub(crate) fn blocks(page: &str, section: &str, language: &str) -> Vec<String> {
     let page = std::fs::read_to_string(top().join("docs").join(page)).unwrap();
