@@ -205,7 +205,7 @@ fn status(
     })?;
     let text = match output {
         Format::Table => report.table(),
-        Format::Json => serde_json::to_string_pretty(&report)? + "\n",
+        Format::Json => report.json()?,
         Format::Yaml => serde_saphyr::to_string(&report)?,
     };
     print(&text);

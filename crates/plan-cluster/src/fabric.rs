@@ -196,8 +196,9 @@ fn single_reflector(roles: &Roles, members: &BTreeSet<NodeName>) -> Option<Probl
         return None;
     };
     let (key, value) = roles::REQUESTED_LABEL;
+    let restricted = roles::RESTRICTED_LABEL.0;
     let text = format!(
-        "node {only} is the only route reflector of the managed BGP fabric: if it goes down, nodes lose their routes to each other; label a second node {key}={value}"
+        "node {only} is the only route reflector of the managed BGP fabric: if it goes down, nodes lose their routes to each other; label a second node {key}={value}, or with {restricted} if the first has that label"
     );
     (members.len() > 1).then(|| Problem::new(format!("Node/{only}"), "SingleRouteReflector", text))
 }

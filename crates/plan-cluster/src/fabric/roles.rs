@@ -17,6 +17,13 @@ pub const ROLE_LABEL: &str = "noverlay.io/bgp-fabric";
 /// Label, and its value, by which an administrator names the reflectors (design document of the no-overlay mode, future goals).
 pub const REQUESTED_LABEL: (&str, &str) = ("k8s.ovn.org/internal-bgp-role", "route-reflector");
 
+/// Like [`REQUESTED_LABEL`], but the NodeRestriction admission plugin denies it to kubelets. If any member has it, the other
+/// label is ignored.
+pub const RESTRICTED_LABEL: (&str, &str) = (
+    "node-restriction.kubernetes.io/internal-bgp-role",
+    "route-reflector",
+);
+
 /// So many reflectors are chosen: one may fail while another is drained.
 pub const CHOSEN: usize = 3;
 
@@ -169,9 +176,15 @@ fn is_of_all(selector: &LabelSelector) -> bool {
 /// The reflectors to have: those that the administrator names, or a few that are likely to stay, spread over zones.
 fn choose(nodes: &[&Node], unusable: &BTreeSet<NodeName>) -> BTreeSet<NodeName> {
     let usable = || nodes.iter().filter(|node| !unusable.contains(&node.name));
-    let requested = usable().filter(|node| {
-        node.labels.get(REQUESTED_LABEL.0).map(String::as_str) == Some(REQUESTED_LABEL.1)
-    });
+    let has = |node: &Node, (key, value): (&str, &str)| {
+        node.labels.get(key).map(String::as_str) == Some(value)
+    };
+    let label = if nodes.iter().any(|node| has(node, RESTRICTED_LABEL)) {
+        RESTRICTED_LABEL
+    } else {
+        REQUESTED_LABEL
+    };
+    let requested = usable().filter(|node| has(node, label));
     let requested: BTreeSet<NodeName> = requested.map(|node| node.name.clone()).collect();
     if !requested.is_empty() {
         return requested;

@@ -112,6 +112,21 @@ fn in_a_mesh_a_node_that_joins_brings_two_objects_and_the_template_names_it() {
 }
 
 #[test]
+fn the_restricted_label_overrides_the_label_that_a_kubelet_can_set() {
+    let mut world = mk_cluster(FabricTopology::RouteReflector, 6);
+    for (name, (key, value)) in [
+        ("n02", REQUESTED_LABEL),
+        ("n05", RESTRICTED_LABEL),
+        ("n06", RESTRICTED_LABEL),
+    ] {
+        let labels = &mut node(&mut world, name).labels;
+        labels.insert(key.to_owned(), value.to_owned());
+    }
+    settle(&mut world);
+    assert_eq!(reflectors(&world), ["n05", "n06"]);
+}
+
+#[test]
 fn labelled_nodes_are_the_reflectors_whatever_would_be_chosen() {
     let mut world = mk_cluster(FabricTopology::RouteReflector, 6);
     for name in ["n05", "n06"] {
