@@ -315,7 +315,7 @@ fn not_ready(node: &KubeNode) -> Option<String> {
 
 /// The node-agent reports this even if it runs no network, and the cluster-manager then advertises nothing.
 fn ovn_route_advertisements(node: &KubeNode) -> Option<String> {
-    let key = "noverlay.io/ovn-route-advertisements";
+    let key = model::node::annotation::OVN_ROUTE_ADVERTISEMENTS;
     (node.annotations().get(key)? == "enabled").then(|| {
         format!("OVN-Kubernetes has its own route advertisements enabled (annotation {key}), so noverlay advertises nothing new; see docs/migration.md")
     })

@@ -190,6 +190,7 @@ fn report() -> Report {
             ready: Some(true),
             sessions_up: 1,
             sessions: 1,
+            sessions_pending: false,
             frr: text(),
             expected: Some(1),
             in_kernel: Some(1),
@@ -216,6 +217,7 @@ fn report() -> Report {
             accepted: Some(true),
             message: text(),
             configuration_refused: list(),
+            third_party: false,
         }],
         route_advertisements: vec![AdvertisementLine {
             name: text(),

@@ -38,10 +38,24 @@ pub(crate) async fn list<K>(api: Api<K>, what: &str, params: &ListParams) -> any
 where
     K: Resource + Clone + DeserializeOwned + std::fmt::Debug,
 {
-    let answer = tokio::time::timeout(kube_edge::client::CALL_DEADLINE, api.list(params)).await;
-    let error = match answer.with_context(|| format!("cannot list {what}: timed out"))? {
-        Ok(list) => return Ok(list.items),
-        Err(kube::Error::Api(status)) if status.code == 404 => anyhow::Error::new(NotInstalled),
+    let mut objects = Vec::new();
+    each(&api, what, params, |object| objects.push(object)).await?;
+    Ok(objects)
+}
+
+/// Visits objects one page at a time.
+async fn each<K>(
+    api: &Api<K>,
+    what: &str,
+    params: &ListParams,
+    visit: impl FnMut(K),
+) -> anyhow::Result<()>
+where
+    K: Clone + DeserializeOwned + std::fmt::Debug,
+{
+    let error = match kube_edge::list::each(api, params.clone(), visit).await {
+        Ok(()) => return Ok(()),
+        Err(error) if error.is_not_found() => anyhow::Error::new(NotInstalled),
         Err(error) => error.into(),
     };
     Err(error.context(format!("cannot list {what}")))
@@ -56,15 +70,21 @@ where
     K: Resource<DynamicType = ()> + DeserializeOwned,
 {
     let api = kube_edge::untyped::<K>(client.clone(), namespace);
-    let objects = list(api, &K::plural(&()), &ListParams::default()).await?;
     let parse = |mut object: DynamicObject| {
         if let Some(fields) = object.data.as_object_mut() {
             let empty = || serde_json::json!({});
             fields.entry("spec").or_insert_with(empty);
+            // An FRRNodeState holds its node's whole configuration, which no report uses.
+            if let Some(status) = fields.get_mut("status").and_then(|s| s.as_object_mut()) {
+                status.remove("runningConfig");
+            }
         }
         let name = object.name_any();
         let parsed = serde_json::to_value(object).and_then(serde_json::from_value);
         parsed.with_context(|| format!("cannot read {} {name}", K::kind(&())))
     };
-    objects.into_iter().map(parse).collect()
+    let mut objects = Vec::new();
+    let visit = |object| objects.push(parse(object));
+    each(&api, &K::plural(&()), &ListParams::default(), visit).await?;
+    objects.into_iter().collect()
 }
