@@ -4,6 +4,8 @@
 //! it: a packet that is on its way through the former rules looks into the sets as they are now; every call has a deadline.
 //! Not here: which rules (planners).
 
+mod forwarding;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::process::Stdio;
@@ -14,6 +16,8 @@ use model::address::Family;
 use model::nft::{self, AddressSet, CHAINS, Chain, Ruleset, Table};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
+
+pub use self::forwarding::dropping_forwarded;
 
 /// How long one call may take.
 const DEADLINE: Duration = Duration::from_secs(5);
@@ -88,86 +92,11 @@ pub async fn read(table: Table) -> Result<Held, NftError> {
     }
 }
 
-/// Chains of others that drop what is forwarded by their policy, as `family table chain`, each with those of `subnets` that it has no
-/// rules for which accept what goes there and what comes from there.
-///
-/// # Errors
-/// When nft cannot be run or fails.
-pub async fn dropping_forwarded(
-    subnets: &[Prefix],
-) -> Result<Vec<(String, Vec<Prefix>)>, NftError> {
-    let said = run(&["--numeric-priority", "list", "chains"], None).await?;
-    let mut found = Vec::new();
-    for chain in forward_drops(&said) {
-        let mut arguments = vec!["list", "chain"];
-        arguments.extend(chain.split(' '));
-        let rules = match run(&arguments, None).await {
-            Ok(rules) => rules,
-            // One that went since is nobody's trouble.
-            Err(NftError::Failed(said)) if said.contains(NO_TABLE) => continue,
-            Err(error) => return Err(error),
-        };
-        let lacking = subnets.iter().filter(|subnet| {
-            let of_family = match (chain.split(' ').next(), subnet.family()) {
-                (Some("ip"), family) => family == Family::V4,
-                (Some("ip6"), family) => family == Family::V6,
-                _ => true,
-            };
-            of_family && !accepts(&rules, subnet)
-        });
-        let lacking: Vec<Prefix> = lacking.copied().collect();
-        if !lacking.is_empty() {
-            found.push((chain, lacking));
-        }
-    }
-    Ok(found)
-}
-
-/// Base chains at hook forward whose policy is drop, out of `nft list chains`.
-fn forward_drops(listing: &str) -> Vec<String> {
-    let (mut table, mut chain, mut found) = ("", "", Vec::new());
-    for line in listing.lines() {
-        let line = line.trim();
-        if let Some(name) = line.strip_prefix("table ") {
-            table = name.trim_end_matches(" {");
-        } else if let Some(name) = line.strip_prefix("chain ") {
-            chain = name.trim_end_matches(" {");
-        } else if line.contains("hook forward ") && line.contains("policy drop") {
-            found.push(format!("{table} {chain}"));
-        }
-    }
-    found
-}
-
-/// Whether rules accept all that goes to a subnet and all that comes from it, each named as it is and nothing beside it.
-fn accepts(rules: &str, subnet: &Prefix) -> bool {
-    let family = protocol(subnet.family());
-    ["saddr", "daddr"].iter().all(|side| {
-        let wanted = format!("{family} {side} {subnet} accept");
-        rules.lines().any(|line| without_counters(line) == wanted)
-    })
-}
-
 fn protocol(family: Family) -> &'static str {
     match family {
         Family::V4 => "ip",
         Family::V6 => "ip6",
     }
-}
-
-/// A rule without what it counts.
-fn without_counters(line: &str) -> String {
-    let mut words = line.split_whitespace();
-    let mut kept = Vec::new();
-    while let Some(word) = words.next() {
-        if word == "counter" {
-            // `packets N bytes M`
-            words.by_ref().take(4).for_each(drop);
-        } else {
-            kept.push(word);
-        }
-    }
-    kept.join(" ")
 }
 
 /// Brings the table from what it holds to what is wanted, what comes before what goes; returns whether there was anything to do.
