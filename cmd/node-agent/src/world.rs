@@ -4,6 +4,7 @@
 //! Not here: what follows from facts (`plan_node`), and what loops make of their part.
 
 mod beside;
+mod bridge;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -304,10 +305,7 @@ impl World {
         (told, advanced): (&mut Told, Option<Advanced>),
     ) -> Planned {
         let (plan, violations, mut unbuilt) = match advanced {
-            None => {
-                let (plan, violations) = plan_node::sound_plan(snapshot.clone());
-                (plan, violations, BTreeMap::new())
-            }
+            None => self.plan_built(snapshot),
             Some(advanced) => {
                 let plan = self.plan_beside(snapshot, &advanced);
                 (plan, Vec::new(), advanced.unbuilt)

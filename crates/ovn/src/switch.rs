@@ -26,7 +26,17 @@ pub fn monitor() -> Vec<MonitorTable> {
     vec![
         MonitorTable::new("Open_vSwitch", &["external_ids", "bridges"]),
         MonitorTable::new("Bridge", &["name", "ports"]),
-        MonitorTable::new("Port", &["name", "interfaces", "external_ids"]),
+        MonitorTable::new(
+            "Port",
+            &[
+                "name",
+                "interfaces",
+                "external_ids",
+                "tag",
+                "trunks",
+                "vlan_mode",
+            ],
+        ),
         MonitorTable::new(
             "Interface",
             &[
@@ -143,6 +153,42 @@ pub fn decode_bridge(replica: &Replica, name: &str) -> Result<Option<BridgeFact>
     }
     fact.ports.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(Some(fact))
+}
+
+/// The VLAN columns that are set on a bridge's ports (`tag`, `trunks`, `vlan_mode`), as sorted port, column and value.
+///
+/// # Errors
+/// If a table is not monitored or a column has an unexpected type.
+pub fn vlan_settings(
+    replica: &Replica,
+    bridge: &str,
+) -> Result<Vec<(String, &'static str, String)>, AccessError> {
+    let Some((_, record)) = named(replica, "Bridge", bridge)? else {
+        return Ok(Vec::new());
+    };
+    let (ports, mut settings) = (replica.table("Port")?, Vec::new());
+    for uuid in record.get::<Vec<Uuid>>("ports")? {
+        let Some(port) = ports.get(&uuid) else {
+            continue;
+        };
+        let numbers = |column: &'static str| -> Result<String, AccessError> {
+            let numbers = port.get::<BTreeSet<i64>>(column)?;
+            let numbers: Vec<String> = numbers.iter().map(i64::to_string).collect();
+            Ok(numbers.join(","))
+        };
+        let mode = port.get::<Option<String>>("vlan_mode")?;
+        for (column, value) in [
+            ("tag", numbers("tag")?),
+            ("trunks", numbers("trunks")?),
+            ("vlan_mode", mode.unwrap_or_default()),
+        ] {
+            if !value.is_empty() {
+                settings.push((port.get::<String>("name")?, column, value));
+            }
+        }
+    }
+    settings.sort();
+    Ok(settings)
 }
 
 /// The transaction that makes an internal port right; `None` where it stands as wanted.

@@ -2,7 +2,7 @@
 //! In: a snapshot; of it ports, MAC and addresses of the bridge, and the networks behind it. Out: the whole table, to be put in as one bundle.
 //! Invariant: no NORMAL action and no learning (but in [`plain_stage`], which serves no pods), so nothing can flap between host and OVN; what OVN sends from any other
 //! source than a node address or a local pod is dropped.
-//! Not here: VLANs, a second uplink, services.
+//! Not here: bridges that these flows cannot serve ([`unsupported`]), a second uplink, services.
 //!
 //! ```text
 //!            uplink P
@@ -11,6 +11,7 @@
 //! ```
 //! A flow's text is in the spelling of `ovs-ofctl -O OpenFlow15 dump-flows`, so that both can be compared.
 
+mod layout;
 mod services;
 
 use std::collections::BTreeSet;
@@ -23,6 +24,7 @@ use model::ovs::{Flow, PortFact, patch_port};
 
 use crate::snapshot::{NetworkView, Snapshot};
 
+pub use layout::unsupported;
 pub use services::ServiceInput;
 
 /// Conntrack zone of the node address (OVN-Kubernetes: 64000).
@@ -94,6 +96,13 @@ pub enum FlowTable {
         /// One sentence.
         why: String,
     },
+    /// The planned flows would disconnect a port or ignore its VLAN settings. Existing flows are left unchanged.
+    Unsupported {
+        /// [`plain_stage`], for a bridge that has no flows at all and therefore drops everything.
+        flows: Vec<Flow>,
+        /// Names the ports.
+        why: String,
+    },
     /// No network is known yet: [`host_stage`], where nothing that stands serves the uplink.
     Host {
         /// The uplink's number.
@@ -110,6 +119,17 @@ pub enum FlowTable {
         /// False: there are networks that are not known yet, so what stands for them stays.
         complete: bool,
     },
+}
+
+impl FlowTable {
+    /// Why the bridge cannot carry pod traffic as planned until an administrator changes its ports.
+    #[must_use]
+    pub fn refusal(&self) -> Option<&str> {
+        match self {
+            Self::SeveralUplinks { why, .. } | Self::Unsupported { why, .. } => Some(why),
+            Self::Unknown { .. } | Self::Host { .. } | Self::Full { .. } => None,
+        }
+    }
 }
 
 /// The flow table of a snapshot. MAC and addresses are those that the host has now: an uplink that was exchanged brings another

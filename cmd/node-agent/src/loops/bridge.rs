@@ -57,6 +57,15 @@ impl BridgeReconciler {
                 let action = self.several(ports, flows).await?;
                 return Ok((Outcome::Blocked, action));
             }
+            FlowTable::Unsupported { flows, why } => {
+                self.warned.warn(BridgeKey::Flows, why.clone());
+                // In fail mode secure, Open vSwitch starts with an empty table, which disconnects the host.
+                if self.control.holds(&self.bridge, &[]).await? {
+                    self.control.add(&self.bridge, flows).await?;
+                    self.wrote("plain", flows.len());
+                }
+                return Ok((Outcome::Blocked, Action::AwaitChange));
+            }
             FlowTable::Host { uplink, flows } => {
                 if !self.control.serves(&self.bridge, *uplink).await? {
                     self.replace("host", flows).await?;
@@ -154,6 +163,7 @@ impl Reconciler for BridgeReconciler {
                 (Outcome::Failed, Action::Requeue)
             }
         };
+        self.failing.explain(planned.plan.flows.refusal());
         self.failing.note(key, outcome, &BTreeSet::from([*key]));
         action
     }

@@ -48,6 +48,11 @@ impl<K: Ord + Clone> Failing<K> {
         self.blocked.len()
     }
 
+    /// Sets or clears the cause that `/readyz` shows while the condition is false.
+    pub(crate) fn explain(&self, cause: Option<&str>) {
+        self.readiness.explain(self.condition, cause);
+    }
+
     /// Forgets keys that are neither wanted nor owned.
     pub(crate) fn retain(&mut self, all: &BTreeSet<K>) {
         self.blocked.retain(|key| all.contains(key));

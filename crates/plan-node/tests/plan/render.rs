@@ -88,7 +88,7 @@ fn uplink(plan: &Plan) -> String {
             format!("uplink {uplink}\n")
         }
         FlowTable::SeveralUplinks { ports, .. } => format!("uplinks {ports:?}\n"),
-        FlowTable::Unknown { .. } => String::new(),
+        FlowTable::Unknown { .. } | FlowTable::Unsupported { .. } => String::new(),
     }
 }
 
@@ -325,7 +325,7 @@ pub(crate) fn flows(plan: &Plan) -> String {
             out.push_str("(host stage)\n");
             flows
         }
-        FlowTable::SeveralUplinks { flows, why, .. } => {
+        FlowTable::SeveralUplinks { flows, why, .. } | FlowTable::Unsupported { flows, why } => {
             writeln!(out, "(where none stands: {why})").unwrap();
             flows
         }

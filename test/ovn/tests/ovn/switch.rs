@@ -409,3 +409,38 @@ async fn a_network_that_is_gone_takes_its_port_and_no_other() {
         "nothing is left to do"
     );
 }
+
+#[tokio::test]
+async fn vlan_settings_are_read_from_the_ports_of_one_bridge() {
+    let Some(fixture) = Fixture::start().await else {
+        return;
+    };
+    let external = fixture.add_bridge("br-ex").await;
+    fixture.add_port(external, "br-ex", "br-ex", 65534).await;
+    fixture.add_port(external, "bond0", "eth0", 1).await;
+    let other = fixture.add_bridge("br-other").await;
+    fixture.add_port(other, "eth1", "eth1", 1).await;
+    let tag = || Row::new().with("tag", 100_i64);
+    fixture.set("Port", "eth1", tag()).await;
+    let settings = || {
+        let client = &fixture.client;
+        let read = client.with_replica(|r| switch::vlan_settings(r, "br-ex"));
+        let all = read.unwrap().unwrap().into_iter();
+        all.map(|(port, column, value)| format!("{port} {column}={value}"))
+            .collect::<Vec<_>>()
+    };
+    assert!(settings().is_empty());
+    fixture.set("Port", "br-ex", tag()).await;
+    let trunk = Row::new()
+        .with("trunks", Datum::set([200_i64, 100]))
+        .with("vlan_mode", "trunk");
+    fixture.set("Port", "bond0", trunk).await;
+    assert_eq!(
+        settings(),
+        [
+            "bond0 trunks=100,200",
+            "bond0 vlan_mode=trunk",
+            "br-ex tag=100"
+        ]
+    );
+}

@@ -1,0 +1,60 @@
+//! Build mode: keeps the planned flows off an external bridge that they cannot serve.
+//! In: the plan, and the VLAN settings in the Open vSwitch database. Out: the plan's flow table, and `Built` conditions.
+//! Invariant: no flows are planned for a bridge whose VLAN settings cannot be read.
+//! Not here: which bridges are supported (`plan_node::bridge::unsupported`).
+
+use std::collections::BTreeMap;
+
+use model::NetworkName;
+use model::nb::Owner;
+use plan_node::check::Violation;
+use plan_node::{FlowTable, Plan, Snapshot};
+
+use super::{Unbuilt, World};
+
+/// Reason of every network on a node whose external bridge is refused.
+const BRIDGE_NOT_SUPPORTED: &str = "BridgeNotSupported";
+
+impl World {
+    /// The plan in build mode, its violations, and the networks that the external bridge keeps from being built.
+    pub(super) fn plan_built(
+        &self,
+        snapshot: &Snapshot,
+    ) -> (
+        Plan,
+        Vec<(Owner, Violation)>,
+        BTreeMap<NetworkName, Unbuilt>,
+    ) {
+        let (mut plan, violations) = plan_node::sound_plan(snapshot.clone());
+        let unbuilt = self.check_bridge(snapshot, &mut plan);
+        (plan, violations, unbuilt)
+    }
+
+    /// Replaces the plan's flow table if the bridge is not supported. Returns the networks that are then not built.
+    fn check_bridge(&self, snapshot: &Snapshot, plan: &mut Plan) -> BTreeMap<NetworkName, Unbuilt> {
+        let bridge = &snapshot.machine.bridge;
+        if let Some(fact) = &snapshot.machine.ports {
+            let read = |replica: &_| ovn::switch::vlan_settings(replica, bridge);
+            let instead = match self.switch.with_replica(read) {
+                Some(Ok(vlans)) => plan_node::bridge::unsupported(bridge, &fact.ports, &vlans),
+                Some(Err(_)) | None => Some(FlowTable::Unknown {
+                    why: format!("cannot read the VLAN settings of bridge {bridge}"),
+                }),
+            };
+            if let Some(table) = instead {
+                plan.flows = table;
+            }
+        }
+        let Some(why) = plan.flows.refusal() else {
+            return BTreeMap::new();
+        };
+        let unbuilt = Unbuilt {
+            reason: BRIDGE_NOT_SUPPORTED,
+            message: why.to_owned(),
+        };
+        let networks = snapshot.networks.keys();
+        networks
+            .map(|name| (name.clone(), unbuilt.clone()))
+            .collect()
+    }
+}
