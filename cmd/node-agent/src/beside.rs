@@ -8,6 +8,7 @@ mod by_host;
 mod given_way;
 mod learned;
 mod left_behind;
+mod node_state;
 mod preflight;
 mod sight;
 mod signs;
@@ -41,7 +42,7 @@ use self::preflight::Preflight;
 pub(crate) use self::sight::{Applied, Dropped, HostPart, Sight};
 use self::signs::Signs;
 use self::translated::Translated;
-use self::withdrawal::Withdrawal;
+use self::withdrawal::{Reported, Withdrawal};
 use self::words::{STILL_ROUTED, why};
 pub(crate) use self::words::{drops_forwarded, rules_in_use};
 use crate::world::{NodeEntry, Unbuilt};
@@ -127,6 +128,8 @@ impl Beside {
         frr: Frr,
         (reports, left): (Reports, Option<Readiness>),
     ) -> std::io::Result<Self> {
+        let (kube, node) = (reports.kube.clone(), reports.node.clone());
+        let reported = Reported::new(move || node_state::follow(kube.clone(), node.clone()));
         Ok(Self {
             sight,
             north,
@@ -139,7 +142,7 @@ impl Beside {
             by_host: ByHost::default(),
             given_way: GivenWay::default(),
             learned: Learned::default(),
-            withdrawal: Withdrawal::new(frr),
+            withdrawal: Withdrawal::new(frr, reported),
             bare: None,
             reports,
             translated: Translated::default(),
@@ -506,7 +509,13 @@ impl Beside {
             );
         }
         advanced.again = advanced.again.into_iter().chain(again).min();
-        let on_its_way = why(step, wanted, seen, self.sight.trouble(name)).or_else(|| {
+        let explanation = self.withdrawal.explanation(name);
+        let trouble = if wanted {
+            self.sight.trouble(name)
+        } else {
+            explanation
+        };
+        let on_its_way = why(step, wanted, seen, trouble).or_else(|| {
             let waits = self.is_leaving() && self.sight.is_routed(name) == Some(true);
             waits.then(|| STILL_ROUTED.to_owned())
         });

@@ -20,6 +20,7 @@ pub mod north;
 mod overlays;
 mod plan;
 pub mod prerequisites;
+pub mod running_config;
 pub mod signs;
 pub mod steps;
 

@@ -1,7 +1,10 @@
 //! Whether the node's FRR still announces pods that nobody is told of any more: for so long the host's part stays.
 //! In: what bgpd says of each subnet of a network. Out: whether to wait. Invariant: what bgpd said last counts, and one that falls silent
 //! or ends less than a minute after it announced them is waited for; whoever was asked last is not asked before all others were.
-//! Not here: how it is asked (`frr_edge`).
+//! Without access to bgpd's socket, the node's FRRNodeState answers instead (`reported`).
+//! Not here: how it is asked (`frr_edge`, `node_state`).
+
+mod reported;
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -13,6 +16,8 @@ use frr_edge::vty::{VtyError, says_gone};
 use model::{NetworkName, Prefix};
 use tokio::time::Instant;
 use tokio::time::error::Elapsed;
+
+pub(super) use self::reported::Reported;
 
 /// For so long one that is silent is waited for, and one that announces pods of a network that is OVN-Kubernetes' own: its FRR may
 /// announce them for good.
@@ -28,8 +33,12 @@ enum Heard {
     NotAnnounced,
     /// It is there and does not answer, or in words that nobody knows, or has not read its configuration; or nothing can be asked just now.
     Silent,
-    /// It is not there, or must not be asked.
+    /// It is not there.
     CannotAsk,
+    /// Its socket is missing or not accessible, so it may run elsewhere, as in the pod of frr-k8s.
+    NoSocket,
+    /// The FRRNodeState cannot be read or has no complete configuration.
+    Unknown,
     /// There was no time for it after others, which it answered.
     NotAsked,
 }
@@ -40,8 +49,11 @@ fn heard(answer: Result<Result<bool, ShowError>, Elapsed>) -> Heard {
         Ok(Ok(true)) => Heard::Announced,
         Ok(Ok(false)) => Heard::NotAnnounced,
         Ok(Err(ShowError::Vty(VtyError::Io { source, .. })))
-            if says_gone(&source) || source.kind() == ErrorKind::PermissionDenied =>
+            if [ErrorKind::NotFound, ErrorKind::PermissionDenied].contains(&source.kind()) =>
         {
+            Heard::NoSocket
+        }
+        Ok(Err(ShowError::Vty(VtyError::Io { source, .. }))) if says_gone(&source) => {
             Heard::CannotAsk
         }
         Ok(Err(_)) | Err(_) => Heard::Silent,
@@ -49,9 +61,9 @@ fn heard(answer: Result<Result<bool, ShowError>, Elapsed>) -> Heard {
 }
 
 /// Networks that are waited for, and who is asked about them.
-#[derive(Debug)]
 pub(super) struct Withdrawal {
     frr: Frr,
+    reported: Reported,
     networks: BTreeMap<NetworkName, Waiting>,
     /// What bgpd said of subnets since all were asked.
     round: BTreeMap<(NetworkName, Prefix), Heard>,
@@ -73,9 +85,10 @@ struct Waiting {
 }
 
 impl Withdrawal {
-    pub(super) fn new(frr: Frr) -> Self {
+    pub(super) fn new(frr: Frr, reported: Reported) -> Self {
         Self {
             frr,
+            reported,
             networks: BTreeMap::new(),
             round: BTreeMap::new(),
             is_cut_off: false,
@@ -103,7 +116,12 @@ impl Withdrawal {
     ) -> bool {
         let mut all = Vec::new();
         for subnet in subnets {
-            let heard = self.ask(network, vrf, subnet).await;
+            let mut heard = self.ask(network, vrf, subnet).await;
+            if heard == Heard::NoSocket {
+                let waiting = self.networks.get(network);
+                let was_announced = waiting.is_some_and(|waiting| waiting.announced.is_some());
+                heard = self.reported.ask(vrf, subnet, was_announced);
+            }
             all.push(heard);
             if heard == Heard::Announced {
                 break;
@@ -117,6 +135,9 @@ impl Withdrawal {
         let key = (network.clone(), *subnet);
         if let Some(said) = self.round.get(&key) {
             return *said;
+        }
+        if self.frr.instance().is_empty() {
+            return Heard::NoSocket;
         }
         if Instant::now() >= self.until {
             // One bgpd answers for all networks: where it has, the time was too short for all of them.
@@ -134,16 +155,24 @@ impl Withdrawal {
         heard
     }
 
+    /// What an administrator needs to know about the wait for a network, if it depends on the FRRNodeState.
+    pub(super) fn explanation(&self, network: &NetworkName) -> Option<String> {
+        self.networks.get(network)?;
+        self.reported.explanation()
+    }
+
     /// Nobody waits for a network.
     pub(super) fn forget(&mut self, network: &NetworkName) {
-        self.networks.remove(network);
-        self.round.retain(|(of, _), _| of != network);
+        self.retain(|name| name != network);
     }
 
     /// Networks that are not here are not waited for.
     pub(super) fn retain(&mut self, is_here: impl Fn(&NetworkName) -> bool) {
         self.networks.retain(|name, _| is_here(name));
         self.round.retain(|(name, _), _| is_here(name));
+        if self.networks.is_empty() {
+            self.reported.stop();
+        }
     }
 
     /// Whether to wait, by what bgpd says of each subnet now.
@@ -163,6 +192,7 @@ impl Withdrawal {
         }
         let is_awaited = says(Heard::Announced)
             || says(Heard::NotAsked)
+            || says(Heard::Unknown)
             || (says(Heard::Silent) && is_recent(waiting.silent))
             // Peers may keep for a while what one announced that has ended, and it may return with it: one that has just started and
             // read half of its configuration announces nothing, too.
@@ -179,11 +209,16 @@ mod tests {
     use tokio::net::UnixListener;
 
     use super::*;
+    use crate::beside::node_state::Report;
 
     const SECOND: Duration = Duration::from_secs(1);
 
     fn mk_withdrawal() -> Withdrawal {
-        Withdrawal::new(Frr::new("/nowhere".into(), "/nowhere".into()))
+        Withdrawal::new(Frr::new("/nowhere".into(), "/nowhere".into()), no_frr())
+    }
+
+    fn no_frr() -> Reported {
+        Reported::new(|| tokio::sync::watch::channel(Report::NoFrr).1)
     }
 
     #[tokio::test(start_paused = true)]
@@ -321,12 +356,16 @@ mod tests {
             (Err(ShowError::Vty(refused(2))), Heard::Silent),
             (Err(ShowError::Vty(io(no_descriptor))), Heard::Silent),
             (
-                Err(ShowError::Vty(io(ErrorKind::NotFound.into()))),
+                Err(ShowError::Vty(io(ErrorKind::ConnectionRefused.into()))),
                 Heard::CannotAsk,
             ),
             (
+                Err(ShowError::Vty(io(ErrorKind::NotFound.into()))),
+                Heard::NoSocket,
+            ),
+            (
                 Err(ShowError::Vty(io(ErrorKind::PermissionDenied.into()))),
-                Heard::CannotAsk,
+                Heard::NoSocket,
             ),
         ] {
             assert_eq!(heard(Ok(answer)), expected);
@@ -364,7 +403,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         mk_bgpd(folder.path(), delay, answers);
         let frr = Frr::new(folder.path().to_owned(), "/nowhere".into());
-        (folder, Withdrawal::new(frr))
+        (folder, Withdrawal::new(frr, no_frr()))
     }
 
     const LEAKED: &str = r#"{"paths": [{"sourced": true, "nhVrfName": "default"}]}"#;

@@ -32,7 +32,11 @@ pub(super) fn why(step: Step, wanted: bool, seen: Seen, trouble: Option<String>)
             (None, _) => "the management port's ACLs are not in effect".to_owned(),
         },
         (Step::Host, false) if seen.announced == Some(true) => {
-            return Some("rolling back to Geneve: waiting until the pod subnets are no longer advertised (check the Node's annotation noverlay.io/underlay-ready and the networks in FRR's bgpd)".to_owned());
+            let detail = trouble.map(|trouble| format!("; {trouble}"));
+            let detail = detail.unwrap_or_default();
+            return Some(format!(
+                "rolling back to Geneve: waiting until the pod subnets are no longer advertised (check the Node's annotation noverlay.io/underlay-ready and the networks in FRR's bgpd){detail}"
+            ));
         }
         (_, false) => return Some(format!("rolling back to Geneve, at step {step:?}")),
     };
