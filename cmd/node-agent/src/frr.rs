@@ -5,6 +5,7 @@
 //! waits for no answer; one question at a time is on its way.
 //! Not here: what follows (`import::retention`).
 
+mod access;
 mod probe;
 
 use std::collections::BTreeMap;

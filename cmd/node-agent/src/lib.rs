@@ -366,13 +366,20 @@ fn spawn_import(
     let (tell, reports) = watch::channel(Reports::new());
     let frr = frr_of(sources);
     let queue = sources.queues.import.clone();
+    let probe = FrrProbe::start(frr, move || queue.resync());
+    let access = probe.report_access(
+        sources.metrics.frr_reachable.clone(),
+        sources.settings.frr.vty_socket.clone(),
+        sources.is_beside(),
+    );
+    daemon.spawn_source("FRR access", access);
     let shared = Shared {
         planned,
         node: sources.node.clone(),
         configuration: sources.configuration.clone(),
         north: sources.north.clone(),
         events: Arc::clone(&sources.events),
-        probe: FrrProbe::start(frr, move || queue.resync()),
+        probe,
         queues: sources.queues.clone(),
         metrics: sources.metrics.clone(),
         registry: daemon.registry.clone(),

@@ -332,6 +332,7 @@ pub(crate) struct Metrics {
     pub(crate) problems: ProblemGauge,
     pub(crate) built: BuiltGauge,
     pub(crate) claims_ignored: IntGauge,
+    pub(crate) frr_reachable: IntGauge,
 }
 
 impl Metrics {
@@ -371,6 +372,10 @@ impl Metrics {
                 "noverlay_ignored_node_annotations",
                 "Invalid values in Node annotations that are ignored; the log names the Nodes",
             )?,
+            frr_reachable: IntGauge::new(
+                "noverlay_frr_reachable",
+                "1 if the node-agent can connect to the vty sockets of zebra and bgpd",
+            )?,
         };
         registry.register(Box::new(m.session_up.clone()))?;
         registry.register(Box::new(m.flow_writes.clone()))?;
@@ -378,6 +383,7 @@ impl Metrics {
         registry.register(Box::new(m.problems.gauge.clone()))?;
         registry.register(Box::new(m.built.gauge.clone()))?;
         registry.register(Box::new(m.claims_ignored.clone()))?;
+        registry.register(Box::new(m.frr_reachable.clone()))?;
         registry.register(Box::new(
             prometheus::process_collector::ProcessCollector::for_self(),
         ))?;
