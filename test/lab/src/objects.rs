@@ -4,7 +4,7 @@
 //! daemons, Node objects. No object that is the product's to write is written here.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -30,8 +30,21 @@ const FRR_GROUP: &str = "frrvty";
 const SUBNETS: &str = "k8s.ovn.org/node-subnets";
 
 /// Installs the manifests and writes a kubeconfig file for each account.
+///
+/// In adopt mode, the overlay `with-ovn-kubernetes` is applied on top of `standalone`. The daemons then run in the pods that
+/// users get, and `standalone` only supplies what OVN-Kubernetes and frr-k8s would: CRDs, namespaces and an agent for FRR.
 pub(crate) fn install(lab: &Lab) -> Result<()> {
     let folder = &lab.places.manifests;
+    apply(lab, folder)?;
+    if lab.outward.adopt && folder.ends_with("overlays/standalone") {
+        apply(lab, &folder.with_file_name("with-ovn-kubernetes"))?;
+    } else {
+        groups(lab)?;
+    }
+    write_accounts(lab)
+}
+
+fn apply(lab: &Lab, folder: &Path) -> Result<()> {
     if !folder.join("kustomization.yaml").exists() {
         bail!(
             "{} has no kustomization.yaml: the lab needs the manifests with CRDs, namespaces and roles",
@@ -56,7 +69,10 @@ pub(crate) fn install(lab: &Lab) -> Result<()> {
             }
         },
     );
-    done.with_context(|| format!("installing {}: {last}", folder.display()))?;
+    done.with_context(|| format!("installing {}: {last}", folder.display()))
+}
+
+fn write_accounts(lab: &Lab) -> Result<()> {
     for result in each(&USERS, |user| {
         let token = kubectl(lab)
             .args(["create", "token", user, "--duration=24h", "-n", ACCOUNTS])
@@ -68,7 +84,7 @@ pub(crate) fn install(lab: &Lab) -> Result<()> {
     }) {
         result?;
     }
-    groups(lab)
+    Ok(())
 }
 
 /// The one thing that an installer has to say of his nodes: the group that may ask FRR.

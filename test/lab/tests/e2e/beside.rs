@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::beside_writers;
 use crate::cluster;
+use crate::without_sockets;
 
 use crate::harness::{Standing, able, call, command, name, wait};
 use crate::test_node::http;
@@ -236,22 +237,13 @@ fn a_drained_node_keeps_outsiders_from_its_pods(lab: &Standing, node: &str) {
     std::thread::sleep(Duration::from_secs(15));
     let table = lab.exec(node, &["nft", "list", "table", "inet", "noverlay"]);
     assert!(table.contains("chain guard"), "{table}");
-    // One that stands still has a full queue before long, and may announce all the same.
-    lab.daemon("freeze", node, "bgpd");
-    std::thread::sleep(Duration::from_secs(25));
-    let table = lab.exec(node, &["nft", "list", "table", "inet", "noverlay"]);
-    assert!(table.contains("chain guard"), "{table}");
-    lab.daemon("thaw", node, "bgpd");
-    for manager in ["cm-a", "cm-b"] {
-        lab.daemon("start", "underlay", manager);
-    }
+    without_sockets::the_guard_stays_until_the_withdrawal_is_reported(lab, node);
     let rules = || lab.exec(node, &["ip", "rule", "show"]);
     let is_back = || !rules().contains("2898:") && rules().contains("2901:");
     assert!(wait(Duration::from_secs(40), is_back), "{}", rules());
     let is_said = || built(&drained) == [true, true, false];
     let waited = wait(Duration::from_secs(10), is_said);
     assert!(waited, "{:?}", built(&drained));
-    // Sessions that ended while bgpd stood still are up again.
     let has_routes = || lab.exec(node, &["ip", "route"]).contains("proto bgp");
     let waited = wait(Duration::from_secs(60), has_routes);
     assert!(waited, "there is no route to be kept from");

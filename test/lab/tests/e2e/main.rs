@@ -41,6 +41,8 @@ mod sabotage;
 mod smoke;
 mod test_node;
 mod traces;
+mod unsupported_bridge;
+mod without_sockets;
 
 use harness::{Standing, able, seed};
 

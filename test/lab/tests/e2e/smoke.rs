@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use crate::harness::{Said, Standing, able, call, seed};
-use crate::{beside, repairs, sabotage};
+use crate::{beside, repairs, sabotage, unsupported_bridge, without_sockets};
 
 /// Long enough for a busy machine.
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -30,6 +30,7 @@ fn build_mode_routes_pods_and_repairs_its_state() {
     let steady_state = run_checks(&lab);
     repairs::rows::broken_by_hand(&lab, DEADLINE);
     repairs::kernel_broken_by_hand(&lab, DEADLINE);
+    unsupported_bridge::is_refused_and_keeps_its_flows(&lab, DEADLINE);
     // Controls: the checks above can fail.
     sabotage::exemption_set_emptied(&lab);
     sabotage::route_deleted(&lab);
@@ -44,6 +45,7 @@ fn adopt_mode_migrates_rolls_back_and_uninstalls() {
     }
     let lab = Standing::up(&["--adopt", "--families", "dual"]);
     let steady_state = run_checks(&lab);
+    without_sockets::the_agent_reports_that_it_cannot_query_frr(&lab);
     let events = "rollback,agents-killed,policy-deleted,acls-deleted";
     // The rollback is followed by a migration, which is a fifth event.
     call(&[

@@ -149,7 +149,9 @@ fn idle_rules(lab: &Standing, account: &str, node: &str, daemon: &str) -> Vec<St
         let rules = role["rules"].as_array().unwrap();
         for (index, rule) in rules.iter().enumerate() {
             let resource = rule["resources"][0].as_str().unwrap();
-            if resource == FINALIZERS {
+            // Only a rollback in adopt mode needs this rule. `beside::a_drained_node_*` denies it.
+            let is_for_rollback = (account, resource) == ("node-agent", "frrnodestates");
+            if resource == FINALIZERS || is_for_rollback {
                 continue;
             }
             lab.daemon("end", node, daemon);

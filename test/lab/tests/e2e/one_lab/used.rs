@@ -46,6 +46,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     // Beside OVN-Kubernetes: beside::.
     ("node-agent", "list clusteruserdefinednetworks.k8s.ovn.org"),
     ("node-agent", "watch clusteruserdefinednetworks.k8s.ovn.org"),
+    ("node-agent", "get frrnodestates.frrk8s.metallb.io"),
 ];
 
 /// `verb resource[/subresource][.group]`
