@@ -146,6 +146,10 @@ rules:
 - apiGroups: [k8s.ovn.org]
   resources: [clusteruserdefinednetworks]
   verbs: [list, watch]
+# Adopt mode without FRR's sockets: a rollback waits until FRR no longer advertises the node's pod subnets.
+- apiGroups: [frrk8s.metallb.io]
+  resources: [frrnodestates]
+  verbs: [get]
 - apiGroups: [noverlay.io]
   resources: [noderoutes]
   verbs: [get, create, patch]

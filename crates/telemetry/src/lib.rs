@@ -230,7 +230,11 @@ async fn readyz(State(readiness): State<Readiness>) -> impl IntoResponse {
     } else {
         (
             StatusCode::SERVICE_UNAVAILABLE,
-            format!("not ready: {}\n", missing.join(", ")),
+            format!(
+                "not ready: {}\n{}",
+                missing.join(", "),
+                readiness.causes(&missing)
+            ),
         )
     }
 }

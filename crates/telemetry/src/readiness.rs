@@ -10,7 +10,11 @@ use prometheus::{IntGaugeVec, Opts};
 
 /// The conditions of `/readyz`, by name. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub struct Readiness(Arc<Mutex<BTreeMap<&'static str, bool>>>);
+pub struct Readiness(
+    Arc<Mutex<BTreeMap<&'static str, bool>>>,
+    /// The causes that were given for conditions.
+    Arc<Mutex<BTreeMap<&'static str, String>>>,
+);
 
 impl Readiness {
     /// Sets one condition; a condition that was never set does not count, so set all to false at start.
@@ -19,6 +23,22 @@ impl Readiness {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .insert(name, ready);
+    }
+
+    /// Sets or clears the cause that `/readyz` shows while a condition is false.
+    pub fn explain(&self, name: &'static str, cause: Option<&str>) {
+        let mut causes = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        match cause {
+            Some(cause) => causes.insert(name, cause.to_owned()),
+            None => causes.remove(name),
+        };
+    }
+
+    /// One line for each of these conditions that has a cause.
+    pub(crate) fn causes(&self, names: &[&'static str]) -> String {
+        let causes = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        let line = |name: &&'static str| Some(format!("{name}: {}\n", causes.get(name)?));
+        names.iter().filter_map(line).collect()
     }
 
     /// Names of the conditions that are false; empty means ready (if there is a condition at all).
