@@ -27,6 +27,8 @@ pub(crate) struct Image {
     packages: &'static [&'static str],
     /// Further files of Debian's packages; `{arch}` is this machine's.
     files: &'static [&'static str],
+    /// Files of our own: path below the root, and content.
+    texts: &'static [(&'static str, &'static str)],
 }
 
 /// All of them. `noverlay` itself is where somebody who looks for what is wrong runs it: beside an agent.
@@ -37,6 +39,7 @@ const IMAGES: [Image; 3] = [
         tools: &[],
         packages: &[],
         files: &[],
+        texts: &[],
     },
     Image {
         name: "node-agent",
@@ -44,6 +47,7 @@ const IMAGES: [Image; 3] = [
         tools: &["/usr/sbin/nft", "/usr/bin/ovs-ofctl"],
         packages: &[],
         files: &[],
+        texts: &[],
     },
     // Of one version of FRR: that which this machine has, as the node's has to be.
     Image {
@@ -53,10 +57,13 @@ const IMAGES: [Image; 3] = [
         packages: &["lib{python}-minimal", "lib{python}-stdlib"],
         files: &[
             "/usr/lib/frr/frr-reload.py",
-            // vtysh asks PAM.
-            "/etc/pam.d/frr",
             "/usr/lib/{arch}-linux-gnu/security/pam_permit.so",
         ],
+        // vtysh asks PAM. Debian's file leaves the account check to files that the image lacks, so vtysh would warn at each call.
+        texts: &[(
+            "etc/pam.d/frr",
+            "auth sufficient pam_permit.so\naccount sufficient pam_permit.so\n",
+        )],
     },
 ];
 
@@ -107,6 +114,9 @@ fn root_of(image: &Image, programs: &Path, to: &Path) -> Result<Root> {
     }
     for file in image.files {
         root.file(Path::new(&file.replace("{arch}", std::env::consts::ARCH)))?;
+    }
+    for (place, text) in image.texts {
+        root.text(place, text)?;
     }
     root.finish()?;
     Ok(root)

@@ -162,14 +162,21 @@ impl Root {
         Ok(())
     }
 
+    /// Writes a file of our own.
+    pub(crate) fn text(&mut self, place: &str, text: &str) -> Result<()> {
+        let to = self.folder.join(place);
+        make_parent(&to)?;
+        std::fs::write(&to, text).with_context(|| format!("cannot write {}", to.display()))?;
+        mode(&to, 0o644)?;
+        self.bytes += text.len() as u64;
+        self.done.insert(Path::new("/").join(place));
+        Ok(())
+    }
+
     /// Puts in what is the same in all of them, and the licences.
     pub(crate) fn finish(&mut self) -> Result<()> {
         for (place, text) in FILES {
-            let to = self.folder.join(place);
-            std::fs::write(&to, text).with_context(|| format!("cannot write {}", to.display()))?;
-            mode(&to, 0o644)?;
-            self.bytes += text.len() as u64;
-            self.done.insert(Path::new("/").join(place));
+            self.text(place, text)?;
         }
         for package in self.packages.keys().cloned().collect::<Vec<_>>() {
             let licence = PathBuf::from(format!("/usr/share/doc/{package}/copyright"));
