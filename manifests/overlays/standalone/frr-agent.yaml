@@ -118,6 +118,8 @@ spec:
         - {name: config, mountPath: /etc/noverlay, readOnly: true}
         - {name: frr-run, mountPath: /var/run/frr}
         - {name: frr-etc, mountPath: /etc/frr}
+        # Since FRR 10.4, the reload tool opens a log file here even if it logs to standard output.
+        - {name: frr-log, mountPath: /var/log/frr}
       volumes:
       - name: config
         configMap: {name: noverlay-config}
@@ -125,3 +127,5 @@ spec:
         hostPath: {path: /var/run/frr, type: Directory}
       - name: frr-etc
         hostPath: {path: /etc/frr, type: Directory}
+      - name: frr-log
+        emptyDir: {}
