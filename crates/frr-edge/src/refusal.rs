@@ -58,7 +58,9 @@ pub fn decode(text: &str) -> Vec<Refusal> {
             Some((refused.trim(), why.split('[').next().unwrap_or(why)))
         } else if let Some((front, _)) = line.split_once("\" we failed to remove this command") {
             let refused = front.split('"').next_back().unwrap_or(front);
-            let refused = refused.rsplit(" -- ").next().unwrap_or(refused);
+            // Since FRR 9, an `exit` for each context follows the command.
+            let command = refused.rsplit(" -- ").find(|part| part.trim() != "exit");
+            let refused = command.unwrap_or(refused);
             Some((refused.trim(), "FRR did not remove it"))
         } else {
             if let Some(why) = line.strip_prefix("% ") {
@@ -146,6 +148,17 @@ mod tests {
                 ),
                 mk("no foo", "FRR did not remove it"),
             ]
+        );
+    }
+
+    #[test]
+    fn a_line_that_frr_10_does_not_remove_is_not_mistaken_for_its_exit() {
+        let text = "ERROR: \"router bgp 1 --  no neighbor a foo 30 -- exit\" we failed to remove this command\n\
+            ERROR: \"router bgp 1 --  address-family ipv4 unicast --   no bar --  exit -- exit\" we failed to remove this command\n";
+        let running = "router bgp 1\n neighbor a foo 30\n  bar\nexit\n";
+        assert_eq!(
+            real(decode(text), running),
+            ["no neighbor a foo 30", "no bar"].map(|line| mk(line, "FRR did not remove it"))
         );
     }
 
