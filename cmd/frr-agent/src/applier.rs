@@ -15,7 +15,7 @@ mod note;
 use std::time::Duration;
 
 use frr::config::NodeConfig;
-use frr_edge::{CheckError, Frr, Refusal, ReloadError, refusal};
+use frr_edge::{CheckError, Frr, Refusal, ReloadError, VersionError, refusal};
 use model::{NodeName, hash};
 use telemetry::Chain;
 
@@ -63,6 +63,8 @@ pub(crate) struct Applier {
     unloaded: Option<Failure>,
     /// Why it was not clear last whether FRR holds a text.
     unclear: Option<String>,
+    /// Why the last version check failed.
+    incompatible: Option<String>,
     /// It was logged that bfdd does not run.
     unwatched: bool,
 }
@@ -76,6 +78,7 @@ impl Applier {
             unplaced: None,
             unloaded: None,
             unclear: None,
+            incompatible: None,
             unwatched: false,
         }
     }
@@ -134,6 +137,10 @@ impl Applier {
                 Held::No => {}
             }
         }
+        if let Some(outcome) = self.incompatible().await {
+            return outcome;
+        }
+        let loaded = self.loaded_into(&daemons);
         if let Err(error) = self.frr.prepare(text).await {
             let (why, hopeless) = match error {
                 CheckError::Unknown(lines) => (
@@ -149,7 +156,7 @@ impl Applier {
             return self.and_restore(outcome).await;
         }
         self.unplaced = None;
-        self.load(text, digest, daemons, config).await
+        self.load(text, loaded, daemons, config).await
     }
 
     /// Without a text to go by: FRR gets, and keeps, the last good one. `None` where nothing was ever loaded.
@@ -192,13 +199,16 @@ impl Applier {
                 Held::No => {}
             }
         }
+        if let Some(outcome) = self.incompatible().await {
+            return Some(outcome);
+        }
         tracing::warn!("FRR is not running the last good configuration, loading it");
         if let Err(error) = self.frr.prepare(&text).await {
             let why = Chain(&error).to_string();
             return Some(remember(&mut self.unloaded, digest, daemons, why, false));
         }
         let nothing = NodeConfig::empty(self.node.clone(), String::new());
-        Some(self.load(&text, digest, daemons, &nothing).await)
+        Some(self.load(&text, None, daemons, &nothing).await)
     }
 
     /// frr.conf where it is what the note tells of, else our copy of the text that FRR took last.
@@ -206,6 +216,27 @@ impl Applier {
         let note = self.note();
         let loaded = |text: &String| note.is_some_and(|n| n.text == hash::short(text));
         self.frr.config().filter(loaded).or_else(|| self.frr.kept())
+    }
+
+    /// frr.conf, if the last reload of these daemons loaded all of it.
+    fn loaded_into(&self, daemons: &str) -> Option<String> {
+        let (note, text) = (self.note()?, self.frr.config()?);
+        let is_loaded = note.daemons == daemons && note.text == hash::short(&text);
+        (is_loaded && self.unloaded.is_none()).then_some(text)
+    }
+
+    /// The failure to report if our vtysh must not write to this FRR.
+    async fn incompatible(&mut self) -> Option<Outcome> {
+        let before = self.incompatible.take();
+        let error = self.frr.check_version().await.err()?;
+        let why = Chain(&error).to_string();
+        if before.as_ref() != Some(&why) {
+            tracing::error!("cannot configure FRR: {why}");
+        }
+        self.incompatible = Some(why.clone());
+        // A version changes only with a restart of bgpd, which causes a new pass.
+        let again = (!matches!(error, VersionError::Mismatch { .. })).then_some(PROBE);
+        Some(Outcome::Failed { why, again })
     }
 
     async fn keep(&self, text: &str) {
@@ -252,20 +283,31 @@ impl Applier {
         None
     }
 
+    /// Brings frr.conf, which holds `text`, into the daemons. They run `loaded`, if that is known.
+    async fn reload(
+        &self,
+        text: &str,
+        loaded: Option<String>,
+        daemons: &str,
+    ) -> Result<(), ReloadError> {
+        let fresh = self.note().map(|note| fresh(&note.daemons, daemons));
+        self.frr.fill(&fresh.unwrap_or_default()).await?;
+        if let Some(loaded) = loaded {
+            self.frr.add_prefixes(&loaded, text).await?;
+        }
+        self.frr.reload().await
+    }
+
     async fn load(
         &mut self,
         text: &str,
-        digest: String,
+        loaded: Option<String>,
         daemons: String,
         config: &NodeConfig,
     ) -> Outcome {
+        let digest = hash::short(text);
         let timer = self.metrics.reload_seconds.start_timer();
-        let fresh = self.note().map(|note| fresh(&note.daemons, &daemons));
-        let filled = self.frr.fill(&fresh.unwrap_or_default()).await;
-        let outcome = match filled {
-            Ok(()) => self.frr.reload().await,
-            Err(error) => Err(ReloadError::Program(error)),
-        };
+        let outcome = self.reload(text, loaded, &daemons).await;
         let seconds = timer.stop_and_record();
         // What FRR took may be another's text.
         let ours = self.frr.config().is_some_and(|t| t == text);
@@ -286,6 +328,13 @@ impl Applier {
                 "FRR rejected {}; the rest of the configuration is applied",
                 attributed(config, &lines)
             ),
+            Err(error) if error.is_interruption() => {
+                if error.is_timeout() {
+                    // No backoff: the timeout already spaces the attempts, and sessions may be missing.
+                    self.unloaded = None;
+                }
+                format!("{}; FRR may be partly configured", Chain(&error))
+            }
             Err(error) => Chain(&error).to_string(),
         };
         self.metrics.reloads.with_label_values(&["failure"]).inc();

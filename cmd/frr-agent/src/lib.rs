@@ -166,6 +166,8 @@ fn spawn_tasks(daemon: &mut Daemon, shared: Shared) {
     let (frr, queues) = (shared.frr, shared.queues);
     let followed = follow_daemons(frr.clone(), shared.metrics, queues.clone());
     daemon.spawn_source("FRR's daemons", followed);
+    let followed = follow_responses(frr.clone(), queues.configuration.clone());
+    daemon.spawn_source("FRR's responsiveness", followed);
     let followed = follow_running(frr, queues.configuration.clone());
     daemon.spawn_source("FRR's configuration", followed);
     let stopped = daemon.stopped();
@@ -190,6 +192,8 @@ fn spawn_tasks(daemon: &mut Daemon, shared: Shared) {
 const PACE: Duration = Duration::from_millis(500);
 /// How often is looked whether FRR runs what was loaded, and whether a daemon that cannot be asked can be again; more seldom where reading it costs more than a 200th of that.
 const PROBE: Duration = Duration::from_secs(5);
+/// The longest pause between two comparisons of the running configuration, however slow the last one was.
+const PROBE_MOST: Duration = Duration::from_secs(60);
 
 /// Looks whether FRR's daemons are new or gone, and has their sessions looked at.
 async fn follow_daemons(frr: Frr, metrics: Metrics, queues: Queues) {
@@ -228,6 +232,24 @@ async fn runs(frr: &Frr) -> [Option<bool>; 3] {
     [runs("zebra").await, runs("bgpd").await, runs("bfdd").await]
 }
 
+/// Requests a pass when a daemon stops or resumes answering. The pace is fixed, because the question is cheap.
+async fn follow_responses(frr: Frr, configuration: WorkQueue<Configuration>) {
+    let mut before = Vec::new();
+    loop {
+        tokio::time::sleep(PROBE).await;
+        let now = frr.unresponsive().await;
+        if now != before {
+            configuration.enqueue(Configuration);
+        }
+        before = now;
+    }
+}
+
+/// The pause after reading the running configuration took this long.
+fn pause_after(reading: Duration) -> Duration {
+    (reading * 200).clamp(PROBE, PROBE_MOST)
+}
+
 /// Looks whether somebody reconfigures FRR, and whether a daemon answers no more, or again. One that is slow to answer holds
 /// up nothing else.
 async fn follow_running(frr: Frr, configuration: WorkQueue<Configuration>) {
@@ -239,7 +261,7 @@ async fn follow_running(frr: Frr, configuration: WorkQueue<Configuration>) {
         // A change of ours looks like any other: the pass compares with what it loaded, and does nothing.
         let running = frr.running().await;
         pause = if running.silent.is_empty() {
-            PROBE.max(begun.elapsed() * 200)
+            pause_after(begun.elapsed())
         } else {
             PROBE
         };
@@ -248,6 +270,19 @@ async fn follow_running(frr: Frr, configuration: WorkQueue<Configuration>) {
         let reported = before.replace(now.clone());
         if reported.is_some_and(|before| before != now) {
             configuration.enqueue(Configuration);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_answer_delays_the_next_comparison_by_a_minute_at_most() {
+        for (milliseconds, seconds) in [(1, 5), (100, 20), (4000, 60)] {
+            let pause = pause_after(Duration::from_millis(milliseconds));
+            assert_eq!(pause, Duration::from_secs(seconds));
         }
     }
 }

@@ -3,13 +3,17 @@
 //! Invariant: the file is replaced in one step and is readable by its owner only; every call has a deadline.
 //! Not here: what the text says (`frr`), when to reload (the frr-agent).
 
+mod additions;
 pub mod file;
+mod forwarding;
 mod program;
 pub mod pulse;
 pub mod refusal;
 pub mod reload;
+mod scratch;
 pub mod show;
 mod surplus;
+mod version;
 pub mod vty;
 
 use std::path::PathBuf;
@@ -17,6 +21,7 @@ use std::time::Duration;
 
 pub use refusal::Refusal;
 pub use reload::{CheckError, ReloadError};
+pub use version::VersionError;
 
 /// Where FRR lives.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,7 +32,7 @@ pub struct Frr {
     pub config_file: PathBuf,
     /// FRR's reload tool.
     pub reload_tool: PathBuf,
-    /// How long a reload may take.
+    /// How long a reload may go without progress.
     pub reload_timeout: Duration,
 }
 

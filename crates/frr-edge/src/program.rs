@@ -8,8 +8,12 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
+use tokio::sync::Notify;
+
+/// A program that keeps writing is ended after this many times its deadline.
+const LONGEST: u32 = 60;
 
 /// Why a program gave no answer.
 #[derive(Debug, thiserror::Error)]
@@ -19,6 +23,14 @@ pub enum ProgramError {
     Start {
         /// What was to be started.
         program: String,
+        /// Why.
+        source: std::io::Error,
+    },
+    /// Its input cannot be written.
+    #[error("cannot write {path}")]
+    Input {
+        /// The file or directory.
+        path: String,
         /// Why.
         source: std::io::Error,
     },
@@ -68,24 +80,20 @@ impl Drop for Group {
     }
 }
 
-/// Runs to the end or to the deadline, with this text on its standard input. An end by a signal is an error.
+/// Runs until the program ends, or has written nothing for `deadline`. An end by a signal is an error.
+///
+/// Output counts as progress: the reload tool logs each line that it removes, and has no rollback if it is killed.
 pub(crate) async fn run(
     name: &str,
     command: &mut Command,
-    input: &str,
     deadline: Duration,
 ) -> Result<Output, ProgramError> {
     let start = |source| ProgramError::Start {
         program: name.to_owned(),
         source,
     };
-    let stdin = if input.is_empty() {
-        Stdio::null()
-    } else {
-        Stdio::piped()
-    };
     let mut child = command
-        .stdin(stdin)
+        .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .process_group(0)
@@ -93,36 +101,47 @@ pub(crate) async fn run(
         .map_err(start)?;
     let leader = child.id().and_then(|id| i32::try_from(id).ok());
     let mut group = Group(leader.map(Pid::from_raw));
-    let pipe = child.stdin.take();
-    let work = async {
-        let feed = async {
-            if let Some(mut pipe) = pipe {
-                // A program that ends early does not read all of it; how it ended is what counts.
-                drop(pipe.write_all(input.as_bytes()).await);
-            }
-        };
-        tokio::join!(feed, child.wait_with_output()).1
+    let progress = Notify::new();
+    let stdout = read(child.stdout.take(), &progress);
+    let stderr = read(child.stderr.take(), &progress);
+    let ended = tokio::select! {
+        ended = async { tokio::try_join!(child.wait(), stdout, stderr) } => ended,
+        deadline = stalled(&progress, deadline) => {
+            let program = name.to_owned();
+            return Err(ProgramError::Deadline { program, deadline });
+        }
     };
-    let output = tokio::time::timeout(deadline, work)
-        .await
-        .map_err(|_| ProgramError::Deadline {
-            program: name.to_owned(),
-            deadline,
-        })?
-        .map_err(start)?;
+    let (status, stdout, stderr) = ended.map_err(start)?;
     group.0 = None;
-    if let Some(signal) = output.status.signal() {
+    if let Some(signal) = status.signal() {
         return Err(ProgramError::Killed {
             program: name.to_owned(),
             signal,
         });
     }
-    let mut text = String::from_utf8_lossy(&output.stdout).into_owned();
-    text.push_str(&String::from_utf8_lossy(&output.stderr));
     Ok(Output {
-        status: output.status,
-        text,
+        status,
+        text: stdout + &stderr,
     })
+}
+
+/// Reads a pipe to its end, and reports each piece as progress.
+async fn read(pipe: Option<impl AsyncRead + Unpin>, progress: &Notify) -> std::io::Result<String> {
+    let mut bytes = Vec::new();
+    if let Some(mut pipe) = pipe {
+        while pipe.read_buf(&mut bytes).await? > 0 {
+            progress.notify_one();
+        }
+    }
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Waits until progress stops or the overall limit is reached. Returns the limit that was exceeded.
+async fn stalled(progress: &Notify, deadline: Duration) -> Duration {
+    use tokio::time::timeout;
+    let idle = async { while timeout(deadline, progress.notified()).await.is_ok() {} };
+    let longest = deadline.saturating_mul(LONGEST);
+    timeout(longest, idle).await.map_or(longest, |()| deadline)
 }
 
 #[cfg(test)]
@@ -137,7 +156,6 @@ mod tests {
         let error = run(
             "sh",
             Command::new("sh").args(["-c", &script]),
-            "",
             Duration::from_millis(500),
         )
         .await
@@ -160,7 +178,6 @@ mod tests {
         let error = run(
             "no-such-tool",
             &mut Command::new("/nonexistent/no-such-tool"),
-            "",
             Duration::from_secs(1),
         )
         .await
@@ -168,15 +185,26 @@ mod tests {
         assert_eq!(error.to_string(), "cannot start no-such-tool");
     }
 
-    #[tokio::test]
-    async fn a_program_reads_its_input_and_one_that_reads_nothing_is_no_error() {
-        let long = "x".repeat(1 << 20);
-        let hour = Duration::from_secs(3600);
-        let mut count = Command::new("wc");
-        let output = run("wc", count.arg("-c"), &long, hour).await.unwrap();
-        assert_eq!(output.text.trim(), (1 << 20).to_string());
-        let mut deaf = Command::new("true");
-        assert!(run("true", &mut deaf, &long, hour).await.is_ok());
+    #[tokio::test(start_paused = true)]
+    async fn progress_extends_the_deadline_up_to_the_overall_limit() {
+        let second = Duration::from_secs(1);
+        for (pieces, ended_after, limit) in [(0, 5, 5), (10, 45, 5), (1000, 300, 300)] {
+            let progress = Notify::new();
+            let begun = tokio::time::Instant::now();
+            let program = async {
+                for _ in 0..pieces {
+                    tokio::time::sleep(4 * second).await;
+                    read(Some(b"line".as_slice()), &progress).await.unwrap();
+                }
+                std::future::pending().await
+            };
+            let exceeded = tokio::select! {
+                never = program => never,
+                exceeded = stalled(&progress, 5 * second) => exceeded,
+            };
+            assert_eq!(exceeded, limit * second);
+            assert_eq!(begun.elapsed(), ended_after * second);
+        }
     }
 
     #[tokio::test]
@@ -185,7 +213,6 @@ mod tests {
         let error = run(
             "sh",
             command.args(["-c", "echo fine; kill -KILL $$"]),
-            "",
             Duration::from_secs(60),
         )
         .await

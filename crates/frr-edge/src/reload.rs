@@ -13,7 +13,9 @@ use crate::Frr;
 use crate::file::{self, DAEMONS, FileError};
 use crate::program::{self, Output, ProgramError};
 use crate::refusal::{self, Refusal};
-use crate::surplus;
+use crate::scratch::Scratch;
+use crate::vty::{VtyError, says_gone};
+use crate::{additions, forwarding, surplus};
 
 /// A check reads one file and starts nothing.
 const CHECK_DEADLINE: Duration = Duration::from_secs(20);
@@ -24,6 +26,11 @@ const TRY: &str = "--test";
 
 /// With this Python tells that a program ended where it should not.
 const PYTHON_BROKE_OFF: &str = "Traceback (most recent call last)";
+
+/// bgpd applies changed filters when this timer expires, 5 s after the last change.
+const DELAY_TIMER: &str = "bgp route-map delay-timer";
+/// Setting the timer to 0 makes it expire. It must be on during a reload, to hide the tool's intermediate states.
+const APPLY_FILTERS: &str = "bgp route-map delay-timer 0\nno bgp route-map delay-timer\n";
 
 /// Why a text was not put in the place of frr.conf.
 #[derive(Debug, thiserror::Error)]
@@ -48,6 +55,26 @@ pub enum ReloadError {
     /// FRR refused these lines; the rest has been applied.
     #[error("FRR rejected {}", refusal::list(.0))]
     Refused(Vec<Refusal>),
+    /// A daemon did not show its configuration; nothing was changed.
+    #[error(transparent)]
+    Vty(#[from] VtyError),
+    /// frr.conf is missing or empty; nothing was changed.
+    #[error("cannot load {0}: it is missing, empty or not a regular file")]
+    NoFile(String),
+}
+
+impl ReloadError {
+    /// Whether a program was killed because it made no progress.
+    #[must_use]
+    pub fn is_timeout(&self) -> bool {
+        matches!(self, Self::Program(ProgramError::Deadline { .. }))
+    }
+
+    /// Whether a program was killed, possibly between two of its changes.
+    #[must_use]
+    pub fn is_interruption(&self) -> bool {
+        self.is_timeout() || matches!(self, Self::Program(ProgramError::Killed { .. }))
+    }
 }
 
 impl Frr {
@@ -64,7 +91,7 @@ impl Frr {
         };
         let mut vtysh = self.vtysh();
         vtysh.arg("-C").arg("-f").arg(next.path());
-        let output = program::run("vtysh", &mut vtysh, "", CHECK_DEADLINE).await?;
+        let output = program::run("vtysh", &mut vtysh, CHECK_DEADLINE).await?;
         let unknown = refusal::decode(&output.text);
         if !unknown.is_empty() {
             return Err(CheckError::Unknown(unknown));
@@ -90,9 +117,21 @@ impl Frr {
             let mut vtysh = self.vtysh();
             vtysh.args(["-d", daemon, "-f"]).arg(&self.config_file);
             let name = format!("vtysh -d {daemon}");
-            drop(program::run(&name, &mut vtysh, "", self.reload_timeout).await?);
+            drop(program::run(&name, &mut vtysh, self.reload_timeout).await?);
         }
         Ok(())
+    }
+
+    /// If `wanted` only adds prefixes to `loaded`, which FRR must be running, applies them at once. A reload has to follow: it
+    /// reports refused lines.
+    ///
+    /// # Errors
+    /// If vtysh cannot run or does not end.
+    pub async fn add_prefixes(&self, loaded: &str, wanted: &str) -> Result<(), ProgramError> {
+        match additions::commands(loaded, wanted) {
+            Some(commands) => self.batch(None, &commands).await,
+            None => Ok(()),
+        }
     }
 
     /// Loads frr.conf into the running daemons.
@@ -100,14 +139,39 @@ impl Frr {
     /// # Errors
     /// When the tool cannot run, does not end, or FRR refuses a line and does not run it either.
     pub async fn reload(&self) -> Result<(), ReloadError> {
-        self.clear_surplus().await?;
-        let output = self.tool(RELOAD).await?;
+        let wanted = self.config().filter(|text| !text.is_empty());
+        let missing = || ReloadError::NoFile(self.config_file.display().to_string());
+        let wanted = wanted.ok_or_else(missing)?;
+        self.clear_surplus(&wanted).await?;
+        let output = self.tool(RELOAD, &wanted).await?;
+        let corrections = forwarding::corrections(&output.text, &wanted);
+        if !corrections.is_empty() {
+            self.batch(None, &corrections).await?;
+        }
+        self.evaluate(&output).await?;
+        Ok(self.apply_filters().await?)
+    }
+
+    /// Has bgpd apply changed filters now, unless the configuration sets its own delay. Like every `vtysh -f`, this also starts
+    /// the neighbors that an interrupted one left shut down.
+    async fn apply_filters(&self) -> Result<(), ProgramError> {
+        // A bgpd that does not answer applies them when its timer expires.
+        let Ok(running) = self.ask("bgpd", "show running-config").await else {
+            return Ok(());
+        };
+        let has_delay = running.lines().any(|l| l.trim().starts_with(DELAY_TIMER));
+        let commands = if has_delay { "" } else { APPLY_FILTERS };
+        self.batch(Some("bgpd"), commands).await
+    }
+
+    /// Whether the tool's output means that FRR runs the file.
+    async fn evaluate(&self, output: &Output) -> Result<(), ReloadError> {
         if output.status.success() {
             return Ok(());
         }
         let refused = refusal::decode(&output.text);
         if refused.is_empty() || output.text.contains(PYTHON_BROKE_OFF) {
-            return Err(self.tool_failed(&output).into());
+            return Err(self.tool_failed(output).into());
         }
         let mut running = String::new();
         for daemon in DAEMONS {
@@ -123,26 +187,49 @@ impl Frr {
     }
 
     /// Takes away in one go what goes as a whole.
-    async fn clear_surplus(&self) -> Result<(), ProgramError> {
+    async fn clear_surplus(&self, wanted: &str) -> Result<(), ReloadError> {
         // A daemon that does not answer is the tool's to complain of.
         let running = self.ask("bgpd", "show running-config").await;
-        let wanted = self.config().unwrap_or_default();
-        let commands = surplus::commands(&running.unwrap_or_default(), &wanted);
+        let commands = surplus::commands(&running.unwrap_or_default(), wanted);
         if commands.is_empty() {
             return Ok(());
         }
         // What takes the place of this is the tool's to give: one that cannot run, or hangs, shows it here.
-        let tried = self.tool(TRY).await?;
+        let tried = self.tool(TRY, wanted).await?;
         if !tried.status.success() {
-            return Err(self.tool_failed(&tried));
+            return Err(self.tool_failed(&tried).into());
         }
-        // Passwords stand in it: it goes neither into a file nor into arguments, which everybody on the host can read.
-        let mut vtysh = self.vtysh();
-        vtysh.args(["-f", "/dev/stdin"]);
         // What FRR refuses of it the tool tries again, and says so.
-        program::run("vtysh", &mut vtysh, &commands, self.reload_timeout)
+        Ok(self.batch(None, &commands).await?)
+    }
+
+    /// Runs configuration commands in one daemon or in all, and ignores refused lines.
+    ///
+    /// They may hold passwords, so they cannot be arguments. They cannot be piped either: since FRR 9, vtysh forks for each
+    /// daemon, and each child reads the input from its start.
+    async fn batch(&self, daemon: Option<&str>, commands: &str) -> Result<(), ProgramError> {
+        let scratch = Scratch::new(&self.vty_socket)?;
+        let mut vtysh = self.vtysh();
+        if let Some(daemon) = daemon {
+            vtysh.args(["-d", daemon]);
+        }
+        vtysh.arg("-f").arg(scratch.write("commands", commands)?);
+        program::run("vtysh", &mut vtysh, self.reload_timeout)
             .await
             .map(drop)
+    }
+
+    /// The running configuration of the daemons that show the host's forwarding.
+    async fn host_config(&self) -> Result<String, VtyError> {
+        let mut running = String::new();
+        for daemon in ["mgmtd", "zebra"] {
+            match self.ask(daemon, "show running-config").await {
+                Ok(text) => running.push_str(&text),
+                Err(VtyError::Io { source, .. }) if says_gone(&source) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(running)
     }
 
     fn tool_failed(&self, output: &Output) -> ProgramError {
@@ -152,8 +239,11 @@ impl Frr {
         }
     }
 
-    async fn tool(&self, mode: &str) -> Result<Output, ProgramError> {
-        let folder = self.config_file.parent().unwrap_or(&self.vty_socket);
+    /// Runs the tool on a private copy of the text. The tool's own temporary files hold passwords, and go there too.
+    async fn tool(&self, mode: &str, wanted: &str) -> Result<Output, ReloadError> {
+        let scratch = Scratch::new(&self.vty_socket)?;
+        scratch.link(self.config_directory(), "vtysh.conf")?;
+        let text = forwarding::carry_over(&self.host_config().await?, wanted);
         let mut command = Command::new("python3");
         // Without --overwrite and with frr.conf in its own folder the tool does not write the file itself.
         command
@@ -161,21 +251,23 @@ impl Frr {
             .args([mode, "--stdout", "--vty_socket"])
             .arg(&self.vty_socket)
             .arg("--confdir")
-            .arg(folder)
+            .arg(scratch.path())
             .arg("--rundir")
-            .arg(&self.vty_socket)
-            .arg(&self.config_file);
+            .arg(scratch.path())
+            .arg(scratch.write("frr.conf", &text)?);
         let name = self.reload_tool.display().to_string();
-        program::run(&name, &mut command, "", self.reload_timeout).await
+        Ok(program::run(&name, &mut command, self.reload_timeout).await?)
+    }
+
+    fn config_directory(&self) -> &Path {
+        self.config_file.parent().unwrap_or(Path::new("/etc/frr"))
     }
 
     /// vtysh as it talks to this FRR.
     pub(crate) fn vtysh(&self) -> Command {
         let mut command = Command::new("vtysh");
         command.arg("--vty_socket").arg(&self.vty_socket);
-        command
-            .arg("--config_dir")
-            .arg(self.config_file.parent().unwrap_or(Path::new("/etc/frr")));
+        command.arg("--config_dir").arg(self.config_directory());
         command
     }
 }
@@ -189,7 +281,28 @@ mod tests {
         let mut frr = Frr::new(folder.to_owned(), folder.join("frr.conf"));
         frr.reload_tool = folder.join("tool.py");
         std::fs::write(&frr.reload_tool, python).unwrap();
+        std::fs::write(&frr.config_file, "hostname a\n").unwrap();
         frr
+    }
+
+    #[tokio::test]
+    async fn the_tools_files_are_private_and_removed_when_it_is_killed() {
+        let folder = tempfile::tempdir().unwrap();
+        let dies = "import os, sys\nrun = sys.argv[sys.argv.index('--rundir') + 1]\nassert os.stat(run).st_mode & 0o077 == 0\nassert os.path.dirname(sys.argv[-1]) == run\nopen(run + '/reload-A1B2C3.txt', 'w').close()\nos.kill(os.getpid(), 9)\n";
+        let error = with_tool(folder.path(), dies).reload().await.unwrap_err();
+        assert!(error.is_interruption(), "{error}");
+        let left = std::fs::read_dir(folder.path()).unwrap().count();
+        assert_eq!(left, 2, "only frr.conf and the tool remain");
+    }
+
+    #[tokio::test]
+    async fn an_empty_or_missing_file_is_never_loaded() {
+        let folder = tempfile::tempdir().unwrap();
+        let frr = with_tool(folder.path(), "pass\n");
+        std::fs::write(&frr.config_file, "").unwrap();
+        assert!(matches!(frr.reload().await, Err(ReloadError::NoFile(_))));
+        std::fs::remove_file(&frr.config_file).unwrap();
+        assert!(matches!(frr.reload().await, Err(ReloadError::NoFile(_))));
     }
 
     #[tokio::test]

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use crate::Frr;
 use crate::file::DAEMONS;
+use crate::forwarding;
 use crate::program::{self, ProgramError};
 use crate::vty::VtyError;
 
@@ -158,11 +159,13 @@ impl Frr {
     pub async fn running_config(&self) -> Result<String, ShowError> {
         let mut vtysh = self.vtysh();
         vtysh.args(["-c", "show running-config"]);
-        let output = program::run("vtysh", &mut vtysh, "", SHOW_DEADLINE).await?;
+        let output = program::run("vtysh", &mut vtysh, SHOW_DEADLINE).await?;
         if output.status.success() {
-            Ok(model::frr::without_passwords(&output.text))
+            Ok(model::frr::without_passwords(up_to_end(&output.text)))
         } else {
-            Err(ShowError::Vtysh(output.text))
+            Err(ShowError::Vtysh(model::frr::without_passwords(
+                &output.text,
+            )))
         }
     }
 
@@ -177,7 +180,7 @@ impl Frr {
             };
             match shown {
                 Ok(text) => {
-                    let digest = model::hash::short(&text);
+                    let digest = model::hash::short(&forwarding::without(&text));
                     running.digests.insert(daemon.to_owned(), digest);
                 }
                 Err(error) => {
@@ -187,6 +190,26 @@ impl Frr {
         }
         running
     }
+
+    /// The daemons that run and do not answer. The question is cheap, whatever the size of the configuration.
+    pub async fn unresponsive(&self) -> Vec<&'static str> {
+        let mut unresponsive = Vec::new();
+        for daemon in DAEMONS {
+            if let Err(VtyError::Deadline { .. }) = self.ask(daemon, "show version").await {
+                unresponsive.push(daemon);
+            }
+        }
+        unresponsive
+    }
+}
+
+/// vtysh's output without the warnings that follow the configuration's last line.
+fn up_to_end(output: &str) -> &str {
+    const END: &str = "\nend\n";
+    let configuration = output
+        .rfind(END)
+        .and_then(|at| output.get(..at + END.len()));
+    configuration.unwrap_or(output)
 }
 
 fn has_no_router(error: &ShowError) -> bool {
@@ -284,6 +307,15 @@ mod tests {
         assert_eq!(reported, ["zebra"]);
         let silent: Vec<&String> = running.silent.keys().collect();
         assert_eq!(silent, ["bgpd"], "bfdd does not run");
+    }
+
+    #[test]
+    fn warnings_after_the_running_configuration_are_dropped() {
+        let shown = "Current configuration:\nhostname end\n!\nend\n";
+        let warning = "vtysh_pam: Failed in account validation: Success(0)";
+        assert_eq!(up_to_end(&format!("{shown}{warning}")), shown);
+        assert_eq!(up_to_end(shown), shown);
+        assert_eq!(up_to_end("hostname a\n"), "hostname a\n");
     }
 
     #[test]

@@ -1,5 +1,5 @@
 //! What FRR runs and a file does not have any more: neighbors, attributes of neighbors, networks, route-maps and prefix-lists
-//! as a whole; and passwords that are others now.
+//! as a whole; and passwords and remote AS numbers that have changed.
 //! In: bgpd's running configuration, the text of frr.conf. Out: commands that take them away, for one run of vtysh.
 //! Invariant: only what is wholly absent from the file is named, in whatever spelling FRR reads it there; everything else is
 //! left to FRR's reload tool.
@@ -35,6 +35,8 @@ struct Router {
     attributes: BTreeSet<(String, &'static str)>,
     /// Of a neighbor, by its name.
     passwords: BTreeMap<String, String>,
+    /// The `remote-as` of each address.
+    remote_as: BTreeMap<String, String>,
     /// Address family and prefix.
     networks: BTreeSet<(String, String)>,
     /// A network stands there in a form that we do not know.
@@ -74,6 +76,13 @@ fn surplus_of(running: &Router, wanted: &Router) -> String {
             Some(kept) if kept == password => {}
             Some(kept) => say(format!(" neighbor {peer} password {kept}")),
             None => say(format!(" no neighbor {peer} password")),
+        }
+    }
+    // The tool would delete each of these neighbors, and create them again only after the last deletion.
+    for (peer, asn) in &wanted.remote_as {
+        let is_grouped = running.grouped.contains(peer) || wanted.grouped.contains(peer);
+        if !is_grouped && running.remote_as.get(peer).is_some_and(|old| old != asn) {
+            say(format!(" neighbor {peer} remote-as {asn}"));
         }
     }
     for (peer, attribute) in running.attributes.difference(&wanted.attributes) {
@@ -163,6 +172,9 @@ impl Router {
         }
         if rest.contains(&"peer-group") {
             self.grouped.insert(name.clone());
+        }
+        if let ["remote-as", asn] = rest {
+            self.remote_as.insert(name.clone(), (*asn).to_owned());
         }
         let attribute = match rest {
             ["timers", "connect", ..] => Some("timers connect"),
@@ -329,6 +341,15 @@ mod tests {
                 "router bgp 1\n neighbor 10.0.0.2 remote-as 1\n neighbor 10.0.0.2 timers 1 3\n"
             ),
             "router bgp 1\n no neighbor 10.0.0.2 bfd\n no neighbor 10.0.0.2 graceful-restart\n no neighbor 10.0.0.2 timers connect\n no neighbor 10.0.0.3\nexit\n"
+        );
+    }
+
+    #[test]
+    fn a_new_remote_as_is_set_without_deleting_the_neighbor() {
+        let wanted = RUNNING.replace("10.0.0.3 remote-as 64512", "10.0.0.3 remote-as external");
+        assert_eq!(
+            commands(RUNNING, &wanted),
+            "router bgp 64512\n neighbor 10.0.0.3 remote-as external\nexit\n"
         );
     }
 

@@ -32,6 +32,24 @@ impl Fixture {
         std::fs::write(self.tool_file(), python).unwrap();
     }
 
+    /// Makes the script run this text, and then FRR's reload tool.
+    pub fn tool_after(&self, python: &str) {
+        self.tool(&format!("{python}\n{TOOL}"));
+    }
+
+    /// Waits until the agent reports a successful reload that included this line.
+    pub fn loads(&self, line: &str) {
+        until(&format!("a reload with {line:?} has ended"), 60, || {
+            let kept = std::fs::read_to_string(self.folder().join("frr.conf.last-good"));
+            let has_line = kept.is_ok_and(|text| text.lines().any(|l| l.trim() == line));
+            has_line
+                .then_some(())
+                .ok_or_else(|| self.state().to_string())
+        });
+        self.state_says("runningConfig", line, 30);
+        self.state_says("lastReloadResult", "success", 30);
+    }
+
     /// The script is as it was at first.
     pub fn mend_tool(&self) {
         self.tool(TOOL);

@@ -231,6 +231,7 @@ fn a_reload_that_hangs_is_ended_and_tried_again(fixture: &Fixture) {
     fixture.frr.signal("bfdd", "STOP").unwrap();
     object_with_prefix(fixture, "hangs", "10.91.0.0/24");
     fixture.state_says("lastReloadResult", "timed out after 5s", 30);
+    fixture.state_says("lastReloadResult", "FRR may be partly configured", 1);
     // Its sessions are reported meanwhile, and it has left nothing behind.
     near_is(fixture, "Established", 5);
     fixture.far_is_undisturbed(since);
@@ -256,7 +257,12 @@ fn a_frr_that_was_killed_gets_its_configuration_back(fixture: &mut Fixture) {
         fixture.frr.signal(daemon, "KILL").unwrap();
     }
     let _ = fixture.both_up();
-    fixture.runs("ip nht resolve-via-default", 10);
+    until("zebra has its configuration again", 10, || {
+        let shown = fixture.frr.ask("zebra", "show running-config");
+        let shown = shown.map_err(|error| error.to_string())?;
+        let has_filters = shown.contains("prefix-list 172.31.10.2-allowed-ipv4 seq");
+        has_filters.then_some(()).ok_or(shown)
+    });
     near_is(fixture, "Established", 10);
     fixture.state_says("lastReloadResult", "success", 10);
 }

@@ -73,6 +73,21 @@ fn a_frozen_daemon_is_reported_and_what_was_done_to_another_by_hand_too() {
     fixture.far_is_undisturbed(far);
 }
 
+#[test]
+fn a_hang_is_reported_after_a_period_of_slow_answers() {
+    let Some(fixture) = up() else { return };
+    // Questions wait for up to 4 s, and are answered within their deadline.
+    for _ in 0..3 {
+        fixture.frr.signal("bfdd", "STOP").unwrap();
+        std::thread::sleep(Duration::from_secs(4));
+        fixture.frr.signal("bfdd", "CONT").unwrap();
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    fixture.state_says("lastReloadResult", "success", 30);
+    fixture.frr.signal("bfdd", "STOP").unwrap();
+    fixture.state_says("lastReloadResult", "bfdd is not responding", 30);
+}
+
 /// The socket becomes a link that leads to itself: connecting fails, as it does without the right or without a
 /// descriptor, and says nothing about bgpd.
 #[test]

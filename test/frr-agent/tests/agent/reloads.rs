@@ -1,0 +1,129 @@
+//! What a reload does around FRR's tool: the version check, new prefixes, filters and changed AS numbers.
+#![expect(clippy::unwrap_used, reason = "a test stops at the first surprise")]
+
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::net::UnixListener;
+
+use frr_agent_tests::{Fixture, NEAR, lacks_tools};
+use kube_tests::until;
+
+fn advertise(fixture: &Fixture, prefixes: &str) {
+    let neighbor = format!(
+        "{{address: {NEAR}, asn: 64512, connectTime: 1s, toAdvertise: {{allowed: {{mode: all}}}}}}"
+    );
+    let router = format!("{{asn: 64512, prefixes: [{prefixes}], neighbors: [{neighbor}]}}");
+    fixture.object("base", &format!("  bgp: {{routers: [{router}]}}"));
+}
+
+fn peer_learns(fixture: &Fixture, prefix: &str) {
+    until(&format!("the peer has {prefix}"), 30, || {
+        let routes = fixture.near().ask("bgpd", "show bgp ipv4 unicast").unwrap();
+        routes.contains(prefix).then_some(()).ok_or(routes)
+    });
+}
+
+#[test]
+fn a_new_prefix_waits_for_neither_the_tool_nor_the_route_map_timer() {
+    if lacks_tools() {
+        return;
+    }
+    let mut fixture = Fixture::start("");
+    fixture.own_tool();
+    fixture.start_agent();
+    advertise(&fixture, "10.2.0.0/24");
+    peer_learns(&fixture, "10.2.0.0/24");
+
+    // An explicit delay is kept. This one outlasts the test.
+    let delay = "bgp route-map delay-timer 600";
+    fixture.object("delay", &format!("  raw: {{rawConfig: \"{delay}\\n\"}}"));
+    fixture.loads(delay);
+    let gate = fixture.frr.dir().join("gate");
+    fixture.tool_after(&format!(
+        "import os, time\nwhile not os.path.exists({gate:?}): time.sleep(0.05)"
+    ));
+    advertise(&fixture, "10.1.0.0/24, 10.2.0.0/24");
+    peer_learns(&fixture, "10.1.0.0/24");
+    std::fs::write(gate, "").unwrap();
+    fixture.loads("network 10.1.0.0/24");
+    assert!(fixture.bgpd_has(delay));
+
+    // This change starts the timer of 600 s, and only the next reload can make it expire.
+    let local_pref = format!("route-map {NEAR}-out permit 1\\n set local-preference 321\\n");
+    fixture.object("filter", &format!("  raw: {{rawConfig: \"{local_pref}\"}}"));
+    fixture.loads("set local-preference 321");
+    fixture.delete("delay");
+    until("the peer has the new local preference", 30, || {
+        let shown = "show bgp ipv4 unicast 10.2.0.0/24";
+        let route = fixture.near().ask("bgpd", shown).unwrap();
+        route.contains("localpref 321").then_some(()).ok_or(route)
+    });
+    until("the timer has its default again", 30, || {
+        let running = fixture.frr.ask("bgpd", "show running-config").unwrap();
+        (!running.contains("delay-timer"))
+            .then_some(())
+            .ok_or(running)
+    });
+}
+
+fn neighbors(fixture: &Fixture, count: u8, asn: u32) {
+    let neighbor = |n| format!("{{address: 10.22.0.{n}, asn: {asn}, password: s3cret-{n}}}");
+    let neighbors: Vec<String> = (1..=count).map(neighbor).collect();
+    let router = format!("{{asn: 64512, neighbors: [{}]}}", neighbors.join(", "));
+    fixture.object("many", &format!("  bgp: {{routers: [{router}]}}"));
+}
+
+#[test]
+fn neighbors_are_changed_and_deleted_before_the_tool_can_expose_their_passwords() {
+    if lacks_tools() {
+        return;
+    }
+    let mut fixture = Fixture::start("");
+    fixture.own_tool();
+    fixture.start_agent();
+    neighbors(&fixture, 60, 65001);
+    fixture.loads("neighbor 10.22.0.60 remote-as 65001");
+
+    // The tool passes each line that it removes as an argument to a vtysh of its own.
+    let calls = fixture.frr.dir().join("calls");
+    fixture.tool(&format!(
+        "import runpy, sys\nlog = open({calls:?}, 'a', 1)\nsys.addaudithook(lambda event, args: event == 'subprocess.Popen' and print(args[1], file=log))\nrunpy.run_path('/usr/lib/frr/frr-reload.py', run_name='__main__')\n"
+    ));
+    neighbors(&fixture, 50, 65002);
+    fixture.loads("neighbor 10.22.0.50 remote-as 65002");
+    let calls = std::fs::read_to_string(calls).unwrap();
+    assert!(calls.contains("show running-config"), "{calls}");
+    assert!(!calls.contains("neighbor"), "{calls}");
+    assert!(fixture.bgpd_has("neighbor 10.22.0.50 password s3cret-50"));
+    let running = fixture.frr.running().unwrap().join("\n");
+    assert!(!running.contains("10.22.0.51") && !running.contains("65001"));
+}
+
+#[test]
+fn frr_of_another_release_is_reported_and_left_unchanged() {
+    if lacks_tools() {
+        return;
+    }
+    let mut fixture = Fixture::start("");
+    let socket = fixture.frr.dir().join("bgpd.vty");
+    let real = fixture.frr.dir().join("real.vty");
+    std::fs::rename(&socket, &real).unwrap();
+    let bgpd = UnixListener::bind(&socket).unwrap();
+    std::thread::spawn(move || {
+        for stream in bgpd.incoming().flatten() {
+            for _command in BufReader::new(&stream).split(0).map_while(Result::ok) {
+                // The agent may have closed the connection.
+                drop((&stream).write_all(b"FRRouting 7.5.1 (fn1).\n\0\0\0\0"));
+            }
+        }
+    });
+    advertise(&fixture, "10.2.0.0/24");
+    fixture.start_agent();
+    let both = "the node runs FRR 7.5.1, but frr-agent has vtysh ";
+    fixture.state_says("lastReloadResult", both, 30);
+    assert!(!fixture.folder().join("frr.conf").exists());
+    let zebra = fixture.frr.ask("zebra", "show running-config").unwrap();
+    assert!(!zebra.contains("prefix-list"), "{zebra}");
+
+    std::fs::rename(&real, &socket).unwrap();
+    fixture.loads("network 10.2.0.0/24");
+}
