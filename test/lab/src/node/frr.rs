@@ -20,7 +20,7 @@ pub(crate) const RELOAD_TOOL: &str = "/usr/lib/frr/frr-reload.py";
 pub(crate) const DAEMONS: [&str; 4] = ["zebra", "bgpd", "bfdd", "staticd"];
 
 /// Since FRR 9, mgmtd configures zebra and staticd.
-fn has_mgmtd() -> bool {
+pub(crate) fn has_mgmtd() -> bool {
     Path::new(PROGRAMS).join("mgmtd").exists()
 }
 

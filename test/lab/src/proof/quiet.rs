@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use super::{Failure, Layer, Verdict, World, listed};
 use crate::look::{Session, sessions};
 use crate::netns;
-use crate::node::frr::{RELOAD_TOOL, vtysh};
+use crate::node::frr::{RELOAD_TOOL, has_mgmtd, vtysh};
 use crate::process::records;
 use crate::report;
 use crate::run::{each, tell, tool, until};
@@ -177,7 +177,11 @@ fn differs(lab: &Lab, node: &Node) -> Option<String> {
         let head = line.starts_with("Lines To") || line.starts_with("===");
         // vtysh takes the name from the machine it runs on.
         let host = line.trim_start_matches("no ").starts_with("hostname ");
-        !(line.is_empty() || head || host || line.contains("  INFO: "))
+        // FRR shows the host's forwarding, which frr.conf does not set. FRR 10 hides its default next-hop tracking.
+        let unset = matches!(*line, "ip forwarding" | "ipv6 forwarding");
+        let hidden = has_mgmtd() && line.ends_with(" nht resolve-via-default");
+        let hidden = hidden && !line.starts_with("no ");
+        !(line.is_empty() || head || host || unset || hidden || line.contains("  INFO: "))
     });
     lines
         .next()

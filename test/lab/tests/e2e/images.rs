@@ -214,6 +214,11 @@ fn the_daemons_run_in_their_images_which_are_made_the_same_twice() {
         let refused = std::fs::write(root.join("usr/bin/new"), "").is_err();
         assert!(refused, "{daemon} may write where its programs are");
     }
+    let root = root_of(&lab, &node, "frr-agent");
+    // Since FRR 10.4, the reload tool fails if it cannot create this file.
+    std::fs::write(root.join("var/log/frr/frr-reload.log"), "").unwrap();
+    let pam = std::fs::read_to_string(root.join("etc/pam.d/frr")).unwrap();
+    assert!(pam.contains("\naccount "), "vtysh warns without it: {pam}");
     // nft, vtysh and FRR's reload tool are used on the way.
     lab.prove(&["--only", "1,2,3,4,5"]).assert_all_hold();
 }
