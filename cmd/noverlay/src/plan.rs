@@ -344,7 +344,7 @@ fn failures(wrong: &[String], nodes: &Nodes) -> String {
         }
     }
     if !wrong.is_empty() {
-        put(&mut out, "\nproblems:\n");
+        put(&mut out, "\nnot as it is asked for:\n");
     }
     for line in wrong {
         put(&mut out, &format!("  {line}\n"));

@@ -282,7 +282,10 @@ fn plan_reports_lints_and_fails_if_something_would_not_load() {
     ] {
         let ran = plan(&peer(more));
         assert_eq!(ran.status, Some(1), "{}", ran.out);
-        assert_has(&ran.out, &["problems:\n", reason, "(on node n1)"]);
+        assert_has(
+            &ran.out,
+            &["not as it is asked for:\n", reason, "(on node n1)"],
+        );
     }
     let ran = plan(&peer(
         ", toReceive: {allowed: {prefixes: [{prefix: 10.0.0.1/8}]}}",

@@ -130,7 +130,7 @@ fn what_the_default_network_runs_with_stays_and_is_told() {
     let ran = plan_of(&geneve, world, &[], "");
     assert_eq!(ran.status, Some(1), "{}{}", ran.out, ran.err);
     let told = "the configuration specifies [default] transport = geneve, but the default network runs with [default] transport = no-overlay with [no-overlay] routing = managed, which stays in effect";
-    for words in ["problems:\n", told, "router bgp 64777"] {
+    for words in ["not as it is asked for:\n", told, "router bgp 64777"] {
         assert!(ran.out.contains(words), "{words:?} not in\n{}", ran.out);
     }
     let ran = plan_of(&geneve, world, &["-o", "yaml"], "");

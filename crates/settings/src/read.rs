@@ -43,7 +43,8 @@ pub fn load(path: &Path, daemon: Daemon) -> Result<Settings, SettingsError> {
 }
 
 fn read(path: &Path) -> Result<String, SettingsError> {
-    std::fs::read_to_string(path).map_err(|source| SettingsError::Read {
+    let text = input::read_path(path, input::limits::CONFIGURATION_FILE);
+    text.map_err(|source| SettingsError::Read {
         file: path.display().to_string(),
         source,
     })

@@ -16,6 +16,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("plan-node", &["model"]),
     ("import", &["model", "rib"]),
     ("api", &["model"]),
+    ("input", &[]),
+    ("admission", &["api", "input"]),
     ("ovsdb", &["reconcile"]),
     ("ovn", &["model", "ovsdb"]),
     ("netlink", &["model"]),
@@ -23,7 +25,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("kube-edge", &["model", "api", "reconcile"]),
     ("frr-edge", &["model"]),
     ("reconcile", &[]),
-    ("settings", &["model"]),
+    ("settings", &["input", "model"]),
     ("telemetry", &[]),
     (
         "daemon",
