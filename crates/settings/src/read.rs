@@ -132,13 +132,8 @@ impl Keys<'_> {
         metrics: SocketAddr,
     ) -> Result<Settings, SettingsError> {
         let r = &mut self.0;
-        let without_overlay = r
-            .word(
-                "default",
-                "transport",
-                &[("geneve", false), ("no-overlay", true)],
-            )?
-            .unwrap_or(false);
+        let transports = [("geneve", false), ("no-overlay", true)];
+        let without_overlay = r.word("default", "transport", &transports)? == Some(true);
         let subnets = "cluster subnets such as 10.128.0.0/14/23, separated by commas";
         let cluster_subnets =
             match r.list::<ClusterSubnet>("default", "cluster-subnets", subnets)? {
