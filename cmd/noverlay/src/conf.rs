@@ -11,6 +11,7 @@ use model::selector::Labels;
 
 pub(crate) mod cluster;
 pub(crate) mod documents;
+pub(crate) mod known;
 pub(crate) mod render;
 
 use documents::Documents;
@@ -159,7 +160,7 @@ pub(crate) fn diff(
         arguments.objects.read()?
     };
     let running = match &arguments.against {
-        Some(file) => documents::load(file)?.text,
+        Some(file) => documents::load_within(file, input::limits::FRR_FILE)?.text,
         None => cluster::running(kubeconfig, asked.node.as_str())?,
     };
     let forecast = forecast(&documents, &asked);

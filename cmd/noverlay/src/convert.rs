@@ -2,7 +2,9 @@
 //! In: YAML or JSON, lists too. Out: YAML; what was changed, a line each. Invariant: an object in the current form comes out as it is.
 //! Not here: whether the objects can be served (`plan`).
 
-use anyhow::bail;
+mod selector;
+
+use input::{Entry, List, Object};
 use serde_json::{Map, Value, json};
 
 use crate::conf::Outcome;
@@ -31,19 +33,24 @@ pub(crate) fn convert(arguments: &ConvertArguments) -> anyhow::Result<Outcome> {
         well: true,
     };
     for file in &arguments.files {
-        let file = documents::load(file)?;
-        for (at, document) in (1_usize..).zip(documents::documents(&file)?) {
-            if document.is_null() {
-                continue;
-            }
-            let place = format!("{}, document {at}", file.name);
-            let Some(object) = run.take(&place, document)? else {
-                continue;
+        let documents = documents::load(file)?.documents()?;
+        for duplicate in &documents.duplicates {
+            run.notes.push_str(&format!("{duplicate}\n"));
+            run.well = false;
+        }
+        for entry in documents {
+            let text = match entry? {
+                Entry::List(list) => Some(run.list_text(list)?),
+                Entry::Object(object) => run
+                    .object(object)
+                    .as_ref()
+                    .map(input::to_yaml)
+                    .transpose()?,
             };
-            if !out.is_empty() {
+            if text.is_some() && !out.is_empty() {
                 out.push_str("---\n");
             }
-            out.push_str(&serde_saphyr::to_string(&object)?);
+            out.extend(text);
         }
     }
     Ok(Outcome {
@@ -60,39 +67,56 @@ struct Run {
 }
 
 impl Run {
-    /// A document in its current form, if there is one: an object, or a list as kubectl prints it.
-    fn take(&mut self, place: &str, mut document: Value) -> anyhow::Result<Option<Value>> {
-        let Some(kind) = document.get("kind").and_then(Value::as_str) else {
-            bail!("{place} is not a Kubernetes object: it has no kind");
-        };
-        // Items of a typed list bear no kind of their own.
-        let of = kind
-            .strip_suffix("List")
-            .filter(|of| CONVERTED.contains(of));
-        if kind != "List" && of.is_none() {
-            return Ok(self.object(place, document));
-        }
-        let of = of.map(|of| (of.to_owned(), document.get("apiVersion").cloned()));
-        let Some(items) = document.get_mut("items").and_then(Value::as_array_mut) else {
-            return Ok(Some(document));
-        };
-        let mut now = Vec::new();
-        for (at, mut item) in std::mem::take(items).into_iter().enumerate() {
-            if let (Some((kind, version)), Some(map)) = (&of, item.as_object_mut()) {
-                map.entry("kind").or_insert_with(|| kind.as_str().into());
-                let version = || version.clone().unwrap_or_default();
-                map.entry("apiVersion").or_insert_with(version);
+    /// A list in its current form. Items are written one by one, because a dump is many times larger as a tree.
+    fn list_text(&mut self, mut list: List) -> anyhow::Result<String> {
+        const KEY: &str = "items:\n";
+        let mut items = String::new();
+        for entry in list.by_ref() {
+            if let Some(item) = self.entry(entry?)? {
+                let alone = Map::from_iter([("items".to_owned(), Value::Array(vec![item]))]);
+                let text = input::to_yaml(&alone.into())?;
+                items.push_str(text.strip_prefix(KEY).unwrap_or(&text));
             }
-            now.extend(self.take(&format!("{place}, item {at}"), item)?);
         }
-        *items = now;
-        Ok(Some(document))
+        let Some(envelope) = list.envelope.as_object().filter(|_| !items.is_empty()) else {
+            return Ok(input::to_yaml(&list.envelope)?);
+        };
+        let mut out = String::new();
+        for (key, value) in envelope {
+            if key == "items" {
+                out.extend([KEY, &items]);
+            } else {
+                out.push_str(&input::to_yaml(&json!({key: value}))?);
+            }
+        }
+        Ok(out)
     }
 
-    fn object(&mut self, place: &str, object: Value) -> Option<Value> {
-        let converted = current(object);
+    /// An item in its current form, if it has one.
+    fn entry(&mut self, entry: Entry) -> anyhow::Result<Option<Value>> {
+        let mut list = match entry {
+            Entry::Object(object) => return Ok(self.object(object)),
+            Entry::List(list) => list,
+        };
+        let mut converted = Vec::new();
+        for item in list.by_ref() {
+            converted.extend(self.entry(item?)?);
+        }
+        if let Some(Value::Array(items)) = list.envelope.get_mut("items") {
+            *items = converted;
+        }
+        Ok(Some(list.envelope))
+    }
+
+    fn object(&mut self, mut object: Object) -> Option<Value> {
+        if !CONVERTED.contains(&object.kind())
+            && let Some(map) = object.value.as_object_mut()
+        {
+            map.retain(|key, _| !object.inherited.contains(&key.as_str()));
+        }
+        let converted = current(object.value);
         for note in &converted.notes {
-            self.notes.push_str(&format!("{place}: {note}\n"));
+            self.notes.push_str(&format!("{}: {note}\n", object.place));
         }
         self.well &= converted.object.is_some();
         converted.object
@@ -114,11 +138,10 @@ fn current(mut object: Value) -> Converted {
         map.entry("metadata").or_insert(metadata);
         notes.push("renamed Metadata to metadata".to_owned());
     }
-    let kind = object
-        .get("kind")
-        .and_then(Value::as_str)
-        .unwrap_or_default();
-    let object = match kind {
+    let text = |key: &str| object.get(key).and_then(Value::as_str).unwrap_or_default();
+    let group = text("apiVersion").split_once('/').map(|(group, _)| group);
+    let object = match text("kind") {
+        _ if group.is_some_and(|group| group != "k8s.ovn.org") => Some(object),
         "RouteAdvertisements" => Some(advertisement(object, &mut notes)),
         "ClusterUserDefinedNetwork" => Some(network(object, &mut notes)),
         "UserDefinedNetwork" => namespaced(object, &mut notes),
@@ -150,13 +173,15 @@ fn advertisement(mut object: Value, notes: &mut Vec<String>) -> Value {
         spec.insert("advertisements".to_owned(), list.collect());
         notes.push("converted spec.advertisements to a list of PodNetwork and EgressIP".to_owned());
     }
-    if let Some(old) = spec.remove("networkSelector") {
-        let selector = json!([{
-            "networkSelectionType": "ClusterUserDefinedNetworks",
-            "clusterUserDefinedNetworkSelector": {"networkSelector": old},
-        }]);
-        spec.entry("networkSelectors").or_insert(selector);
-        notes.push("moved spec.networkSelector to a ClusterUserDefinedNetworks entry of spec.networkSelectors".to_owned());
+    if let Some(old) = spec.remove("networkSelector").filter(|old| !old.is_null()) {
+        if spec.contains_key("networkSelectors") {
+            notes.push("removed spec.networkSelector, because the object already has spec.networkSelectors".to_owned());
+        } else {
+            spec.insert(
+                "networkSelectors".to_owned(),
+                json!([selector::convert(old, notes)]),
+            );
+        }
     } else if !spec.contains_key("networkSelectors") {
         let default = json!([{"networkSelectionType": "DefaultNetwork"}]);
         spec.insert("networkSelectors".to_owned(), default);

@@ -2,7 +2,9 @@
 //! In: objects of files or of the cluster, the configuration file, a change. Out: what would be written, conditions, and how
 //! each node's frr.conf would differ.
 //! Invariant: it decides nothing; the passes are the manager's (`offline`), the text is frr-agent's (`frr`). Nothing is written.
-//! Not here: schemas and admission, which only an API server has.
+//! Not here: reading and validating files (`files`); admission policies and webhooks, which only a cluster has.
+
+mod files;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -11,13 +13,14 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 use model::intent::Condition;
-use model::{NodeName, ObjectKey};
+use model::{NodeName, ObjectKey, Problem};
 use offline::{Objects, Plans};
 use serde_json::Value;
 use settings::{File, InForce, Settings};
 use similar::TextDiff;
 
-use crate::conf::documents::{self, Documents};
+use self::files::{Files, Role};
+use crate::conf::documents::Documents;
 use crate::conf::render::{Asked, Forecast, forecast};
 use crate::conf::{Outcome, cluster};
 
@@ -65,11 +68,12 @@ pub(crate) fn plan(
         settings: &settings,
         text: Some((&name, &file)),
     };
-    let world = if arguments.world.is_empty() {
-        cluster::world(kubeconfig, settings.openshift.is_some())?
-    } else {
-        read(&arguments.world)?
-    };
+    let mut files = Files::new(&settings);
+    let mut world = Objects::default();
+    if arguments.world.is_empty() {
+        world = cluster::world(kubeconfig, settings.openshift.is_some())?;
+    }
+    files.read(&arguments.world, Role::World, &mut world)?;
     let mut after = world.clone();
     let mut in_force = offline::in_force(file, &after, None);
     let changes = !arguments.change.is_empty() || !arguments.delete.is_empty();
@@ -80,11 +84,7 @@ pub(crate) fn plan(
     } else {
         world
     };
-    for file in &arguments.change {
-        let file = documents::load(file)?;
-        let applied = after.apply(&file.text);
-        applied.map_err(|why| anyhow::anyhow!("{}: {why}", file.name))?;
-    }
+    files.read(&arguments.change, Role::Change, &mut after)?;
     for object in &arguments.delete {
         delete(&mut after, object)?;
     }
@@ -93,40 +93,48 @@ pub(crate) fn plan(
     }
     let plans = settle(&in_force, &mut after)?;
     let nodes = Nodes::of(&in_force.settings, &before, &after);
-    let wrong = wrong(&in_force, &plans, &after);
+    let mut problems = files.problems;
+    problems.extend(wrong(&in_force, &plans, &after));
+    problems.extend(lint_lines(&nodes.blocking));
+    // A lint that the cluster already has says nothing about a change.
+    let lints = nodes
+        .lints
+        .iter()
+        .filter(|(lint, _)| !changes || !nodes.earlier.contains(lint));
+    let warnings = files.warnings.into_iter().chain(lint_lines(lints));
+    let mut err: String = warnings.map(|line| format!("warning: {line}\n")).collect();
     let out = match arguments.output {
-        PlanFormat::Yaml => serde_saphyr::to_string(&offline::state(&plans, &after))?,
-        PlanFormat::Text => text(arguments.diff, &before, &after, &wrong, &nodes),
+        PlanFormat::Yaml => {
+            err.push_str(failures(&problems, &nodes).trim_start());
+            input::to_yaml(&offline::state(&plans, &after))?
+        }
+        PlanFormat::Text => {
+            text(arguments.diff, &before, &after, &nodes) + &failures(&problems, &nodes)
+        }
     };
-    let well = nodes.broken.is_empty() && wrong.is_empty();
-    Ok(Outcome {
-        out,
-        err: String::new(),
-        well,
-    })
+    let well = nodes.broken.is_empty() && problems.is_empty();
+    Ok(Outcome { out, err, well })
 }
 
 /// Name and text of the cluster-manager's file.
 pub(crate) fn file_of(path: &Path) -> anyhow::Result<(String, String)> {
-    let text = std::fs::read_to_string(path)
+    let text = input::read_path(path, input::limits::CONFIGURATION_FILE)
         .with_context(|| format!("cannot read configuration file {}", path.display()))?;
     Ok((path.display().to_string(), text))
 }
 
-/// The cluster-manager's settings.
+/// The cluster-manager's settings. The warnings that the daemons would log go to standard error.
 pub(crate) fn settings_of(name: &str, text: &str) -> anyhow::Result<Settings> {
     let metrics = SocketAddr::from(([127, 0, 0, 1], 9160));
-    Ok(settings::parse(name, text, metrics)?)
-}
-
-fn read(files: &[String]) -> anyhow::Result<Objects> {
-    let mut objects = Objects::default();
-    for file in files {
-        let file = documents::load(file)?;
-        let read = objects.read(&file.text);
-        read.map_err(|why| anyhow::anyhow!("{}: {why}", file.name))?;
+    let settings = settings::parse(name, text, metrics)?;
+    for warning in &settings.warnings {
+        let line = format!("warning: {warning}\n");
+        drop(std::io::Write::write_all(
+            &mut std::io::stderr(),
+            line.as_bytes(),
+        ));
     }
-    Ok(objects)
+    Ok(settings)
 }
 
 fn settle(in_force: &InForce, objects: &mut Objects) -> anyhow::Result<Plans> {
@@ -158,21 +166,25 @@ fn delete(objects: &mut Objects, object: &str) -> anyhow::Result<()> {
 }
 
 /// What each node's FRR gets, before and after.
+#[derive(Default)]
 struct Nodes {
     /// Differences of frr.conf in meaning, by node.
     differs: BTreeMap<String, String>,
     /// Why a node loads nothing.
     broken: BTreeMap<String, Vec<String>>,
+    /// Lints that keep an object or a whole file from loading, with their nodes.
+    blocking: BTreeMap<Problem, Vec<NodeName>>,
+    /// The other lints, with their nodes.
+    lints: BTreeMap<Problem, Vec<NodeName>>,
+    /// The lints before the plan.
+    earlier: BTreeSet<Problem>,
 }
 
 impl Nodes {
     fn of(settings: &Settings, before: &Objects, after: &Objects) -> Self {
         let namespace = &settings.managed.frr_namespace;
         let (old, new) = (documents_of(before), documents_of(after));
-        let mut out = Self {
-            differs: BTreeMap::new(),
-            broken: BTreeMap::new(),
-        };
+        let mut out = Self::default();
         let names: BTreeSet<&NodeName> = old.nodes.keys().chain(new.nodes.keys()).collect();
         for name in names {
             let of = |documents: &Documents| -> Forecast {
@@ -201,9 +213,32 @@ impl Nodes {
                 let reasons = is.conflicts.iter().map(ToString::to_string).collect();
                 out.broken.insert(name.to_string(), reasons);
             }
+            out.earlier.extend(was.lints);
+            for lint in is.lints {
+                let group = if is.blocking.contains(&lint) {
+                    &mut out.blocking
+                } else {
+                    &mut out.lints
+                };
+                group.entry(lint).or_default().push(name.clone());
+            }
         }
         out
     }
+}
+
+/// One line for each lint, however many nodes have it.
+fn lint_lines<'a>(
+    lints: impl IntoIterator<Item = (&'a Problem, &'a Vec<NodeName>)>,
+) -> Vec<String> {
+    let line = |(lint, nodes): (&Problem, &Vec<NodeName>)| {
+        let nodes = match nodes.as_slice() {
+            [node] => format!("node {node}"),
+            nodes => format!("{} nodes", nodes.len()),
+        };
+        format!("{}: {lint} (on {nodes})", lint.reason)
+    };
+    lints.into_iter().map(line).collect()
 }
 
 /// Nodes and FRRConfigurations, with a stand-in for every Secret: passwords are not compared.
@@ -218,8 +253,7 @@ fn documents_of(objects: &Objects) -> Documents {
             text.unwrap_or_default().to_owned()
         };
         let key = ObjectKey::new(text("/metadata/namespace"), text("/metadata/name"));
-        let typed = serde_json::from_value(object.clone());
-        out.add(key, typed.map_err(|error| error.to_string()));
+        out.add_value(key, object);
     }
     for name in cluster::secret_names(&out) {
         for namespace in out.namespaces() {
@@ -258,7 +292,7 @@ fn wrong(in_force: &InForce, plans: &Plans, objects: &Objects) -> Vec<String> {
         .collect()
 }
 
-fn text(diff: bool, before: &Objects, after: &Objects, wrong: &[String], nodes: &Nodes) -> String {
+fn text(diff: bool, before: &Objects, after: &Objects, nodes: &Nodes) -> String {
     let mut out = String::new();
     let keys: BTreeSet<&(String, String)> = before
         .iter()
@@ -281,9 +315,7 @@ fn text(diff: bool, before: &Objects, after: &Objects, wrong: &[String], nodes: 
         );
         if diff {
             let yaml = |value: Option<&Value>| {
-                value.map_or_else(String::new, |v| {
-                    serde_saphyr::to_string(v).unwrap_or_default()
-                })
+                value.map_or_else(String::new, |v| input::to_yaml(v).unwrap_or_default())
             };
             let (was, is) = (yaml(was), yaml(is));
             let lines = TextDiff::from_lines(&was, &is);
@@ -299,6 +331,12 @@ fn text(diff: bool, before: &Objects, after: &Objects, wrong: &[String], nodes: 
     for (node, lines) in &nodes.differs {
         put(&mut out, &format!("\nfrr.conf of node {node}:\n{lines}"));
     }
+    out
+}
+
+/// Everything that makes the exit status 1.
+fn failures(wrong: &[String], nodes: &Nodes) -> String {
+    let mut out = String::new();
     for (node, reasons) in &nodes.broken {
         put(&mut out, &format!("\nnode {node} would load nothing:\n"));
         for reason in reasons {

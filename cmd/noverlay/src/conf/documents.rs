@@ -1,44 +1,42 @@
 //! Objects in files: FRRConfigurations, Nodes and Secrets, as people keep them and as kubectl prints them.
-//! In: YAML or JSON, several documents, lists. Out: decoded objects.
-//! Invariant: a document that claims a kind that is read here and is not of it is an error that names file and document.
-//! Not here: which of them count for a node (`render`).
+//! In: files. Out: decoded objects, and what the API server would reject.
+//! Invariant: an object that cannot be decoded is an error that names the file, the object and the field.
+//! Not here: the syntax of files (`input`), validation (`admission`), which objects count for a node (`render`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Read;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use admission::{Cause, Validator, Violation};
 use anyhow::{Context, bail};
 use api::frr_configuration::FRRConfiguration;
-use k8s_openapi::api::core::v1::{Node as KubeNode, Secret};
+pub(crate) use input::File;
 use model::frr::Source;
 use model::names::{NodeName, ObjectKey};
 use model::node::Node;
 use model::problem::Problem;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-const FRR_GROUP: &str = "frrk8s.metallb.io";
-const FRR_VERSION: &str = "frrk8s.metallb.io/v1beta1";
+use super::known::{Identified, Known};
 
-/// Text with the name that messages call it by.
-pub(crate) struct File {
-    pub(crate) name: String,
-    pub(crate) text: String,
+/// Reads a file of objects; `-` is standard input.
+pub(crate) fn load(name: &str) -> anyhow::Result<File> {
+    load_within(name, input::limits::OBJECT_FILE)
 }
 
-/// Reads a file; `-` is standard input.
-pub(crate) fn load(name: &str) -> anyhow::Result<File> {
-    let mut text = String::new();
-    let name = if name == "-" {
-        let read = std::io::stdin().read_to_string(&mut text);
-        read.context("cannot read standard input")?;
-        "standard input"
+/// Reads a file of at most `limit` bytes; `-` is standard input.
+pub(crate) fn load_within(name: &str, limit: usize) -> anyhow::Result<File> {
+    static STDIN_IS_READ: AtomicBool = AtomicBool::new(false);
+    let (name, text) = if name != "-" {
+        (name, input::read_path(Path::new(name), limit))
+    } else if STDIN_IS_READ.swap(true, Ordering::Relaxed) {
+        bail!("standard input can be read only once; use - for only one file");
     } else {
-        text = std::fs::read_to_string(name).with_context(|| format!("cannot read {name}"))?;
-        name
+        ("standard input", input::read(std::io::stdin(), limit))
     };
     Ok(File {
         name: name.to_owned(),
-        text,
+        text: text.with_context(|| format!("cannot read {name}"))?,
     })
 }
 
@@ -55,92 +53,105 @@ pub(crate) struct Documents {
     pub(crate) warnings: BTreeMap<ObjectKey, Vec<Problem>>,
     /// Objects that name no namespace.
     pub(crate) homeless: BTreeSet<String>,
+    /// What the API server would reject, whichever node the object selects.
+    pub(crate) violations: Vec<Problem>,
+    /// Notes on kinds of other API groups.
+    pub(crate) ignored: BTreeSet<String>,
 }
 
 impl Documents {
     /// Takes all documents of a file; objects without namespace count as of `namespace`.
     pub(crate) fn read(&mut self, file: &File, namespace: &str) -> anyhow::Result<()> {
-        for (at, document) in (1_usize..).zip(documents(file)?) {
-            let place = format!("{}, document {at}", file.name);
-            self.take(&place, &document, namespace)?;
+        let documents = file.documents()?;
+        for duplicate in &documents.duplicates {
+            self.violations.push(Problem::new(
+                &duplicate.place,
+                "DuplicateKey",
+                &duplicate.message,
+            ));
+        }
+        let mut validator = Validator::default();
+        for object in documents.objects() {
+            let object = object?;
+            let kind = object.kind().to_ascii_lowercase();
+            if !["frrconfiguration", "node", "secret"].contains(&kind.trim_end_matches('s')) {
+                continue;
+            }
+            match Known::identify(object)? {
+                Identified::Known(known) => self.take(known, &mut validator, namespace)?,
+                Identified::Namesake(note) => drop(self.ignored.insert(note)),
+                Identified::Other(_) => {}
+            }
         }
         Ok(())
     }
 
-    fn take(&mut self, place: &str, document: &Value, namespace: &str) -> anyhow::Result<()> {
-        if document.is_null() {
-            return Ok(());
-        }
-        let text = |key: &str| document.get(key).and_then(Value::as_str);
-        let Some(kind) = text("kind") else {
-            bail!("{place} is not a Kubernetes object: it has no kind");
-        };
-        let version = text("apiVersion").unwrap_or_default();
-        match kind {
-            "List" | "FRRConfigurationList" | "NodeList" | "SecretList" => {
-                // Items of a typed list bear no kind of their own.
-                let of = kind.strip_suffix("List").filter(|of| !of.is_empty());
-                let items = document.get("items").and_then(Value::as_array);
-                for (at, item) in items.into_iter().flatten().enumerate() {
-                    let mut item = item.clone();
-                    if let (Some(of), Some(map)) = (of, item.as_object_mut()) {
-                        map.entry("kind").or_insert_with(|| of.into());
-                        map.entry("apiVersion").or_insert_with(|| version.into());
-                    }
-                    self.take(&format!("{place}, item {at}"), &item, namespace)?;
-                }
-                Ok(())
-            }
-            "FRRConfiguration" if version.split('/').next() == Some(FRR_GROUP) => {
-                if version != FRR_VERSION {
-                    bail!("{place}: unknown apiVersion {version:?}; use {FRR_VERSION}");
-                }
-                self.configuration(place, document, namespace)
-            }
-            "FRRConfiguration" if version.is_empty() => {
-                bail!("{place}: FRRConfiguration without apiVersion; use {FRR_VERSION}")
-            }
-            "Node" if version == "v1" => {
-                let node = api::decode_node(&typed::<KubeNode>(place, kind, document)?);
-                if node.name.as_str().is_empty() {
-                    bail!("{place}: Node without metadata.name");
-                }
-                match self.nodes.insert(node.name.clone(), node) {
-                    Some(twice) => bail!("{place}: duplicate Node {}", twice.name),
-                    None => Ok(()),
-                }
-            }
-            "Secret" if version == "v1" => {
-                let key = self.key(place, kind, document, namespace)?;
-                let secret: Secret = typed(place, kind, document)?;
-                let password = api::decode_secret(&secret);
-                match self.secrets.insert(key.clone(), password) {
-                    Some(_) => bail!("{place}: duplicate Secret {key}"),
-                    None => Ok(()),
-                }
-            }
-            _ => Ok(()),
-        }
-    }
-
-    fn configuration(
+    fn take(
         &mut self,
-        place: &str,
-        document: &Value,
+        mut object: Known,
+        validator: &mut Validator,
         namespace: &str,
     ) -> anyhow::Result<()> {
-        let key = self.key(place, "FRRConfiguration", document, namespace)?;
-        let object = api::read_source(document).map_err(anyhow::Error::msg);
-        let mut object =
-            object.with_context(|| format!("{place} is not a valid FRRConfiguration"))?;
-        object.metadata.namespace = Some(key.namespace.clone());
-        let subject = format!("FRRConfiguration/{key}");
-        let warnings = api::warnings(&subject, document, &object);
-        self.warnings.insert(key.clone(), warnings);
-        match self.add(key.clone(), Ok(object)) {
-            true => Ok(()),
-            false => bail!("{place}: duplicate FRRConfiguration {key}"),
+        let kind = object.kind.name;
+        if object.assume_namespace(namespace) {
+            self.homeless.insert(format!("{kind}/{}", object.name));
         }
+        let mut violations = validator.review(object.kind, &mut object.value, None);
+        if object.kind.is_built_in() && object.is_stored() {
+            // The cluster can run a newer version of Kubernetes.
+            violations.retain(|found| found.cause != Cause::UnknownField);
+        }
+        if violations.iter().any(|found| found.cause == Cause::Type) {
+            return Err(object.unreadable(&violations));
+        }
+        let problems = violations.iter().map(|found| problem(&object, found));
+        let problems: Vec<Problem> = problems.collect();
+        let key = ObjectKey::new(object.namespace().unwrap_or_default(), &object.name);
+        let invalid = || format!("{} is not a valid {kind} ({})", object.place, object.key());
+        let is_new = match kind {
+            offline::kind::NODE => {
+                let node = api::decode_node(
+                    &serde::Deserialize::deserialize(&object.value).with_context(invalid)?,
+                );
+                self.nodes.insert(node.name.clone(), node).is_none()
+            }
+            offline::kind::FRR => self.configuration(key, &object.value, &problems),
+            _ => {
+                let secret =
+                    serde::Deserialize::deserialize(&object.value).with_context(invalid)?;
+                self.secrets
+                    .insert(key, api::decode_secret(&secret))
+                    .is_none()
+            }
+        };
+        if !is_new {
+            bail!("{}: duplicate {kind} {}", object.place, object.key());
+        }
+        self.violations.extend(problems);
+        Ok(())
+    }
+
+    /// Takes an FRRConfiguration. One that the API server would reject blocks the nodes that it selects.
+    fn configuration(&mut self, key: ObjectKey, object: &Value, problems: &[Problem]) -> bool {
+        let is_new = self.add_value(key.clone(), object);
+        let rejected = problems.iter().filter(|problem| problem.reason == REJECTED);
+        let rejected: Vec<Problem> = rejected.cloned().collect();
+        if let Some(source) = self.sources.get_mut(&key).filter(|_| !rejected.is_empty()) {
+            source.object = Err(rejected);
+        }
+        is_new
+    }
+
+    /// Takes an FRRConfiguration with the warnings about its prefixes. Returns false if its name is taken.
+    pub(crate) fn add_value(&mut self, key: ObjectKey, object: &Value) -> bool {
+        let typed = api::read_source(object);
+        if let Ok(typed) = &typed {
+            let mut warnings = api::warnings(&format!("FRRConfiguration/{key}"), object, typed);
+            // Validation reports these, with the file and the allowed fields.
+            warnings.retain(|warning| warning.reason != UNKNOWN_FIELD);
+            self.warnings.insert(key.clone(), warnings);
+        }
+        self.add(key, typed)
     }
 
     /// Takes an object; false where there is one of that name already.
@@ -156,41 +167,19 @@ impl Documents {
             .map(|key| key.namespace.clone())
             .collect()
     }
-
-    fn key(
-        &mut self,
-        place: &str,
-        kind: &str,
-        document: &Value,
-        namespace: &str,
-    ) -> anyhow::Result<ObjectKey> {
-        let text = |key: &str| {
-            let value = document.pointer(&format!("/metadata/{key}"));
-            value
-                .and_then(Value::as_str)
-                .filter(|text| !text.is_empty())
-        };
-        let name =
-            text("name").with_context(|| format!("{place}: {kind} without metadata.name"))?;
-        let own = text("namespace");
-        if own.is_none() {
-            self.homeless.insert(format!("{kind}/{name}"));
-        }
-        Ok(ObjectKey::new(own.unwrap_or(namespace), name))
-    }
 }
 
-fn typed<T: DeserializeOwned>(place: &str, kind: &str, document: &Value) -> anyhow::Result<T> {
-    T::deserialize(document).with_context(|| format!("{place} is not a valid {kind}"))
-}
+const REJECTED: &str = "Rejected";
+const UNKNOWN_FIELD: &str = "UnknownField";
 
-/// The documents of a text. JSON is read by its own reader, which has no limit on size.
-pub(crate) fn documents(file: &File) -> anyhow::Result<Vec<Value>> {
-    if file.text.trim_start().starts_with('{') {
-        return serde_json::Deserializer::from_str(&file.text)
-            .into_iter()
-            .collect::<Result<_, _>>()
-            .with_context(|| format!("{} is not JSON", file.name));
-    }
-    serde_saphyr::from_multiple(&file.text).with_context(|| format!("{} is not YAML", file.name))
+fn problem(object: &Known, violation: &Violation) -> Problem {
+    let (reason, who) = match violation.cause {
+        Cause::UnknownField => (UNKNOWN_FIELD, "kubectl"),
+        Cause::Type | Cause::Invalid => (REJECTED, "the API server"),
+    };
+    Problem::new(
+        format!("{}/{}", object.kind.name, object.key()),
+        reason,
+        format!("{violation} ({who} would reject {})", object.place),
+    )
 }

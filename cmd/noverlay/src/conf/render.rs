@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use frr::NodeInput;
 use frr::lint::{Listening, Speaker};
+use frr::{NodeConfig, NodeInput};
 use model::names::NodeName;
 use model::problem::Problem;
 use model::selector::Labels;
@@ -33,6 +33,8 @@ pub(crate) struct Forecast {
     pub(crate) conflicts: Vec<Problem>,
     /// Objects that are left out, and what FRR refuses or drops.
     pub(crate) lints: Vec<Problem>,
+    /// The lints that keep an object or the whole file from loading.
+    pub(crate) blocking: Vec<Problem>,
     /// What has no effect, and what is not known.
     pub(crate) notes: Vec<String>,
 }
@@ -41,6 +43,22 @@ impl Forecast {
     /// Nothing stands against it and nothing will be refused or dropped.
     pub(crate) fn is_well(&self) -> bool {
         self.conflicts.is_empty() && self.lints.is_empty()
+    }
+
+    /// Adds what is wrong with the objects themselves, before they are merged.
+    fn add_findings(&mut self, documents: &Documents, selected: &frr::Selected) {
+        self.blocking.extend(selected.left_out.iter().cloned());
+        self.lints.extend(selected.left_out.iter().cloned());
+        self.conflicts.extend(selected.broken.iter().cloned());
+        let others = documents
+            .violations
+            .iter()
+            .filter(|problem| !selected.broken.contains(problem));
+        self.lints.extend(others.cloned());
+        for object in &selected.objects {
+            let warnings = documents.warnings.get(&object.key);
+            self.lints.extend(warnings.into_iter().flatten().cloned());
+        }
     }
 
     /// Everything that is to be said beside the text, a line each.
@@ -80,12 +98,7 @@ pub(crate) fn forecast(documents: &Documents, asked: &Asked) -> Forecast {
     let here = |key: &&model::ObjectKey| key.namespace == asked.namespace;
     let sources = documents.sources.iter().filter(|(key, _)| here(key));
     let selected = frr::select(sources.map(|(_, source)| source), &labels);
-    out.lints.extend(selected.left_out);
-    out.conflicts.extend(selected.broken);
-    for object in &selected.objects {
-        let warnings = documents.warnings.get(&object.key);
-        out.lints.extend(warnings.into_iter().flatten().cloned());
-    }
+    out.add_findings(documents, &selected);
     let passwords = documents.secrets.iter().filter(|(key, _)| here(key));
     let passwords = passwords.map(|(key, p)| (key.name.clone(), p.clone()));
     let input = NodeInput {
@@ -114,9 +127,8 @@ pub(crate) fn forecast(documents: &Documents, asked: &Asked) -> Forecast {
             let (config, left_out) = frr::without_self(config, &own);
             out.lints.extend(left_out);
             out.lints.extend(frr::lint(&config, &own));
-            let (me, others) = speakers(documents, asked);
-            out.lints
-                .extend(frr::lint::bgp_listen_disabled(&config, me, &others));
+            out.lints.extend(listen_lints(&config, documents, asked));
+            out.blocking.extend(blocking(&config, &out.lints));
             if out.conflicts.is_empty() {
                 out.text = Some(frr::render(&config));
             }
@@ -129,9 +141,32 @@ pub(crate) fn forecast(documents: &Documents, asked: &Asked) -> Forecast {
     out
 }
 
+/// The lints for which FRR rejects the file, a session's line or every reload.
+fn blocking(config: &NodeConfig, lints: &[Problem]) -> Vec<Problem> {
+    if lints.is_empty() {
+        return Vec::new();
+    }
+    let raw = lints
+        .iter()
+        .filter(|lint| lint.reason == "RawUnknownNeighbor");
+    frr::lint::refused(config)
+        .into_iter()
+        .chain(raw.cloned())
+        .collect()
+}
+
+fn listen_lints(config: &NodeConfig, documents: &Documents, asked: &Asked) -> Vec<Problem> {
+    // `plan` comes here once for each node, and collecting the speakers visits all nodes.
+    if asked.not_listening.is_empty() {
+        return Vec::new();
+    }
+    let (me, others) = speakers(documents, asked);
+    frr::lint::bgp_listen_disabled(config, me, &others)
+}
+
 /// What is without effect or not known.
 fn notes(documents: &Documents, asked: &Asked) -> Vec<String> {
-    let mut out = Vec::new();
+    let mut out: Vec<String> = documents.ignored.iter().cloned().collect();
     for name in &documents.homeless {
         out.push(format!(
             "{name} has no namespace; assuming {}",

@@ -1,0 +1,151 @@
+//! Puts the objects of `--world` and `--file` into the simulated cluster, as the API server would admit them.
+//! In: files. Out: objects with their defaults; problems and warnings.
+//! Invariant: a Node or Namespace is never left out of the world, because the plan would treat it as deleted.
+//! Not here: the syntax of files (`input`), the rules (`admission`).
+
+use std::collections::BTreeSet;
+
+use admission::{Cause, Validator, Violation};
+use offline::Objects;
+use settings::{OvnTopology, Settings};
+
+use crate::conf::documents;
+use crate::conf::known::{Identified, Known};
+
+/// What a file stands for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    /// The objects that the cluster has.
+    World,
+    /// Objects that `kubectl apply` would send.
+    Change,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Verdict {
+    /// The command fails.
+    Unreadable,
+    /// The object is left out. This is a problem.
+    Rejected,
+    /// The object is used without its unknown fields. This is a problem.
+    Pruned,
+    /// The object is used, and its violations are warnings.
+    Accepted,
+}
+
+/// Reads files, and collects what is wrong with them.
+pub(super) struct Files {
+    /// These make the exit status 1.
+    pub(super) problems: Vec<String>,
+    pub(super) warnings: BTreeSet<String>,
+    frr_namespace: String,
+    is_adopt_mode: bool,
+    validator: Validator,
+}
+
+impl Files {
+    pub(super) fn new(settings: &Settings) -> Self {
+        Self {
+            problems: Vec::new(),
+            warnings: BTreeSet::new(),
+            frr_namespace: settings.managed.frr_namespace.clone(),
+            is_adopt_mode: settings.ovn.topology == OvnTopology::Adopt,
+            validator: Validator::default(),
+        }
+    }
+
+    pub(super) fn read(
+        &mut self,
+        names: &[String],
+        role: Role,
+        objects: &mut Objects,
+    ) -> anyhow::Result<()> {
+        for name in names {
+            let documents = documents::load(name)?.documents()?;
+            self.problems
+                .extend(documents.duplicates.iter().map(ToString::to_string));
+            for object in documents.objects() {
+                match Known::identify(object?)? {
+                    Identified::Known(known) => self.admit(known, role, objects)?,
+                    Identified::Namesake(note) => drop(self.warnings.insert(note)),
+                    // No decision depends on other kinds. They only appear in the list of writes.
+                    Identified::Other(mut other) => {
+                        other.trim();
+                        if let Err(why) = objects.add(other.value) {
+                            self.warnings
+                                .insert(format!("{} is ignored: it is {why}", other.place));
+                        }
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn admit(
+        &mut self,
+        mut object: Known,
+        role: Role,
+        objects: &mut Objects,
+    ) -> anyhow::Result<()> {
+        let kind = object.kind.name;
+        let namespace = match kind {
+            offline::kind::FRR => self.frr_namespace.as_str(),
+            _ => "default",
+        };
+        if object.assume_namespace(namespace) {
+            let (place, name) = (&object.place, &object.name);
+            self.warnings.insert(format!(
+                "{place}: {kind} {name} has no namespace; assuming {namespace}"
+            ));
+        }
+        let key = object.key();
+        let old = objects.get(kind, &key).filter(|_| role == Role::Change);
+        let mut violations = self.validator.review(object.kind, &mut object.value, old);
+        if self.is_adopt_mode && !object.is_stored() {
+            violations.extend(admission::not_in_ovn_kubernetes(object.kind, &object.value));
+        }
+        let verdict = verdict(&object, role, &violations);
+        let subject = format!("{}: {kind} {key}", object.place);
+        for violation in &violations {
+            match verdict {
+                Verdict::Unreadable => return Err(object.unreadable(&violations)),
+                Verdict::Rejected => self
+                    .problems
+                    .push(format!("{subject} would be rejected: {violation}")),
+                Verdict::Pruned => self.problems.push(format!("{subject}: {violation}")),
+                // The cluster can run a newer version of Kubernetes.
+                Verdict::Accepted if object.kind.is_built_in() => {}
+                Verdict::Accepted => {
+                    self.warnings.insert(format!(
+                        "{subject} does not match noverlay's CRD: {violation}"
+                    ));
+                }
+            }
+        }
+        let written = match (verdict, role) {
+            (Verdict::Rejected, _) => Ok(()),
+            (_, Role::World) => objects.put(object.value),
+            (_, Role::Change) => objects.add(object.value),
+        };
+        written.map_err(|why| anyhow::anyhow!("{subject}: {why}"))
+    }
+}
+
+fn verdict(object: &Known, role: Role, violations: &[Violation]) -> Verdict {
+    let has = |cause: Cause| violations.iter().any(|found| found.cause == cause);
+    let (in_world, is_built_in) = (role == Role::World, object.kind.is_built_in());
+    // A cluster has accepted what it stores, possibly with newer CRDs than ours.
+    let is_stored = in_world && object.is_stored();
+    if violations.is_empty() || (is_stored && !is_built_in) {
+        Verdict::Accepted
+    } else if has(Cause::Type) || (in_world && is_built_in && has(Cause::Invalid)) {
+        Verdict::Unreadable
+    } else if is_stored {
+        Verdict::Accepted
+    } else if in_world && !has(Cause::Invalid) {
+        Verdict::Pruned
+    } else {
+        Verdict::Rejected
+    }
+}
