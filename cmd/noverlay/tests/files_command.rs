@@ -14,6 +14,9 @@ use folder::{BUILD, FABRIC, Folder, assert_has, node, peer};
 use ran::noverlay;
 use serde_json::{Value, json};
 
+/// Encodes a text as an editor would save it.
+type Save = fn(&str) -> Vec<u8>;
+
 fn utf16(text: &str) -> Vec<u8> {
     let text = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     text.encode_utf16().flat_map(u16::to_le_bytes).collect()
@@ -25,7 +28,7 @@ fn files_that_windows_saved_give_the_same_results() {
     let objects = format!("{}\n---\n{}", node(1), peer(""));
     let running = noverlay(&["frr", "render", "--node", "n1", "-f", "-"], &objects).out;
     let with_mark = |text: &str| format!("\u{feff}{}", text.replace('\n', "\r\n")).into_bytes();
-    let forms = [|text: &str| text.as_bytes().to_vec(), with_mark, utf16];
+    let forms: [Save; 3] = [|text| text.as_bytes().to_vec(), with_mark, utf16];
     let results = forms.map(|save| {
         let objects = folder.write("objects.yaml", save(&objects));
         let config = folder.write("noverlay.conf", save(FABRIC));
