@@ -75,8 +75,8 @@ fn holders<'a>(
     };
     let foreign = world.frr.iter().filter_map(|(key, object)| {
         let object = object.as_ref().ok()?;
-        let is_foreign =
-            key.namespace == settings.namespace && *key != base_key(settings) && !is_ours(object);
+        // Any namespace counts: frr-k8s' webhook merges the objects of all of them.
+        let is_foreign = *key != base_key(settings) && !is_ours(object);
         (is_foreign && has_it(object)).then_some((key, object))
     });
     let on_a_node = foreign.filter_map(|(key, object)| {

@@ -108,6 +108,17 @@ fn a_number_that_somebody_wrote_into_the_template_is_no_number_in_force() {
 }
 
 #[test]
+fn a_router_in_another_namespace_keeps_the_old_number() {
+    let mut world = changed();
+    let mut object = mk_source("edge", &["172.30.0.254"]);
+    object.key.namespace = "elsewhere".to_owned();
+    add(&mut world, object);
+    let plan = plan(&world);
+    assert_eq!(plan.settings.as_ref().unwrap().asn, asn(64512));
+    assert!(plan.problems[0].message.contains("elsewhere/edge"));
+}
+
+#[test]
 fn a_router_that_no_node_loads_or_that_has_another_number_stands_in_nobodys_way() {
     for change in [
         |object: &mut FrrConfiguration| object.routers[0].asn = asn(65000),
@@ -115,7 +126,6 @@ fn a_router_that_no_node_loads_or_that_has_another_number_stands_in_nobodys_way(
         |object: &mut FrrConfiguration| {
             object.node_selector = model::LabelSelector::label("rack", "none")
         },
-        |object: &mut FrrConfiguration| object.key.namespace = "elsewhere".to_owned(),
     ] {
         let mut world = changed();
         let mut object = mk_source("edge", &["172.30.0.254"]);
