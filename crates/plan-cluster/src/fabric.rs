@@ -152,20 +152,23 @@ pub fn plan(world: &World) -> Plan {
     plan
 }
 
-/// Whether [`NAME_LABEL`] decides if some RouteAdvertisements selects the network. Other networks are not written to, and a value
-/// that the user set is kept.
+/// Whether some RouteAdvertisements selects or excludes the network by the value of [`NAME_LABEL`]. Other networks are not written
+/// to, so `Exists` and `DoesNotExist` keep their results. A value that the user set is kept.
 fn is_selected_by_name(world: &World, cudn: &ClusterUserDefinedNetwork) -> bool {
     let value = label_value(&cudn.name);
-    let mut without = cudn.labels.clone();
-    if without.remove(NAME_LABEL).is_some_and(|set| set != value) {
+    if cudn.labels.get(NAME_LABEL).is_some_and(|set| *set != value) {
         return false;
     }
-    let mut with = without.clone();
-    with.insert(NAME_LABEL.to_owned(), value);
+    // No selector can contain the second value, which is not a valid label value.
+    let [own, other] = [value, "?".to_owned()].map(|value| {
+        let mut labels = cudn.labels.clone();
+        labels.insert(NAME_LABEL.to_owned(), value);
+        labels
+    });
     let ras = world.ras.values().flatten();
     // The fabric's own RouteAdvertisements can outlive a managed network.
     let mut ras = ras.filter(|ra| !ra.name.starts_with(MANAGED_PREFIX));
-    ras.any(|ra| ra.selects(Some(&with)) != ra.selects(Some(&without)))
+    ras.any(|ra| ra.selects(Some(&own)) != ra.selects(Some(&other)))
 }
 
 fn managed_plan(world: &World) -> Plan {

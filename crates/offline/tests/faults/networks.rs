@@ -92,6 +92,22 @@ fn any_network_can_be_selected_by_name_and_no_other_is_labelled() {
 }
 
 #[test]
+fn a_selector_that_names_no_network_labels_none() {
+    for operator in ["Exists", "DoesNotExist"] {
+        let selector = json!({"matchExpressions": [{"key": NAME_LABEL, "operator": operator}]});
+        let list = [
+            node(1),
+            source("tor", &[router("", &[TOR])]),
+            advertisement_of("tor", &selector),
+        ];
+        let mut objects = objects(list.into_iter().chain(network("blue", 61, None)));
+        settle(&config(&[BUILD]), &mut objects).unwrap();
+        let label = &objects.get(CUDN, "blue").unwrap()["metadata"]["labels"][NAME_LABEL];
+        assert_eq!(label, &Value::Null, "{operator}");
+    }
+}
+
+#[test]
 fn in_adopt_mode_a_no_overlay_spec_is_reported_with_the_annotation_to_use() {
     let mut objects = objects(network("blue", 61, Some("Managed")));
     let which = "ClusterUserDefinedNetwork blue noverlay.io/TransportAccepted";
