@@ -5,14 +5,15 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use model::node::{Node, OvnRouteAdvertisements};
-use model::{Network, NetworkName, Problem};
+use model::node::{OvnRouteAdvertisements, annotation};
+use model::{Network, NetworkName, NodeName, Problem};
 use ovn::north;
 use ovsdb::Client;
 use plan_node::beside::signs;
 use plan_node::{NetworkView, Snapshot};
 
 use super::Beside;
+use crate::world::NodeEntry;
 
 /// What OVN_Northbound last showed of each network.
 #[derive(Debug, Default)]
@@ -23,6 +24,8 @@ pub(super) struct Signs {
     /// `[no-overlay] allow-unencrypted`.
     allow_unencrypted: bool,
     route_advertisements: Option<OvnRouteAdvertisements>,
+    /// Another node that reports `enabled`.
+    enabled_on: Option<NodeName>,
 }
 
 impl Beside {
@@ -31,11 +34,13 @@ impl Beside {
     pub(crate) fn read_features(
         &mut self,
         snapshot: &Snapshot,
-        own: Option<&Node>,
+        own: Option<&NodeEntry>,
+        enabled_on: Option<NodeName>,
         allow_unencrypted: bool,
     ) {
         let state = &mut self.signs;
         state.allow_unencrypted = allow_unencrypted;
+        state.enabled_on = enabled_on;
         let Some(Ok(features)) = self.north.with_replica(north::features) else {
             return;
         };
@@ -46,9 +51,12 @@ impl Beside {
             routers: features.routers,
             address_set: features.advertised_set,
             in_use: features.advertised_subnets || networks.any(|network| is_its(None, network)),
-            is_ready: !own.underlay_ready.is_empty(),
+            // An annotation from before a reboot counts too.
+            is_ready: own.published.contains_key(annotation::UNDERLAY_READY),
         };
-        let before = state.route_advertisements.or(own.ovn_route_advertisements);
+        let before = state
+            .route_advertisements
+            .or(own.node.ovn_route_advertisements);
         state.route_advertisements = signs::route_advertisements(evidence, before);
     }
 
@@ -116,6 +124,7 @@ impl Signs {
             advertised: is_its(Some(found), &view.share.network),
             route_advertisements: self.route_advertisements
                 == Some(OvnRouteAdvertisements::Enabled),
+            route_advertisements_on: self.enabled_on.clone(),
             must_encrypt: self.ipsec && !self.allow_unencrypted,
             several_nodes: found.several_nodes,
             is_strict: strict.into_iter().max() == Some(1),

@@ -44,8 +44,14 @@ impl World {
         let own = self.own();
         let beside = self.beside.as_mut()?;
         let allow_unencrypted = self.configuration.now().settings.allow_unencrypted;
-        let node = own.as_ref().map(|own| &*own.node);
-        beside.read_features(snapshot, node, allow_unencrypted);
+        let enabled_on = self.nodes.with(|all| {
+            let nodes = all.values().map(|entry| &entry.value.node);
+            let mut others = nodes.filter(|node| node.name != self.node);
+            let enabled = Some(model::node::OvnRouteAdvertisements::Enabled);
+            let node = others.find(|node| node.ovn_route_advertisements == enabled)?;
+            Some(node.name.clone())
+        });
+        beside.read_features(snapshot, own.as_ref(), enabled_on, allow_unencrypted);
         let asked = self.networks.asked().unwrap_or_default();
         let mut advanced = beside
             .advance(snapshot, own.as_ref(), (&asked, &overlays))

@@ -3,6 +3,7 @@
 //! Invariant: where OVN-Kubernetes does the same itself, or the host would lose pods' packets, nothing is begun, and what was begun is
 //! undone in order. Not here: reading (`ovn`, `host`), the order (`steps`).
 
+use model::NodeName;
 use model::address::{Family, Prefix};
 use model::node::OvnRouteAdvertisements;
 use model::problem::Problem;
@@ -30,6 +31,8 @@ pub struct Found {
     pub advertised: bool,
     /// OVN-Kubernetes runs with `enable-route-advertisements`; see [`route_advertisements`].
     pub route_advertisements: bool,
+    /// Another node reports that. The cluster-manager then advertises nothing new, so no node can rely on the fabric.
+    pub route_advertisements_on: Option<NodeName>,
     /// IPsec encrypts the tunnels, and `[no-overlay] allow-unencrypted` is not set.
     pub must_encrypt: bool,
     /// The database holds gateway routers of several nodes.
@@ -104,6 +107,12 @@ fn of_features(view: NetworkView<'_>, found: &Found) -> Option<Problem> {
     if found.route_advertisements {
         let text = "OVN-Kubernetes has its own route advertisements enabled (Address_Set advertised-network-subnets exists), so a RouteAdvertisements would make it stop SNAT for pods; set enable-route-advertisements=false in OVN-Kubernetes and wait for its rollout; it leaves the Address_Set behind, so then run on each node: ovn-nbctl --bare --columns=_uuid find Address_Set external_ids:k8s.ovn.org/name=advertised-network-subnets | xargs ovn-nbctl destroy Address_Set";
         return problem("RouteAdvertisementsEnabled", text);
+    }
+    if let Some(node) = &found.route_advertisements_on {
+        let text = format!(
+            "node {node} reports that OVN-Kubernetes has its own route advertisements enabled, so the cluster-manager advertises nothing new; see that node's Built condition, or delete the Node if it is permanently down"
+        );
+        return problem("RouteAdvertisementsEnabled", &text);
     }
     // If the default network is only advertised, traffic from hosts to remote pods still leaves the tunnels.
     let leaves_tunnels = view.no_overlay().is_some() || name.is_default();

@@ -45,6 +45,17 @@ fn route_advertisements_of_ovn_kubernetes_forbid_every_network() {
 }
 
 #[test]
+fn the_report_of_another_node_forbids_every_network_and_names_that_node() {
+    let found = Found {
+        route_advertisements_on: Some("n7".into()),
+        ..healthy()
+    };
+    assert_eq!(reasons(&found), [Some("RouteAdvertisementsEnabled"); 4]);
+    let problem = forbids(mk_view(1).get(), &found, true).unwrap();
+    assert!(problem.message.starts_with("node n7 reports"));
+}
+
+#[test]
 fn ipsec_forbids_the_networks_whose_traffic_would_leave_the_tunnels() {
     let found = Found {
         must_encrypt: true,

@@ -45,12 +45,19 @@ pub(crate) fn route_advertisements_of_ovn_kubernetes_are_refused(lab: &Standing)
                   external_ids:k8s.ovn.org/name=advertised-network-subnets";
     shell(lab, &node, create);
     let message = refuses(lab, &node, "RouteAdvertisementsEnabled");
+    let other = lab.node(1);
+    let reported = refuses(lab, &other, "RouteAdvertisementsEnabled");
+    assert!(
+        reported.contains(&format!("node {node} reports")),
+        "{reported}"
+    );
     has_advertisements(0);
     lab.recovers("1");
     let (_, command) = message.split_once("on each node: ").expect("a command");
     shell(lab, &node, command.split(';').next().unwrap());
     has_advertisements(1);
     steers(lab, &node);
+    steers(lab, &other);
 }
 
 pub(crate) fn ipsec_is_refused_unless_allowed(lab: &Standing, node: &str) {
