@@ -17,6 +17,8 @@ use tokio::time::Instant;
 const AT_ONCE: usize = 8;
 /// After this many calls without a response, the remaining jobs are left to the next pass.
 const UNANSWERED: usize = 8;
+/// A serial pass starts no job after this time. Its jobs come from one snapshot, and withdrawals wait for it to end.
+const SERIAL_PASS: Duration = Duration::from_secs(30);
 
 /// Runs the jobs in order; `serial` starts with one at a time.
 ///
@@ -34,8 +36,10 @@ where
     let mut jobs = jobs.into_iter();
     let mut running = FuturesUnordered::new();
     let (mut unanswered, mut lost) = (0, Duration::ZERO);
+    let started = Instant::now();
     loop {
-        if unanswered < UNANSWERED && lost < CALL_DEADLINE {
+        let is_outdated = serial && started.elapsed() >= SERIAL_PASS;
+        if unanswered < UNANSWERED && lost < CALL_DEADLINE && !is_outdated {
             let limit = if serial { 1 } else { AT_ONCE };
             let free = limit.saturating_sub(running.len());
             running.extend(jobs.by_ref().take(free).map(&write));
@@ -138,9 +142,10 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn slow_writes_all_finish_but_a_webhook_that_hangs_ends_the_pass() {
+    async fn slow_writes_end_the_pass_and_a_webhook_that_hangs_ends_it_sooner() {
         let slow = Duration::from_secs(5);
-        assert_eq!(observe(true, slow, |_| None).await, (vec![1; 20], 0));
+        assert_eq!(observe(true, QUICK, |_| None).await, (vec![1; 20], 0));
+        assert_eq!(observe(true, slow, |_| None).await, (vec![1; 6], 14));
         let hangs = |_| Some(response(500, WEBHOOK));
         assert_eq!(observe(true, slow, hangs).await, (vec![1; 2], 18));
         let (_, untried) = observe(false, CALL_DEADLINE, |_| Some(timeout())).await;
