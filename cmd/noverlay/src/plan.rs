@@ -285,6 +285,7 @@ fn wrong(in_force: &InForce, plans: &Plans, objects: &Objects) -> Vec<String> {
         })
     });
     let problems = plans.networks.problems.iter().chain(&plans.fabric.problems);
+    let problems = problems.chain(&plans.hold);
     let refused = in_force.refused.iter().cloned();
     refused
         .chain(conditions)

@@ -124,6 +124,21 @@ fn plan_of(config: &str, world: &str, more: &[&str], change: &str) -> Ran {
 const SUBNETS: &str = "cluster-subnets = \"10.240.0.0/16/24\"\n";
 
 #[test]
+fn plan_reports_that_ovn_kubernetes_has_route_advertisements_enabled() {
+    let node = |report: &str| {
+        let world = format!(
+            "{{apiVersion: v1, kind: Node, metadata: {{name: oak, annotations: {{noverlay.io/ovn-route-advertisements: {report}}}}}}}"
+        );
+        plan_of("", &world, &[], "")
+    };
+    let (enabled, disabled) = (node("enabled"), node("disabled"));
+    assert_eq!(enabled.status, Some(1), "{}{}", enabled.out, enabled.err);
+    let words = "node oak reports that OVN-Kubernetes has its own route advertisements enabled";
+    assert!(enabled.out.contains(words), "{}", enabled.out);
+    assert!(!disabled.out.contains(words), "{}", disabled.out);
+}
+
+#[test]
 fn what_the_default_network_runs_with_stays_and_is_told() {
     let geneve = format!("[default]\ntransport = \"geneve\"\n{SUBNETS}");
     let world = "{apiVersion: k8s.cni.cncf.io/v1, kind: NetworkAttachmentDefinition, metadata: {name: default, namespace: ovn-kubernetes, annotations: {noverlay.io/configuration-in-force: \"[default]\\ntransport = 'no-overlay'\\n[no-overlay]\\noutbound-snat = 'enabled'\\nrouting = 'managed'\\n[bgp-managed]\\ntopology = 'full-mesh'\\nas-number = 64777\\n\"}}}\n---\n{apiVersion: v1, kind: Node, metadata: {name: oak, labels: {kubernetes.io/hostname: oak}}, status: {addresses: [{type: InternalIP, address: 192.0.2.1}]}}";

@@ -125,7 +125,16 @@ impl Kind {
     pub(crate) fn schema(&self) -> &Value {
         self.schema.get_or_init(|| match self.source {
             Source::BuiltIn(schema) => schema(),
-            Source::Crd(text) => of_crd(text).unwrap_or_default(),
+            Source::Crd(text) => {
+                let mut schema = of_crd(text).unwrap_or_default();
+                // Most clusters have this CRD from Multus, which allows an object without `spec`.
+                if self.name == "NetworkAttachmentDefinition"
+                    && let Some(fields) = schema.as_object_mut()
+                {
+                    fields.remove("required");
+                }
+                schema
+            }
         })
     }
 

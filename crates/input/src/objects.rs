@@ -236,7 +236,6 @@ impl Object {
                 "images",
                 "capacity",
                 "allocatable",
-                "nodeInfo",
                 "volumesAttached",
                 "volumesInUse",
             ] {

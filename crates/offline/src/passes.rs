@@ -16,7 +16,7 @@ use plan_cluster::attachments::{Configured, DefaultWanted};
 use plan_cluster::fabric::roles::ROLE_LABEL;
 use plan_cluster::transport::DefaultNetwork;
 use plan_cluster::{
-    FABRIC_LABEL, MANAGED_BY, World, advertise, fabric, generated, networks, transport,
+    FABRIC_LABEL, MANAGED_BY, World, advertise, fabric, generated, networks, others, transport,
 };
 use serde_json::{Value, json};
 use settings::{InForce, Settings};
@@ -45,6 +45,8 @@ pub struct Plans {
     pub conditions: BTreeMap<String, Vec<Condition>>,
     /// The default network's transport.
     pub state: DefaultNetwork,
+    /// Why the cluster-manager would not write the fabric or advertise anything new.
+    pub hold: Option<model::Problem>,
 }
 
 impl Plans {
@@ -70,9 +72,15 @@ impl Plans {
             };
             (name.clone(), created.into_iter().chain(accepted).collect())
         });
+        let fabric = fabric::plan(world);
+        let nad = &settings.network.nad;
+        let hold = others::hold(world, &fabric, nad, configured.network_stays, None);
+        // Nodes in a file need not have a node-agent yet.
+        let hold = hold.filter(|hold| hold.cause != others::Cause::Unreported);
         Self {
             networks: networks::plan(world),
-            fabric: fabric::plan(world),
+            fabric,
+            hold: hold.map(|hold| hold.problem),
             state: transport::default_network(&complete, &advertisements),
             default_attachment: attachments::of_default_network(
                 &complete,
