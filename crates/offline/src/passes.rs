@@ -75,8 +75,8 @@ impl Plans {
         let fabric = fabric::plan(world);
         let nad = &settings.network.nad;
         let hold = others::hold(world, &fabric, nad, configured.network_stays, None);
-        // Nodes in a file need not have a node-agent yet.
-        let hold = hold.filter(|hold| hold.cause != others::Cause::Unreported);
+        // Nodes in a file need not have a node-agent yet, and these passes annotate NetworkAttachmentDefinitions themselves.
+        let hold = hold.filter(|hold| matches!(hold.cause, others::Cause::Reported(_)));
         Self {
             networks: networks::plan(world),
             fabric,
