@@ -5,7 +5,7 @@ mod folder;
 mod ran;
 
 use folder::{BUILD, FABRIC, Folder, assert_has, node, peer};
-use kube_tests::{ApiServer, tools};
+use kube_tests::{ApiServer, tools, until};
 use serde_json::Value;
 
 const VALUES: &str = "\
@@ -71,6 +71,10 @@ fn objects() -> Vec<String> {
 fn files_are_read_and_judged_as_by_kubectl_and_the_api_server() {
     let Some(tools) = tools() else { return };
     let api = ApiServer::start(tools);
+    api.install("operator.openshift.io_networks.yaml");
+    until("the kind is served", 20, || {
+        api.try_kubectl(&["get", "networks.operator.openshift.io"])
+    });
     let create = |text: &str| {
         api.try_kubectl_with(
             &["create", "--dry-run=server", "-o", "json", "-f", "-"],
