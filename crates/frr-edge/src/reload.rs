@@ -32,6 +32,9 @@ const DELAY_TIMER: &str = "bgp route-map delay-timer";
 /// Setting the timer to 0 makes it expire. It must be on during a reload, to hide the tool's intermediate states.
 const APPLY_FILTERS: &str = "bgp route-map delay-timer 0\nno bgp route-map delay-timer\n";
 
+/// How often a reload deletes leftover filters. Nothing refers to them, so any that remain are harmless.
+const FILTER_SWEEPS: usize = 3;
+
 /// Why a text was not put in the place of frr.conf.
 #[derive(Debug, thiserror::Error)]
 pub enum CheckError {
@@ -149,7 +152,28 @@ impl Frr {
             self.batch(None, &corrections).await?;
         }
         self.evaluate(&output).await?;
-        Ok(self.apply_filters().await?)
+        self.apply_filters().await?;
+        Ok(self.clear_unused_filters(&wanted).await?)
+    }
+
+    /// Deletes the route-maps and prefix-lists that mgmtd or zebra still has although the file does not.
+    ///
+    /// After thousands of deletions on a busy machine, FRR 10.3 can keep some, and the tool still reports success.
+    async fn clear_unused_filters(&self, wanted: &str) -> Result<(), ProgramError> {
+        for _ in 0..FILTER_SWEEPS {
+            // A daemon that does not answer is reported by the periodic check.
+            let running = self.host_config().await.unwrap_or_default();
+            let commands = surplus::commands(&running, wanted);
+            if commands.is_empty() {
+                break;
+            }
+            tracing::info!(
+                filters = commands.lines().count(),
+                "deleting filters that FRR kept after the reload"
+            );
+            self.batch(None, &commands).await?;
+        }
+        Ok(())
     }
 
     /// Has bgpd apply changed filters now, unless the configuration sets its own delay. Like every `vtysh -f`, this also starts
