@@ -147,11 +147,13 @@ fn a_daemon_that_restarts_gets_all_of_its_own_configuration_though_others_hold_t
     let _ = fixture.both_up();
     fixture.state_says("lastReloadResult", "success", 10);
     watched_as_the_profile_says(&fixture);
-    // zebra is the last: once a zebra of FRR 8.4 was started again, nobody tells a new bfdd of its sessions any more.
+    // bfdd drops its sessions when it connects to a new zebra, and gets them back only if bgpd has reconnected first. So bgpd restarts
+    // after zebra, as under watchfrr, and BFD is checked then.
     for (daemon, filled) in [
         ("bgpd", "prefix-list"),
         ("bfdd", "interval 2"),
         ("zebra", "prefix-list"),
+        ("bgpd", "prefix-list"),
     ] {
         let holds = || {
             let shown = fixture
@@ -177,7 +179,9 @@ fn a_daemon_that_restarts_gets_all_of_its_own_configuration_though_others_hold_t
         });
         let counted = before.iter().filter(|line| line.contains(filled));
         assert!(counted.count() > 1, "{daemon}: {before:#?}");
-        watched_as_the_profile_says(&fixture);
+        if daemon != "zebra" {
+            watched_as_the_profile_says(&fixture);
+        }
     }
     let _ = fixture.both_up();
 }
