@@ -167,10 +167,6 @@ impl Frr {
             if commands.is_empty() {
                 break;
             }
-            tracing::info!(
-                filters = commands.lines().count(),
-                "deleting filters that FRR kept after the reload"
-            );
             self.batch(None, &commands).await?;
         }
         Ok(())
