@@ -1,0 +1,16 @@
+# The node-agent creates the CNI plugin's socket, [pod-network] cni-socket, in this directory of the host.
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: node-agent
+  namespace: noverlay-system
+spec:
+  template:
+    spec:
+      containers:
+      - name: node-agent
+        volumeMounts:
+        - {name: cni-socket, mountPath: /run/noverlay}
+      volumes:
+      - name: cni-socket
+        hostPath: {path: /run/noverlay, type: DirectoryOrCreate}
