@@ -26,11 +26,13 @@ pub mod metrics;
 mod network_in_force;
 pub mod networks;
 pub mod paths;
+mod pod_network;
 mod refused_vrfs;
 mod services;
 mod sources;
-pub mod transact;
 mod world;
+
+pub use agent_core::transact;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -150,6 +152,7 @@ pub async fn serve(
     let beside = beside.transpose().context("cannot read the boot ID")?;
     let told = (nodes.clone(), tell, blocked.clone());
     let planned = spawn_plan(&mut daemon, &kube, &sources, told, beside);
+    crate::pod_network::start(&mut daemon, &kube, &sources, planned.clone())?;
     spawn_north(&mut daemon, &sources, planned.clone(), tell_blocked);
     spawn_filter(&mut daemon, &sources, planned.clone());
     if let Some(sight) = sources.sight.clone() {

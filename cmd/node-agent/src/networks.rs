@@ -130,6 +130,25 @@ impl Networks {
         }))
     }
 
+    /// The primary user-defined network of each namespace that has one, or `None` until the attachments are listed. If a
+    /// namespace has several, the oldest attachment wins.
+    pub(crate) fn primary(&self) -> Option<BTreeMap<String, NetworkName>> {
+        self.last.listed.then(|| {
+            self.attachments.with(|all| {
+                let statements = all.iter();
+                let mut statements: Vec<_> = statements
+                    .filter_map(|(key, entry)| Some((key, entry.value.as_ref()?)))
+                    .filter(|(_, statement)| !statement.network.is_default())
+                    .collect();
+                statements.sort_by_key(|(_, statement)| std::cmp::Reverse(statement.created));
+                let oldest_last = statements.into_iter();
+                oldest_last
+                    .map(|(key, statement)| (key.namespace.clone(), statement.network.clone()))
+                    .collect()
+            })
+        })
+    }
+
     /// What is declared now.
     pub fn declared(&mut self) -> &Declared {
         let (attachments, advertisements) = (&self.attachments, &self.advertisements);

@@ -70,6 +70,8 @@ pub(crate) struct Planned {
     pub(crate) nodes: Option<BTreeSet<NodeName>>,
     /// `external_ids:system-id`; `None` until it was known.
     pub(crate) chassis: Option<String>,
+    /// The input of the `[pod-network]` components; `None` if none is enabled, and until the node is known.
+    pub(crate) networks: Option<Arc<pod_network::Networks>>,
 }
 
 /// Why a network is not built as it is declared.
@@ -360,7 +362,15 @@ impl World {
             schema,
             nodes: self.nodes.ready().then(|| self.nodes.with(names)),
             chassis: snapshot.machine.gateway.as_ref().map(|g| g.chassis.clone()),
+            networks: self.pod_networks(snapshot),
         }
+    }
+
+    fn pod_networks(&self, snapshot: &Snapshot) -> Option<Arc<pod_network::Networks>> {
+        if !self.settings.pod_network.is_enabled() {
+            return None;
+        }
+        crate::pod_network::networks(snapshot, self.networks.primary()?).map(Arc::new)
     }
 
     /// Says each problem once, and why a network rests on what was known before.

@@ -146,6 +146,7 @@ impl Settings {
             "[openshift]", &Daemon::ALL, |s: &Self| s.openshift.clone();
             "[gateway]", PLANNERS, |s: &Self| s.gateway.clone();
             "[ovn]", PLANNERS, |s: &Self| s.ovn;
+            "[pod-network]", &[NodeAgent], |s: &Self| s.pod_network.clone();
             "[ovnnorth]", &[NodeAgent], |s: &Self| s.ovn_north.clone();
             "[ovnsouth]", &[NodeAgent], |s: &Self| s.ovn_south.clone();
             "[ovs] rundir", &[NodeAgent], |s: &Self| s.ovs_rundir.clone();

@@ -191,6 +191,27 @@ pub enum OvnNetworks {
     Own,
 }
 
+/// `[pod-network]`. Each component is off by default and requires build mode.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PodNetwork {
+    /// `cni`: attach pods for the CNI plugin.
+    pub cni: bool,
+    /// `services`: implement Services as OVN load balancers.
+    pub services: bool,
+    /// `network-policy`: enforce NetworkPolicies.
+    pub network_policy: bool,
+    /// `cni-socket`, default /run/noverlay/cni.sock.
+    pub cni_socket: PathBuf,
+}
+
+impl PodNetwork {
+    /// Whether any component is enabled.
+    #[must_use]
+    pub const fn is_enabled(&self) -> bool {
+        self.cni || self.services || self.network_policy
+    }
+}
+
 /// `[limits]`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
@@ -313,6 +334,8 @@ pub struct Settings {
     pub gateway: Gateway,
     /// `[ovn]`.
     pub ovn: Ovn,
+    /// `[pod-network]`.
+    pub pod_network: PodNetwork,
     /// `[ovnnorth]`.
     pub ovn_north: OvnNorth,
     /// `[ovs] rundir`, default /var/run/openvswitch.

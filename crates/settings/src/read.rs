@@ -5,6 +5,7 @@
 mod gateway;
 mod managed;
 mod ovn;
+mod pod_network;
 mod services;
 
 use std::net::SocketAddr;
@@ -148,6 +149,7 @@ impl Keys<'_> {
         let managed = self.managed(transport)?;
         let gateway = self.gateway()?;
         let ovn = self.ovn()?;
+        let pod_network = self.pod_network(ovn.topology)?;
         let (ovn_north, idle) = self.ovn_north()?;
         let openshift = self.openshift()?;
         let (ovn_south, transit_subnets, unused) = self.overlay(transport)?;
@@ -168,6 +170,7 @@ impl Keys<'_> {
             managed,
             gateway,
             ovn,
+            pod_network,
             ovn_north,
             ovs_rundir: rundir.map_or_else(|| "/var/run/openvswitch".into(), Into::into),
             frr: frr(r)?,

@@ -410,3 +410,23 @@ fn ways_are_probed_each_minute_or_as_is_said_or_never() {
         assert_eq!(seconds(&text), value);
     }
 }
+
+#[test]
+fn pod_network_components_are_off_by_default_and_require_build_mode() {
+    assert!(!toml("").unwrap().pod_network.is_enabled());
+    for key in ["cni", "services", "network-policy"] {
+        let section = format!("[pod-network]\n{key} = true\n");
+        let error = toml(&section).unwrap_err().to_string();
+        assert!(
+            error.contains(&format!("[pod-network] {key} = \"true\"")),
+            "{error}"
+        );
+        assert!(error.contains("[ovn] topology = build"), "{error}");
+        let built = toml(&format!("[ovn]\ntopology = \"build\"\n{section}")).unwrap();
+        let on = built.pod_network;
+        assert_eq!(
+            [on.cni, on.services, on.network_policy],
+            [key == "cni", key == "services", key == "network-policy"]
+        );
+    }
+}

@@ -32,6 +32,11 @@ const ARROWS: &[(&str, &[&str])] = &[
         &["kube-edge", "reconcile", "settings", "telemetry"],
     ),
     ("offline", &["api", "model", "plan-cluster", "settings"]),
+    ("pod-network", &["model"]),
+    (
+        "agent-core",
+        &["model", "ovsdb", "pod-network", "telemetry"],
+    ),
     // Development only.
     ("testkit", &["model", "offline", "plan-node"]),
     ("xtask", &["api"]),
@@ -70,7 +75,15 @@ const DEV_ARROWS: &[(&str, &[&str])] = &[
 ];
 
 /// Foreign crates that decide nothing and are banned where decisions are made.
-const PURE: &[&str] = &["model", "rib", "frr", "import", "plan-cluster", "plan-node"];
+const PURE: &[&str] = &[
+    "model",
+    "rib",
+    "frr",
+    "import",
+    "plan-cluster",
+    "plan-node",
+    "pod-network",
+];
 const BANNED_IN_PURE: &[&str] = &[
     "tokio",
     "kube",

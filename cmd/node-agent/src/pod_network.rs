@@ -1,0 +1,86 @@
+//! Starts the components that `[pod-network]` enables, and publishes the node's networks to them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use agent_core::Context;
+use daemon::Daemon;
+use model::NetworkName;
+use plan_node::{NetworkView, Snapshot};
+use pod_network::{Networks, NodeNetwork};
+use tokio::sync::watch;
+
+use crate::sources::Sources;
+use crate::{PlannedReceiver, databases};
+
+/// Starts the enabled components.
+pub(crate) fn start(
+    daemon: &mut Daemon,
+    kube: &kube::Client,
+    sources: &Sources,
+    planned: PlannedReceiver,
+) -> anyhow::Result<()> {
+    let enabled = &sources.settings.pod_network;
+    if !enabled.is_enabled() {
+        return Ok(());
+    }
+    let (sender, networks) = watch::channel(None);
+    daemon.spawn_source("pod networks", publish(planned, sender));
+    let _context = Context {
+        node: sources.node.clone(),
+        kube: kube.clone(),
+        networks,
+        north: databases::north(&sources.settings, &sources.node)?,
+        switch: databases::switch(&sources.settings)?,
+        registry: daemon.registry.clone(),
+        readiness: daemon.readiness.clone(),
+        transactions: sources.metrics.transactions.clone(),
+    };
+    Ok(())
+}
+
+/// Forwards the networks of each plan. The last known value stays in place while a plan has none.
+async fn publish(mut planned: PlannedReceiver, sender: watch::Sender<Option<Arc<Networks>>>) {
+    while planned.changed().await.is_ok() {
+        let next = planned.borrow().as_ref().and_then(|p| p.networks.clone());
+        if next.is_some() && next != *sender.borrow() {
+            sender.send_replace(next);
+        }
+    }
+}
+
+/// The networks of a snapshot, or `None` until the node is known. `primary` maps namespaces to user-defined networks.
+pub(crate) fn networks(
+    snapshot: &Snapshot,
+    primary: BTreeMap<String, NetworkName>,
+) -> Option<Networks> {
+    let node = snapshot.node.as_ref().filter(|_| !snapshot.unlisted)?;
+    let built = snapshot.here();
+    Some(Networks {
+        node: node.name.clone(),
+        chassis: node.gateway.chassis.clone(),
+        gateway_mode: node.mode,
+        bridge_addresses: node.gateway.addresses.clone(),
+        host_addresses: node.host_addresses.iter().copied().collect(),
+        masquerade_subnets: node.masquerade_subnets.clone(),
+        service_cidrs: node.service_cidrs.clone(),
+        built: built
+            .map(|(name, view)| (name.clone(), node_network(view)))
+            .collect(),
+        primary,
+    })
+}
+
+fn node_network(view: NetworkView<'_>) -> NodeNetwork {
+    NodeNetwork {
+        network: view.share.network.clone(),
+        switch: view.switch(),
+        gateway_router: view.gateway_router(),
+        management_port: view.name().management_lsp(&view.node.name),
+        subnets: view.share.host_subnets.clone(),
+        gateways: view.subnet_gateways(),
+        management: view.management(),
+        join: view.gateway_join(),
+        mtu: view.share.mtu,
+    }
+}
