@@ -194,6 +194,14 @@ enum Cmd {
         #[arg(long, value_name = "FORMS", value_delimiter = ',', value_parser = beside::access::names())]
         only: Vec<String>,
     },
+    /// Add or remove a pod that has no containers (needs `up --pod-network`).
+    #[command(
+        after_help = "Examples:\n  hack/lab pod add n1 web --namespace shop --label app=web\n  hack/lab exec shop.web ip address"
+    )]
+    Pod {
+        #[command(subcommand)]
+        command: crate::pods::plugin::Command,
+    },
     /// Run kubectl as the cluster administrator.
     #[command(after_help = "Example:\n  hack/lab kubectl get noderoutes")]
     Kubectl {
@@ -285,6 +293,7 @@ pub(crate) fn run() -> Result<bool> {
             command,
             Cmd::Measure { .. }
                 | Cmd::Dataplane { .. }
+                | Cmd::Pod { .. }
                 | Cmd::Kubectl { .. }
                 | Cmd::Noverlay { .. }
                 | Cmd::Exec { .. }
@@ -392,6 +401,9 @@ pub(crate) fn run() -> Result<bool> {
         }
         Cmd::CheckImitation => locked(&name, beside::survival::demonstrate),
         Cmd::CheckAccess { only } => locked(&name, |lab| beside::access::check(lab, &only)),
+        Cmd::Pod { command } => {
+            crate::pods::plugin::run(&Lab::running(&name)?, command).map(|()| true)
+        }
         Cmd::Kubectl { arguments } => kubectl(&Lab::running(&name)?, &arguments),
         Cmd::Noverlay { arguments } => noverlay(&Lab::running(&name)?, &arguments),
         Cmd::Exec { node, command } => exec(&Lab::running(&name)?, &node, &command),

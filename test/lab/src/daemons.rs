@@ -89,6 +89,10 @@ pub(crate) struct Outward {
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(1380..=9216), default_value = "1500")]
     #[serde(default = "ethernet")]
     pub(crate) underlay_mtu: u32,
+    /// Turns on all keys of `[pod-network]`, and attaches pods through noverlay's CNI plugin (build mode only).
+    #[arg(long, conflicts_with_all = ["adopt", "ovn_kubernetes"])]
+    #[serde(default)]
+    pub(crate) pod_network: bool,
 }
 
 /// Who routes where nothing else is said.
@@ -165,10 +169,12 @@ impl Outward {
             underlay_mtu,
             isolation,
             adopt,
+            pod_network,
         } = self;
+        let pod_network = if *pod_network { ", pod network" } else { "" };
         let transport = if *adopt { "no-overlay" } else { transport };
         format!(
-            "transport {transport}, gateway mode {gateway_mode}, outbound SNAT {outbound_snat}, {routing} routing, {isolation} isolation, {datapath} datapath, MTU {underlay_mtu}"
+            "transport {transport}, gateway mode {gateway_mode}, outbound SNAT {outbound_snat}, {routing} routing, {isolation} isolation, {datapath} datapath, MTU {underlay_mtu}{pod_network}"
         )
     }
 }
@@ -339,6 +345,7 @@ fn host(lab: &Lab, node: &str) -> BTreeMap<&'static str, PathBuf> {
     }
     let (ovs, frr) = (lab.ovs_dir(node), lab.frr_dir(node));
     BTreeMap::from([
+        ("/run/noverlay", crate::pods::plugin::run_dir(lab, node)),
         ("/var/run/ovn", ovs.clone()),
         ("/var/run/openvswitch", ovs),
         ("/var/run/frr", frr.clone()),
@@ -387,7 +394,11 @@ pub(crate) fn become_container(file: &Path) -> Result<()> {
 fn write_config(lab: &Lab, spec: &Spec<'_>) -> Result<PathBuf> {
     let folder = lab.node_dir(spec.node).join(spec.name).join("config");
     std::fs::create_dir_all(&folder)?;
-    let content = cluster_sections(lab)? + &own_section(lab, spec, &folder)?;
+    let mut content = cluster_sections(lab)? + &own_section(lab, spec, &folder)?;
+    if lab.outward.pod_network {
+        std::fs::create_dir_all(crate::pods::plugin::run_dir(lab, spec.node))?;
+        content += "\n[pod-network]\ncni = true\nservices = true\nnetwork-policy = true\n";
+    }
     write_whole(&folder.join("noverlay.conf"), &content)?;
     Ok(folder)
 }

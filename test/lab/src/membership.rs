@@ -62,7 +62,7 @@ pub(crate) fn add(
 pub(crate) fn remove(lab: &mut Lab, name: &str, steps: Steps) -> Result<()> {
     let node = lab.node(name)?.clone();
     objects::delete_node(lab, name)?;
-    if lab.ovn_kubernetes.is_some() {
+    if lab.ovn_kubernetes.is_some() || lab.outward.pod_network {
         ovn_kubernetes::cni::forget(lab, name)?;
     }
     let port = crate::node::link::underlay_port(&node);

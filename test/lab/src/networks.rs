@@ -357,7 +357,11 @@ pub(crate) fn attach(lab: &Lab, wait: Duration, steps: Steps) -> Result<()> {
                 }
                 Some(subnets) => {
                     let seat = network.seat(lab, node, &subnets);
-                    pods::attach_at(lab, node, seat, &place).map(Some)
+                    if lab.outward.pod_network && !network.is_layer2() {
+                        pods::attach_with_plugin(lab, node, &network.name, &seat, &place).map(Some)
+                    } else {
+                        pods::attach_at(lab, node, seat, &place).map(Some)
+                    }
                 }
                 None => Ok(None),
             }

@@ -35,13 +35,30 @@ const SUBNETS: &str = "k8s.ovn.org/node-subnets";
 /// users get, and `standalone` only supplies what OVN-Kubernetes and frr-k8s would: CRDs, namespaces and an agent for FRR.
 pub(crate) fn install(lab: &Lab) -> Result<()> {
     let folder = &lab.places.manifests;
-    apply(lab, folder)?;
+    if lab.outward.pod_network && folder.ends_with("overlays/standalone") {
+        apply(lab, &with_pod_network(lab, folder)?)?;
+    } else {
+        apply(lab, folder)?;
+    }
     if lab.outward.adopt && folder.ends_with("overlays/standalone") {
         apply(lab, &folder.with_file_name("with-ovn-kubernetes"))?;
     } else {
         groups(lab)?;
     }
     write_accounts(lab)
+}
+
+/// Writes a kustomization that adds the component `pod-network` to an overlay, and returns its directory.
+fn with_pod_network(lab: &Lab, overlay: &Path) -> Result<PathBuf> {
+    let folder = lab.dir().join("manifests");
+    std::fs::create_dir_all(&folder)?;
+    // kustomize accepts only relative paths.
+    let to_root = vec![".."; folder.canonicalize()?.components().count() - 1].join("/");
+    let overlay = to_root + &text(&overlay.canonicalize()?);
+    let component = format!("{overlay}/../../components/pod-network");
+    let kustomization = json!({"resources": [overlay], "components": [component]});
+    std::fs::write(folder.join("kustomization.yaml"), kustomization.to_string())?;
+    Ok(folder)
 }
 
 fn apply(lab: &Lab, folder: &Path) -> Result<()> {

@@ -3,6 +3,9 @@
 //! In: a node's subnet from its annotation, and the product's switch in the node's
 //! Northbound DB. Out: the pod's switch port row, its namespace and its interface.
 //! The row comes first, as a CNI would do it; other rows are the product's.
+//! With `--pod-network`, noverlay's own plugin attaches the pods instead.
+
+pub(crate) mod plugin;
 
 use anyhow::{Context, Result, bail};
 use ipnet::IpNet;
@@ -92,12 +95,40 @@ pub(crate) fn attach(lab: &Lab, node: &Node, subnets: &[IpNet]) -> Result<()> {
         namespace: lab.pod_namespace(&node.name),
         file: "pod.json".to_owned(),
     };
-    attach_at(lab, node, Seat::of(lab, subnets), &place)?;
+    let seat = Seat::of(lab, subnets);
+    if lab.outward.pod_network {
+        attach_with_plugin(lab, node, "default", &seat, &place)?;
+    } else {
+        attach_at(lab, node, seat, &place)?;
+    }
     // The node-agent creates this port, so it did not exist when the node was set up.
     if !lab.outward.by_kernel() && wait_port(lab, &node.name, "ovn-k8s-mp0") {
         no_internal_port_offload(lab, &node.name)?;
     }
     Ok(())
+}
+
+/// Attaches the node's pod in a Kubernetes namespace through the plugin, which chooses the addresses.
+pub(crate) fn attach_with_plugin(
+    lab: &Lab,
+    node: &Node,
+    namespace: &str,
+    seat: &Seat,
+    place: &Place,
+) -> Result<Pod> {
+    let spec = plugin::Spec {
+        node: node.name.clone(),
+        namespace: namespace.to_owned(),
+        name: format!("pod-{}", node.name),
+        labels: [("app".to_owned(), "lab".to_owned())].into(),
+        ports: Vec::new(),
+    };
+    let pod = plugin::add(lab, &spec, &place.namespace)?;
+    if seat.is_routed {
+        route_back(lab, node, &pod)?;
+    }
+    lab.save_pod(&node.name, &place.file, &pod)?;
+    Ok(pod)
 }
 
 /// Attaches a pod of a node to a switch.
