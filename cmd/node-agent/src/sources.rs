@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use daemon::{Configuration, Daemon};
-use host::{BridgeControl, FlowEvent};
+use host::FlowEvent;
 use k8s_openapi::api::core::v1::Node as KubeNode;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube_edge::cache::watch_labelled;
@@ -275,7 +275,7 @@ async fn flows(sources: Sources) {
     let Sources {
         settings, queues, ..
     } = sources;
-    let control = BridgeControl::new(settings.ovs_rundir.clone());
+    let control = crate::loops::bridge::control(&settings);
     let mut watch = control.watch(&settings.gateway.interface);
     let mut before = FlowEvent::Changed;
     loop {
