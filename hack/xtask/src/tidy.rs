@@ -33,6 +33,20 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     ("offline", &["api", "model", "plan-cluster", "settings"]),
     ("pod-network", &["model"]),
+    ("plan-policy", &["model"]),
+    (
+        "agent-policy",
+        &[
+            "agent-core",
+            "api",
+            "kube-edge",
+            "model",
+            "ovsdb",
+            "plan-policy",
+            "reconcile",
+            "telemetry",
+        ],
+    ),
     (
         "agent-core",
         &["model", "ovsdb", "pod-network", "telemetry"],
@@ -82,6 +96,7 @@ const PURE: &[&str] = &[
     "import",
     "plan-cluster",
     "plan-node",
+    "plan-policy",
     "pod-network",
 ];
 const BANNED_IN_PURE: &[&str] = &[
