@@ -1,4 +1,4 @@
-# RBAC would let a node-agent change the image or labels of every pod, so this policy is not optional.
+# RBAC would let a node-agent change the labels, addresses and readiness of every pod, so this policy is not optional.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -10,7 +10,7 @@ spec:
     - apiGroups: [""]
       apiVersions: ["*"]
       operations: [UPDATE]
-      resources: [pods]
+      resources: [pods/status]
   matchConditions:
   - name: node-agent
     expression: "request.userInfo.username == 'system:serviceaccount:noverlay-system:node-agent'"
@@ -33,18 +33,26 @@ spec:
       'the node-agent on node ' + variables.nodes[0] + ' may not change pod ' + request.namespace + '/' + request.name
       + '; it may change only the pods of its own node'
     reason: Forbidden
+  # The API server itself ignores changes to the spec and owners in a status update.
   - expression: >-
-      object.spec == oldObject.spec
-      && object.metadata.?labels.orValue({}) == oldObject.metadata.?labels.orValue({})
+      object.metadata.?labels.orValue({}) == oldObject.metadata.?labels.orValue({})
       && object.metadata.?finalizers.orValue([]) == oldObject.metadata.?finalizers.orValue([])
-      && object.metadata.?ownerReferences.orValue([]) == oldObject.metadata.?ownerReferences.orValue([])
     messageExpression: >-
-      'a node-agent may not change the spec, labels, finalizers or owners of pod ' + request.namespace + '/' + request.name
+      'a node-agent may not change the labels or finalizers of pod ' + request.namespace + '/' + request.name
     reason: Forbidden
   - expression: size(variables.denied) == 0
     messageExpression: >-
       'a node-agent may not change annotation ' + variables.denied[0] + ' of pod ' + request.namespace + '/' + request.name
       + '; it may change only k8s.ovn.org/pod-networks'
+    reason: Forbidden
+  - expression: >-
+      dyn(object.status).all(key, key == 'conditions' || (key in dyn(oldObject.status) && dyn(oldObject.status)[key] == dyn(object.status)[key]))
+      && dyn(oldObject.status).all(key, key == 'conditions' || key in dyn(object.status))
+      && object.status.?conditions.orValue([]).filter(c, c.type != 'noverlay.io/Attached')
+      == oldObject.status.?conditions.orValue([]).filter(c, c.type != 'noverlay.io/Attached')
+    messageExpression: >-
+      'a node-agent may not change the status of pod ' + request.namespace + '/' + request.name
+      + ', except for the condition noverlay.io/Attached'
     reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

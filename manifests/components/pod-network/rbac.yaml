@@ -3,10 +3,13 @@ kind: ClusterRole
 metadata:
   name: noverlay-pod-network
 rules:
-# admission.yaml limits patch to one annotation of the pods on the agent's node.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [get, list, watch, patch]
+  verbs: [get, list, watch]
+# admission.yaml limits this to one annotation and one condition of the pods on the agent's node.
+- apiGroups: [""]
+  resources: [pods/status]
+  verbs: [patch]
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get, list, watch]
