@@ -1,0 +1,28 @@
+//! Translates NetworkPolicies into OVN port groups, ACLs and address sets for one node.
+//!
+//! In: policies, pods, namespaces and the node's switch ports, one change at a time. Out: the desired rows, and the names
+//! of those that changed.
+//! Invariant: after any sequence of changes, the rows equal those of a new [`Planner`] with the same inputs.
+//! Not here: decoding objects and writing rows (`agent-policy`).
+//!
+//! ```text
+//!   policy that selects local ports --> one port group per network, which holds all of the policy's ACLs
+//!                                         1001 allow   rules, kubelet probes, hairpin, neighbor discovery
+//!                                         1000 drop    all other IP traffic in each isolated direction
+//!   peer selector of such a policy  --> one address set per network and family, shared by equal selectors
+//! ```
+
+pub mod cidr;
+mod peers;
+mod planner;
+mod pod;
+mod policy;
+mod render;
+mod rows;
+mod selector;
+
+pub use planner::{Changes, Planner};
+pub use pod::{Host, NamedPort, Pod, PortId, SwitchPort};
+pub use policy::{Peers, PodPeer, Policy, PolicyPort, PortMatch, Protocol, Rule};
+pub use rows::{Acl, AddressSet, Direction, NAME_PREFIX, PortGroup, Verdict};
+pub use selector::{Labels, Scope, Selector};

@@ -1,0 +1,222 @@
+//! Tracks which policies a change affects, and plans only those again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::{NetworkName, ObjectKey};
+
+use crate::peers::{Filter, PeerIndex, in_namespace};
+use crate::pod::{Host, Pod, PortId, SwitchPort};
+use crate::policy::Policy;
+use crate::render::{Member, Renderer};
+use crate::rows::{self, AddressSet, PortGroup};
+use crate::selector::{Labels, Scope};
+
+/// The desired rows of one node. Call the setters in any order, then [`Planner::plan`].
+#[derive(Debug, Default)]
+pub struct Planner {
+    index: PeerIndex,
+    policies: BTreeMap<ObjectKey, Arc<Policy>>,
+    ports: BTreeMap<ObjectKey, BTreeMap<PortId, SwitchPort>>,
+    host: Option<Host>,
+    stale: BTreeSet<ObjectKey>,
+    /// The policies that select a local port.
+    applied: BTreeMap<ObjectKey, Applied>,
+    groups: BTreeMap<String, PortGroup>,
+}
+
+#[derive(Debug, Default)]
+struct Applied {
+    groups: Vec<String>,
+    sets: BTreeSet<(Scope, Filter)>,
+}
+
+/// What may have changed since the previous plan.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Changes {
+    /// The names of port groups.
+    pub port_groups: BTreeSet<String>,
+    /// The names of address sets.
+    pub address_sets: BTreeSet<String>,
+    /// The policies that were planned again.
+    pub policies: BTreeSet<ObjectKey>,
+}
+
+/// The key of an implicit policy. Without a port's Pod, nobody can tell which policies select it, so it is isolated if its
+/// namespace has any.
+fn unknown_pods(namespace: &str) -> ObjectKey {
+    ObjectKey::new(namespace, "")
+}
+
+impl Planner {
+    /// Sets or removes a policy.
+    pub fn set_policy(&mut self, key: &ObjectKey, policy: Option<Arc<Policy>>) {
+        match policy {
+            Some(policy) => self.policies.insert(key.clone(), policy),
+            None => self.policies.remove(key),
+        };
+        self.stale
+            .extend([key.clone(), unknown_pods(&key.namespace)]);
+    }
+
+    /// Sets or removes a namespace's labels.
+    pub fn set_namespace(&mut self, name: &str, labels: Option<Labels>) {
+        self.index.set_namespace(name, labels);
+    }
+
+    /// Sets or removes a pod.
+    pub fn set_pod(&mut self, key: &ObjectKey, pod: Option<Arc<Pod>>) {
+        if self.index.pod(key) == pod.as_ref() {
+            return;
+        }
+        self.invalidate_policies_of(key);
+        self.index.set_pod(key, pod);
+        self.invalidate_policies_of(key);
+    }
+
+    /// Sets or removes a switch port of a local pod.
+    pub fn set_port(&mut self, pod: &ObjectKey, id: PortId, port: Option<SwitchPort>) {
+        self.invalidate_policies_of(pod);
+        let mut ports = self.ports.remove(pod).unwrap_or_default();
+        ports.remove(&id);
+        ports.extend(port.map(|port| (id, port)));
+        if !ports.is_empty() {
+            self.ports.insert(pod.clone(), ports);
+        }
+        self.invalidate_policies_of(pod);
+    }
+
+    /// Sets the source of the kubelet's probes.
+    pub fn set_host(&mut self, host: Option<Host>) {
+        if self.host != host {
+            self.host = host;
+            self.stale.extend(self.applied.keys().cloned());
+        }
+    }
+
+    fn invalidate_policies_of(&mut self, pod: &ObjectKey) {
+        let policies = self.policies_of(pod);
+        self.stale.extend(policies);
+    }
+
+    /// The policies that select a pod's local ports.
+    fn policies_of(&self, key: &ObjectKey) -> Vec<ObjectKey> {
+        if !self.has_port(key) {
+            return Vec::new();
+        }
+        let mut policies = in_namespace(&self.policies, &key.namespace);
+        let Some(pod) = self.index.pod(key) else {
+            return Vec::from_iter(policies.next().map(|_| unknown_pods(&key.namespace)));
+        };
+        let selecting = policies.filter(|(_, policy)| policy.selector.matches(&pod.labels));
+        selecting.map(|(key, _)| key.clone()).collect()
+    }
+
+    /// Whether the pod has a switch port on this node.
+    #[must_use]
+    pub fn has_port(&self, pod: &ObjectKey) -> bool {
+        self.ports.contains_key(pod)
+    }
+
+    /// Whether any ACL applies to a local port of the pod.
+    #[must_use]
+    pub fn isolates(&self, pod: &ObjectKey) -> bool {
+        !self.policies_of(pod).is_empty()
+    }
+
+    /// Brings the rows up to date with the inputs.
+    pub fn plan(&mut self) -> Changes {
+        let mut policies = std::mem::take(&mut self.stale);
+        policies.append(&mut self.index.sets.stale_policies);
+        let mut port_groups = BTreeSet::new();
+        for key in &policies {
+            let old = self.applied.remove(key).unwrap_or_default();
+            for name in &old.groups {
+                self.groups.remove(name);
+            }
+            let new = self.apply(key);
+            for (scope, filter) in old.sets.difference(&new.sets) {
+                self.index.release(scope, filter, key);
+            }
+            port_groups.extend(old.groups.into_iter().chain(new.groups.iter().cloned()));
+            if !new.groups.is_empty() {
+                self.applied.insert(key.clone(), new);
+            }
+        }
+        Changes {
+            port_groups,
+            address_sets: std::mem::take(&mut self.index.sets.changed),
+            policies,
+        }
+    }
+
+    fn apply(&mut self, key: &ObjectKey) -> Applied {
+        let mut applied = Applied::default();
+        let is_implicit = key.name.is_empty();
+        let policy = if is_implicit {
+            let any = in_namespace(&self.policies, &key.namespace).next();
+            any.map(|_| Arc::new(Policy::deny_all()))
+        } else {
+            self.policies.get(key).cloned()
+        };
+        let Some(policy) = policy else { return applied };
+        let local: Vec<_> = in_namespace(&self.ports, &key.namespace)
+            .map(|(pod, ports)| (self.index.pod(pod).cloned(), ports))
+            .collect();
+        let mut by_network: BTreeMap<&NetworkName, Vec<Member<'_>>> = BTreeMap::new();
+        for (pod, ports) in &local {
+            let pod = pod.as_deref();
+            if pod.map_or(is_implicit, |pod| {
+                !is_implicit && policy.selector.matches(&pod.labels)
+            }) {
+                for (&id, port) in *ports {
+                    let members = by_network.entry(&port.network).or_default();
+                    members.push(Member { id, port, pod });
+                }
+            }
+        }
+        for (network, members) in by_network {
+            let name = rows::name(&format!("network={network} policy={key}"));
+            let mut renderer = Renderer {
+                key,
+                group: &name,
+                network,
+                members: &members,
+                host: self.host.as_ref(),
+                index: &mut self.index,
+                used: &mut applied.sets,
+            };
+            let group = PortGroup {
+                policy: key.clone(),
+                network: network.clone(),
+                ports: members.iter().map(|member| member.id).collect(),
+                acls: renderer.acls(&policy),
+            };
+            self.groups.insert(name.clone(), group);
+            applied.groups.push(name);
+        }
+        applied
+    }
+
+    /// The desired port groups, by name.
+    #[must_use]
+    pub fn port_groups(&self) -> &BTreeMap<String, PortGroup> {
+        &self.groups
+    }
+
+    /// The desired address sets, by name.
+    #[must_use]
+    pub fn address_sets(&self) -> &BTreeMap<String, AddressSet> {
+        &self.index.sets.by_name
+    }
+
+    /// Why a policy that selects a local pod cannot be translated.
+    #[must_use]
+    pub fn problem(&self, key: &ObjectKey) -> Option<&str> {
+        let policy = self
+            .policies
+            .get(key)
+            .filter(|_| self.applied.contains_key(key));
+        policy?.problem.as_deref()
+    }
+}

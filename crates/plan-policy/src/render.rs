@@ -1,0 +1,249 @@
+//! Renders the ACLs of one policy on one network.
+//!
+//! Each ACL is a conjunction of one term for the ports, one for the peers and one for the destination ports. Each term tests a
+//! single field, so that ovn-controller can use conjunctive flows instead of a cross product.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+
+use model::{Family, NetworkName, ObjectKey};
+
+use crate::peers::{Filter, PeerIndex};
+use crate::pod::{Host, Pod, PortId, SwitchPort};
+use crate::policy::{Peers, PodPeer, Policy, PortMatch, Protocol, Rule};
+use crate::rows::{Acl, Direction, Verdict};
+use crate::selector::{Scope, Selector};
+
+/// A port that a policy selects.
+pub(crate) struct Member<'a> {
+    pub(crate) id: PortId,
+    pub(crate) port: &'a SwitchPort,
+    pub(crate) pod: Option<&'a Pod>,
+}
+
+/// The inputs for the ACLs of one port group.
+pub(crate) struct Renderer<'a> {
+    pub(crate) key: &'a ObjectKey,
+    pub(crate) group: &'a str,
+    pub(crate) network: &'a NetworkName,
+    pub(crate) members: &'a [Member<'a>],
+    pub(crate) host: Option<&'a Host>,
+    pub(crate) index: &'a mut PeerIndex,
+    /// Collects the address sets that the ACLs use.
+    pub(crate) used: &'a mut BTreeSet<(Scope, Filter)>,
+}
+
+/// Alternative terms. An empty list matches nothing.
+type Terms = Vec<String>;
+
+impl Renderer<'_> {
+    pub(crate) fn acls(&mut self, policy: &Policy) -> BTreeSet<Acl> {
+        let mut acls = BTreeSet::new();
+        for (direction, field, rules) in [
+            (Direction::Ingress, "outport", &policy.ingress),
+            (Direction::Egress, "inport", &policy.egress),
+        ] {
+            let Some(rules) = rules else { continue };
+            let mut allowed = self.always_allowed(direction);
+            for rule in rules {
+                allowed.extend(self.rule(direction, rule));
+            }
+            let allowed = allowed.into_iter().map(|term| (Verdict::Allow, term));
+            let all = allowed.chain([(Verdict::Drop, "ip".to_owned())]);
+            acls.extend(all.map(|(verdict, term)| Acl {
+                direction,
+                verdict,
+                matches: format!("{field} == @{} && {term}", self.group),
+            }));
+        }
+        acls
+    }
+
+    /// Each direction has at least one of these ACLs. That makes the switch track connections, so replies pass.
+    fn always_allowed(&self, direction: Direction) -> Terms {
+        if direction == Direction::Egress {
+            // ovn-northd exempts neighbor discovery only from the ACLs that precede load balancing.
+            return vec!["nd".to_owned()];
+        }
+        // The switch sets this flag when a load balancer returns a packet to its sender. Unlike a source address, it cannot be forged.
+        let mut terms = vec!["ip && flags.loopback == 1".to_owned()];
+        if let Some(host) = self.host.filter(|_| self.network.is_default()) {
+            terms.extend(host.addresses.iter().map(|address| {
+                let ip = Family::of(*address).ovn_protocol();
+                format!("inport == {:?} && {ip}.src == {address}", host.port)
+            }));
+        }
+        terms
+    }
+
+    fn families(&self) -> BTreeSet<Family> {
+        let families = self.members.iter().flat_map(|member| &member.port.families);
+        families.copied().collect()
+    }
+
+    fn rule(&mut self, direction: Direction, rule: &Rule) -> Terms {
+        let peers = rule.peers.as_ref();
+        if rule.ports.is_empty() {
+            return self.peers(direction, peers);
+        }
+        let mut ports: Terms = (Protocol::ALL.into_iter())
+            .filter_map(|protocol| numbered_ports(protocol, rule))
+            .collect();
+        let mut terms = Terms::new();
+        for port in &rule.ports {
+            match (&port.port, direction) {
+                (PortMatch::Named(name), Direction::Ingress) => {
+                    ports.extend(self.named_ingress(port.protocol, name));
+                }
+                (PortMatch::Named(name), Direction::Egress) => {
+                    terms.extend(self.named_egress(port.protocol, name, peers));
+                }
+                (PortMatch::Any | PortMatch::Range(..), _) => {}
+            }
+        }
+        if !ports.is_empty() {
+            terms.extend(product(&self.peers(direction, peers), &ports));
+        }
+        terms
+    }
+
+    fn peers(&mut self, direction: Direction, peers: Option<&Peers>) -> Terms {
+        let Some(peers) = peers else {
+            return vec!["ip".to_owned()];
+        };
+        let mut terms = Terms::new();
+        for family in self.families() {
+            let field = address_field(family, direction);
+            let sets =
+                (peers.pods.iter()).flat_map(|peer| self.sets(peer, family, None).into_values());
+            terms.extend(one_of(&field, sets.map(|name| format!("${name}"))));
+            terms.extend(blocks(family, direction, peers));
+        }
+        terms
+    }
+
+    /// The destination is a member, so its switch port identifies it.
+    fn named_ingress(&self, protocol: Protocol, name: &str) -> Terms {
+        let mut by_number: BTreeMap<u16, Vec<String>> = BTreeMap::new();
+        for member in self.members {
+            for number in member
+                .pod
+                .iter()
+                .flat_map(|pod| pod.port_numbers(protocol, name))
+            {
+                let quoted = format!("{:?}", member.port.name);
+                by_number.entry(number).or_default().push(quoted);
+            }
+        }
+        let protocol = protocol.ovn_name();
+        let terms = by_number.into_iter().filter_map(|(number, ports)| {
+            let ports = one_of("outport", ports)?;
+            Some(format!("{ports} && {protocol}.dst == {number}"))
+        });
+        terms.collect()
+    }
+
+    /// Only pods have named ports, so an `ipBlock` or an empty peer list stands for the pods that it covers.
+    fn named_egress(&mut self, protocol: Protocol, name: &str, peers: Option<&Peers>) -> Terms {
+        let any_pod = PodPeer {
+            scope: Scope::Matching(Selector::default()),
+            selector: Selector::default(),
+        };
+        let mut terms = Terms::new();
+        for family in self.families() {
+            let mut to = |peer| self.named_destinations(peer, family, protocol, name);
+            let Some(peers) = peers else {
+                terms.extend(to(&any_pod));
+                continue;
+            };
+            terms.extend(peers.pods.iter().flat_map(&mut to));
+            if let Some(blocks) = blocks(family, Direction::Egress, peers) {
+                terms.extend(product(&[blocks], &to(&any_pod)));
+            }
+        }
+        terms
+    }
+
+    fn named_destinations(
+        &mut self,
+        peer: &PodPeer,
+        family: Family,
+        protocol: Protocol,
+        name: &str,
+    ) -> Terms {
+        let sets = self.sets(peer, family, Some((protocol, name.to_owned())));
+        let (ip, protocol) = (family.ovn_protocol(), protocol.ovn_name());
+        let terms = sets.into_iter().filter_map(|(number, set)| {
+            Some(format!(
+                "{ip}.dst == ${set} && {protocol}.dst == {}",
+                number?
+            ))
+        });
+        terms.collect()
+    }
+
+    fn sets(
+        &mut self,
+        peer: &PodPeer,
+        family: Family,
+        port: Option<(Protocol, String)>,
+    ) -> BTreeMap<Option<u16>, String> {
+        let filter = Filter {
+            selector: peer.selector.clone(),
+            network: self.network.clone(),
+            family,
+            port,
+        };
+        let names = self.index.acquire(&peer.scope, &filter, self.key);
+        self.used.insert((peer.scope.clone(), filter));
+        names
+    }
+}
+
+fn address_field(family: Family, direction: Direction) -> String {
+    match direction {
+        Direction::Ingress => format!("{}.src", family.ovn_protocol()),
+        Direction::Egress => format!("{}.dst", family.ovn_protocol()),
+    }
+}
+
+fn blocks(family: Family, direction: Direction, peers: &Peers) -> Option<String> {
+    let blocks = peers.blocks.iter().filter(|block| block.family() == family);
+    if blocks.clone().any(|block| block.is_default()) {
+        return Some(family.ovn_protocol().to_owned());
+    }
+    one_of(&address_field(family, direction), blocks)
+}
+
+/// The term for all of a rule's ports of one protocol, except the named ones.
+fn numbered_ports(protocol: Protocol, rule: &Rule) -> Option<String> {
+    let name = protocol.ovn_name();
+    let (mut single, mut terms) = (Vec::new(), Terms::new());
+    for port in rule.ports.iter().filter(|port| port.protocol == protocol) {
+        match port.port {
+            PortMatch::Any => return Some(name.to_owned()),
+            PortMatch::Range(first, last) if first == last => single.push(first),
+            PortMatch::Range(first, last) => terms.push(format!("{first} <= {name}.dst <= {last}")),
+            PortMatch::Named(_) => {}
+        }
+    }
+    terms.extend(one_of(&format!("{name}.dst"), single));
+    if terms.len() > 1 {
+        return Some(format!("(({}))", terms.join(") || (")));
+    }
+    terms.pop()
+}
+
+fn one_of(field: &str, values: impl IntoIterator<Item = impl Display>) -> Option<String> {
+    let values: BTreeSet<String> = values.into_iter().map(|v| v.to_string()).collect();
+    match Vec::from_iter(values).as_slice() {
+        [] => None,
+        [value] => Some(format!("{field} == {value}")),
+        values => Some(format!("{field} == {{{}}}", values.join(", "))),
+    }
+}
+
+fn product(left: &[String], right: &[String]) -> Terms {
+    let pairs = (left.iter()).flat_map(|a| right.iter().map(move |b| format!("{a} && {b}")));
+    pairs.collect()
+}

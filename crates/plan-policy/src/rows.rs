@@ -1,0 +1,90 @@
+//! The desired Northbound rows and their names.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use model::{NetworkName, ObjectKey};
+use sha2::{Digest, Sha256};
+
+use crate::pod::PortId;
+
+/// The prefix of the names of all port groups and address sets.
+pub const NAME_PREFIX: &str = "noverlay_np_";
+
+/// A row name for an identity. Users choose identities, so the hash must resist deliberate collisions.
+pub(crate) fn name(identity: &str) -> String {
+    let digest = Sha256::digest(identity.as_bytes());
+    let hex: String = digest.iter().take(12).map(|b| format!("{b:02x}")).collect();
+    format!("{NAME_PREFIX}{hex}")
+}
+
+/// The local ports that one policy selects on one network, with the policy's ACLs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PortGroup {
+    /// The policy. The name is empty for the group that isolates the ports of unknown pods.
+    pub policy: ObjectKey,
+    /// The network.
+    pub network: NetworkName,
+    /// The ports.
+    pub ports: BTreeSet<PortId>,
+    /// The ACLs.
+    pub acls: BTreeSet<Acl>,
+}
+
+/// The addresses of the pods that a peer selects.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AddressSet {
+    /// The selector as text, for operators.
+    pub description: String,
+    /// The addresses, all of one family.
+    pub addresses: BTreeSet<IpAddr>,
+}
+
+/// An ACL.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Acl {
+    /// The direction.
+    pub direction: Direction,
+    /// The action and priority.
+    pub verdict: Verdict,
+    /// The `match` column.
+    pub matches: String,
+}
+
+/// A direction, as seen from the selected pod.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Direction {
+    /// `to-lport`.
+    Ingress,
+    /// `from-lport`, applied after load balancing so that it sees the endpoint of a Service.
+    Egress,
+}
+
+/// What an ACL does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Verdict {
+    /// Allows the connection, with its replies and ICMP errors.
+    Allow,
+    /// Drops the packet unless an ACL of any policy allows it.
+    Drop,
+}
+
+impl Verdict {
+    /// The `action` column.
+    #[must_use]
+    pub fn action(self) -> &'static str {
+        match self {
+            Self::Allow => "allow-related",
+            Self::Drop => "drop",
+        }
+    }
+
+    /// The `priority` column. Both are below the ACL that isolates networks, so a policy cannot override it.
+    #[must_use]
+    pub fn priority(self) -> i64 {
+        match self {
+            Self::Allow => 1001,
+            Self::Drop => 1000,
+        }
+    }
+}
