@@ -1,0 +1,99 @@
+//! Lets the CNI server wait until a new pod's policies apply.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+use model::ObjectKey;
+use ovsdb::Uuid;
+use tokio::sync::{mpsc, watch};
+
+use crate::decode;
+
+/// Shorter than the time that the plugin waits for the node-agent, so that the kubelet learns the cause.
+const DEADLINE: Duration = Duration::from_secs(20);
+
+/// Admits pods. It is cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Policies(mpsc::UnboundedSender<Request>);
+
+/// A pod's policies could not be applied in time.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot apply the network policies of pod {pod}: {cause}")]
+pub struct AdmitError {
+    pod: ObjectKey,
+    cause: String,
+}
+
+/// How far an admission is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Progress {
+    /// It waits for this.
+    Waiting(String),
+    Admitted,
+}
+
+/// One call of [`Policies::admit`].
+#[derive(Debug)]
+pub(crate) struct Request {
+    pub(crate) key: ObjectKey,
+    /// `None` if the pod has no API object or is exempt from policies.
+    pub(crate) pod: Option<Arc<plan_policy::Pod>>,
+    pub(crate) version: u64,
+    pub(crate) ports: Vec<Uuid>,
+    progress: watch::Sender<Progress>,
+}
+
+impl Request {
+    pub(crate) fn waits_for(&self, what: &str) {
+        self.progress
+            .send_replace(Progress::Waiting(what.to_owned()));
+    }
+
+    pub(crate) fn admit(self) {
+        self.progress.send_replace(Progress::Admitted);
+    }
+
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.progress.is_closed()
+    }
+}
+
+pub(crate) fn channel() -> (Policies, mpsc::UnboundedReceiver<Request>) {
+    let (sender, receiver) = mpsc::unbounded_channel();
+    (Policies(sender), receiver)
+}
+
+impl Policies {
+    /// Returns when the policies that select `pod` apply to its switch `ports`, which must be committed.
+    ///
+    /// If a policy selects the pod, its ACLs are then in the Southbound database. Otherwise this makes no request to any server.
+    /// The future may be dropped at any time.
+    ///
+    /// # Errors
+    /// After 20 s. The caller must not connect the pod.
+    pub async fn admit(&self, pod: &Pod, ports: &[Uuid]) -> Result<(), AdmitError> {
+        let key = ObjectKey::new(pod.namespace().unwrap_or_default(), pod.name_any());
+        let initial = Progress::Waiting("the Northbound database to answer".to_owned());
+        let (progress, mut state) = watch::channel(initial);
+        // If the loop has ended, the request is dropped, and that ends the wait below.
+        drop(self.0.send(Request {
+            key: key.clone(),
+            pod: decode::pod::admitted(pod),
+            version: decode::version(pod.metadata.resource_version.as_deref()),
+            ports: ports.to_vec(),
+            progress,
+        }));
+        let admitted = state.wait_for(|progress| *progress == Progress::Admitted);
+        let timed_out = tokio::time::timeout(DEADLINE, admitted).await.is_err();
+        let cause = match &*state.borrow() {
+            Progress::Admitted => return Ok(()),
+            Progress::Waiting(what) if timed_out => {
+                format!("timed out after {DEADLINE:?} waiting for {what}")
+            }
+            Progress::Waiting(_) => "the node-agent is shutting down".to_owned(),
+        };
+        Err(AdmitError { pod: key, cause })
+    }
+}

@@ -1,0 +1,249 @@
+//! The loop that plans, writes and admits pods.
+//!
+//! Each pass writes all changes since the previous one in a single transaction. A pod that moves from one policy to another is
+//! therefore never unprotected, and concurrent admissions share a transaction without a delay.
+//!
+//! ovn-controller reports a port as installed without knowing that ACLs for it are still on their way through ovn-northd.
+//! An admission therefore increments `nb_cfg`, and completes when `sb_cfg` has caught up.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_core::Context;
+use agent_core::transact::TransactionFailed;
+use ovsdb::{AccessError, Client, Mutation, Mutator, OpResult, Replica, Transaction};
+use plan_policy::{Host, Planner};
+use reconcile::Backoff;
+use telemetry::Chain;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::Instant;
+
+use crate::admission::Request;
+use crate::inputs::Inputs;
+use crate::north::{self, GLOBAL, Tracker};
+use crate::report::Reporter;
+
+const CONNECTION: &str = "a connection to the Northbound database";
+
+/// Why a pass failed.
+#[derive(Debug, thiserror::Error)]
+enum PassError {
+    #[error("cannot read a row")]
+    Read(#[from] AccessError),
+    #[error(transparent)]
+    Write(#[from] TransactionFailed),
+}
+
+/// The latest failure, and when to write again.
+struct Failure {
+    awaited: String,
+    retry_at: Instant,
+}
+
+pub(crate) struct Controller {
+    context: Context,
+    client: Client,
+    wake: Arc<Notify>,
+    requests: mpsc::UnboundedReceiver<Request>,
+    inputs: Inputs,
+    planner: Planner,
+    tracker: Tracker,
+    reporter: Reporter,
+    /// Admissions that wait for their ports or for a transaction.
+    pending: Vec<Request>,
+    /// Admissions that wait for ovn-northd to reach a sequence number.
+    committed: Vec<(i64, Request)>,
+    failure: Option<Failure>,
+    backoff: Backoff,
+}
+
+impl Controller {
+    pub(crate) fn new(
+        context: &Context,
+        requests: mpsc::UnboundedReceiver<Request>,
+    ) -> Result<Self, prometheus::Error> {
+        let wake = Arc::default();
+        Ok(Self {
+            reporter: Reporter::new(context)?,
+            context: context.clone(),
+            client: context.connect_north(north::monitor()),
+            inputs: Inputs::watch(&context.kube, &wake),
+            wake,
+            requests,
+            planner: Planner::default(),
+            tracker: Tracker::default(),
+            pending: Vec::new(),
+            committed: Vec::new(),
+            failure: None,
+            backoff: Backoff::new(Duration::from_millis(20), Duration::from_secs(5)),
+        })
+    }
+
+    pub(crate) async fn run(mut self) {
+        let mut status = self.client.watch();
+        loop {
+            while let Ok(request) = self.requests.try_recv() {
+                self.pending.push(request);
+            }
+            self.pending.retain(|request| !request.is_abandoned());
+            self.committed
+                .retain(|(_, request)| !request.is_abandoned());
+            let is_synced = status.borrow_and_update().connection.is_synced();
+            let missing = self
+                .load_missing()
+                .or_else(|| (!is_synced).then(|| CONNECTION.to_owned()));
+            if missing.is_none()
+                && let Err(error) = self.pass().await
+            {
+                self.fail(&error);
+            }
+            let failure = self.failure.as_ref().filter(|_| missing.is_none());
+            let awaited = missing.as_deref().or(failure.map(|f| f.awaited.as_str()));
+            self.reporter.waiting_for(awaited);
+            for request in &self.pending {
+                request.waits_for(
+                    awaited.unwrap_or("the pod's ports to appear in the Northbound database"),
+                );
+            }
+            let retry_at = failure.map(|failure| failure.retry_at);
+            tokio::select! {
+                () = self.wake.notified() => {}
+                Ok(()) = status.changed() => {}
+                Ok(()) = self.context.networks.changed() => {}
+                Some(request) = self.requests.recv() => self.pending.push(request),
+                () = tokio::time::sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => {}
+            }
+        }
+    }
+
+    /// Passes the node's management port to the planner. Returns the input that has not been read yet, if any.
+    fn load_missing(&mut self) -> Option<String> {
+        let Some(networks) = self.context.networks.borrow_and_update().clone() else {
+            return Some("the node's networks".to_owned());
+        };
+        self.planner
+            .set_host(networks.default_network().map(|network| {
+                Host {
+                    port: network.management_port.clone(),
+                    addresses: network
+                        .management
+                        .iter()
+                        .map(|address| address.ip)
+                        .collect(),
+                }
+            }));
+        self.inputs.missing()
+    }
+
+    fn fail(&mut self, error: &PassError) {
+        let cause = Chain(error).to_string();
+        let awaited = format!("the Northbound database to accept a write: {cause}");
+        if self
+            .failure
+            .as_ref()
+            .is_none_or(|last| last.awaited != awaited)
+        {
+            tracing::warn!("cannot write network policies: {cause}");
+        }
+        let retry_at = Instant::now() + self.backoff.pause();
+        self.failure = Some(Failure { awaited, retry_at });
+    }
+
+    async fn pass(&mut self) -> Result<(), PassError> {
+        self.inputs.update(&mut self.planner);
+        let client = self.client.clone();
+        let Some(transaction) = client.with_replica(|replica| self.plan(replica)) else {
+            return Ok(());
+        };
+        let mut transaction = transaction?;
+        if self
+            .failure
+            .as_ref()
+            .is_some_and(|f| f.retry_at > Instant::now())
+        {
+            return Ok(());
+        }
+        let tracker = &self.tracker;
+        let is_admitting = self
+            .pending
+            .iter()
+            .any(|request| tracker.has_ports(&request.ports));
+        if is_admitting {
+            let increment = Mutation::new("nb_cfg", Mutator::Add, 1_i64);
+            transaction = transaction.mutate(GLOBAL, Vec::new(), vec![increment]);
+            transaction = transaction.select(GLOBAL, Vec::new(), &["nb_cfg"]);
+        }
+        if !transaction.is_empty()
+            && let Some(sequence) = self.write(transaction).await?
+        {
+            let tracker = &self.tracker;
+            for request in self
+                .pending
+                .extract_if(.., |request| tracker.has_ports(&request.ports))
+            {
+                request.waits_for("ovn-northd to update the Southbound database");
+                self.committed.push((sequence, request));
+            }
+        }
+        self.tracker.written();
+        self.failure = None;
+        self.backoff.reset();
+        Ok(())
+    }
+
+    /// Completes the admissions that need no further write, and returns the changes to write.
+    fn plan(&mut self, replica: &Replica) -> Result<Transaction, AccessError> {
+        let reached = north::southbound_sequence(replica);
+        for (_, request) in self
+            .committed
+            .extract_if(.., |(sequence, _)| Some(*sequence) <= reached)
+        {
+            request.admit();
+        }
+        self.tracker.update(replica, &mut self.planner)?;
+        let (tracker, planner) = (&self.tracker, &mut self.planner);
+        for request in self
+            .pending
+            .iter()
+            .filter(|request| tracker.has_ports(&request.ports))
+        {
+            self.inputs.admit(request, planner);
+        }
+        self.inputs.forget_detached(planner);
+        let is_exempt = |request: &mut Request| {
+            tracker.has_ports(&request.ports) && !planner.isolates(&request.key)
+        };
+        self.pending
+            .extract_if(.., is_exempt)
+            .for_each(Request::admit);
+
+        let changes = self.planner.plan();
+        self.tracker.invalidate(&changes);
+        self.reporter
+            .planned(&changes.policies, &self.planner, &self.inputs);
+        self.tracker.diff(replica, &self.planner)
+    }
+
+    /// Returns the new `nb_cfg` if the transaction selects it. The server sends its monitor updates before its reply, so the
+    /// next pass sees the result.
+    async fn write(&self, transaction: Transaction) -> Result<Option<i64>, TransactionFailed> {
+        let transaction = transaction.comment("noverlay: network policies");
+        let reply = self
+            .client
+            .transact(&transaction)
+            .await
+            .map_err(TransactionFailed::from);
+        let reply = reply.and_then(|reply| Ok(reply.check_counts().map(|()| reply)?));
+        let result = if reply.is_ok() { "success" } else { "failure" };
+        self.context
+            .transactions
+            .with_label_values(&["north", result])
+            .inc();
+        Ok(reply?.results.iter().find_map(|result| {
+            let OpResult::Selected(rows) = result else {
+                return None;
+            };
+            rows.first()?.get("nb_cfg").ok()
+        }))
+    }
+}

@@ -1,0 +1,240 @@
+//! Decodes the few fields of a Pod that policies use.
+//!
+//! Invariant: addresses come only from the pod's status. Anyone who can edit a pod can change its annotations, and could
+//! thereby add any address to the peers of a policy.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::core::v1::{ContainerPort, Pod, PodCondition, PodIP};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
+use model::{NetworkName, ObjectKey};
+use plan_policy::{Labels, NamedPort};
+use serde::{Deserialize, Deserializer};
+
+/// The type of the pod condition that records the primary network and the addresses on it.
+const ATTACHED: &str = "noverlay.io/Attached";
+
+/// The condition that tells all nodes a pod's addresses on its primary network, before the kubelet reports them.
+#[must_use]
+pub fn attached_condition(network: &NetworkName, addresses: &[IpAddr]) -> PodCondition {
+    let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
+    PodCondition {
+        type_: ATTACHED.to_owned(),
+        status: "True".to_owned(),
+        reason: Some("AddressesAssigned".to_owned()),
+        message: Some(format!(
+            "network={network} addresses={}",
+            addresses.join(",")
+        )),
+        last_transition_time: Some(Time(Timestamp::now())),
+        ..PodCondition::default()
+    }
+}
+
+/// A Pod without the fields that policies do not use. Skipping them saves most of the time and memory of a list.
+#[derive(Debug, Clone, Deserialize)]
+pub(crate) struct SlimPod {
+    #[serde(deserialize_with = "slim_metadata")]
+    metadata: ObjectMeta,
+    #[serde(default)]
+    spec: Spec,
+    #[serde(default)]
+    status: Status,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Spec {
+    host_network: bool,
+    containers: Option<Vec<Container>>,
+    init_containers: Vec<Container>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Container {
+    ports: Vec<ContainerPort>,
+    restart_policy: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+struct Status {
+    phase: String,
+    conditions: Vec<PodCondition>,
+    #[serde(rename = "podIPs")]
+    pod_ips: Vec<PodIP>,
+}
+
+fn slim_metadata<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ObjectMeta, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "camelCase")]
+    struct Metadata {
+        name: Option<String>,
+        namespace: Option<String>,
+        uid: Option<String>,
+        resource_version: Option<String>,
+        creation_timestamp: Option<Time>,
+        labels: Option<BTreeMap<String, String>>,
+    }
+    let metadata = Metadata::deserialize(deserializer)?;
+    Ok(ObjectMeta {
+        name: metadata.name,
+        namespace: metadata.namespace,
+        uid: metadata.uid,
+        resource_version: metadata.resource_version,
+        creation_timestamp: metadata.creation_timestamp,
+        labels: metadata.labels,
+        ..ObjectMeta::default()
+    })
+}
+
+impl k8s_openapi::Resource for SlimPod {
+    const API_VERSION: &'static str = "v1";
+    const GROUP: &'static str = "";
+    const KIND: &'static str = "Pod";
+    const VERSION: &'static str = "v1";
+    const URL_PATH_SEGMENT: &'static str = "pods";
+    type Scope = NamespaceResourceScope;
+}
+
+impl k8s_openapi::Metadata for SlimPod {
+    type Ty = ObjectMeta;
+
+    fn metadata(&self) -> &ObjectMeta {
+        &self.metadata
+    }
+
+    fn metadata_mut(&mut self) -> &mut ObjectMeta {
+        &mut self.metadata
+    }
+}
+
+/// Decodes a pod that the CNI server passes. A static pod has no UID, and no known labels, until its mirror pod exists.
+pub(crate) fn admitted(pod: &Pod) -> Option<Arc<plan_policy::Pod>> {
+    pod.metadata.uid.as_ref()?;
+    decode(&serde_json::from_slice(&serde_json::to_vec(pod).ok()?).ok()?)
+}
+
+/// `None` if the pod uses the host's network or has completed.
+pub(crate) fn decode(pod: &SlimPod) -> Option<Arc<plan_policy::Pod>> {
+    if pod.spec.host_network || matches!(pod.status.phase.as_str(), "Succeeded" | "Failed") {
+        return None;
+    }
+    let attached = pod.status.conditions.iter().find(|c| c.type_ == ATTACHED);
+    let recorded = attached.and_then(|condition| parse_attached(condition.message.as_deref()?));
+    let (network, addresses) = recorded.unwrap_or_else(|| {
+        let addresses = pod
+            .status
+            .pod_ips
+            .iter()
+            .filter_map(|ip| ip.ip.parse().ok());
+        (NetworkName::default_network(), addresses.collect())
+    });
+    let attached_at = attached.and_then(|condition| condition.last_transition_time.as_ref());
+    let attached_at = attached_at.or(pod.metadata.creation_timestamp.as_ref());
+    Some(Arc::new(plan_policy::Pod {
+        key: ObjectKey::new(pod.namespace().unwrap_or_default(), pod.name_any()),
+        labels: Labels::from(pod.labels()),
+        network,
+        addresses,
+        attached_at: attached_at.map_or(0, |time| time.0.as_second()),
+        ports: named_ports(&pod.spec),
+    }))
+}
+
+fn parse_attached(message: &str) -> Option<(NetworkName, Box<[IpAddr]>)> {
+    let field = |prefix| {
+        message
+            .split(' ')
+            .find_map(|field| field.strip_prefix(prefix))
+    };
+    let addresses = field("addresses=")?
+        .split(',')
+        .filter_map(|a| a.parse().ok());
+    Some((field("network=")?.into(), addresses.collect()))
+}
+
+/// The named ports of the containers and sidecars.
+fn named_ports(spec: &Spec) -> Box<[NamedPort]> {
+    let sidecars = (spec.init_containers.iter())
+        .filter(|container| container.restart_policy.as_deref() == Some("Always"));
+    let containers = spec.containers.iter().flatten().chain(sidecars);
+    let named = containers.flat_map(|c| &c.ports).filter_map(|port| {
+        Some(NamedPort {
+            name: port.name.as_deref()?.into(),
+            protocol: super::protocol(port.protocol.as_deref()).ok()?,
+            number: u16::try_from(port.container_port).ok()?,
+        })
+    });
+    named.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn pod(spec: &Value, status: &Value) -> Option<Arc<plan_policy::Pod>> {
+        let forged = json!({"default": {"ip_addresses": ["192.0.2.1/24"]}}).to_string();
+        let metadata = json!({"name": "p", "namespace": "n", "uid": "u", "annotations": {"k8s.ovn.org/pod-networks": forged}});
+        let object = json!({"metadata": metadata, "spec": spec, "status": status});
+        admitted(&serde_json::from_value(object).unwrap())
+    }
+
+    #[test]
+    fn the_annotation_adds_no_address() {
+        assert!(pod(&json!({}), &json!({})).unwrap().addresses.is_empty());
+    }
+
+    #[test]
+    fn the_condition_takes_precedence_over_pod_ips() {
+        let addresses: [IpAddr; 2] = ["10.1.0.5".parse().unwrap(), "fd00::5".parse().unwrap()];
+        let mut status = json!({"podIPs": [{"ip": "10.244.0.5"}]});
+        let reported = pod(&json!({}), &status).unwrap();
+        assert!(reported.network.is_default());
+        assert_eq!(*reported.addresses, [IpAddr::from([10, 244, 0, 5])]);
+
+        status["conditions"] = json!([attached_condition(&"red".into(), &addresses)]);
+        let attached = pod(&json!({}), &status).unwrap();
+        assert_eq!(attached.network.as_str(), "red");
+        assert_eq!(*attached.addresses, addresses);
+        assert!(attached.attached_at > 0);
+    }
+
+    #[test]
+    fn host_network_and_completed_pods_are_ignored() {
+        assert_eq!(pod(&json!({"hostNetwork": true}), &json!({})), None);
+        for phase in ["Succeeded", "Failed"] {
+            assert_eq!(pod(&json!({}), &json!({"phase": phase})), None);
+        }
+    }
+
+    #[test]
+    fn sidecars_have_named_ports_and_other_init_containers_do_not() {
+        let port = |name: &str| json!([{"name": name, "containerPort": 80}, {"containerPort": 81}]);
+        let spec = json!({
+            "containers": [{"name": "a", "ports": port("main")}],
+            "initContainers": [
+                {"name": "b", "ports": port("init")},
+                {"name": "c", "ports": port("sidecar"), "restartPolicy": "Always"},
+            ],
+        });
+        let pod = pod(&spec, &json!({})).unwrap();
+        let names: Vec<&str> = pod.ports.iter().map(|port| &*port.name).collect();
+        assert_eq!(names, ["main", "sidecar"]);
+    }
+
+    #[test]
+    fn a_watch_bookmark_or_an_unknown_field_is_no_error() {
+        let object = json!({"metadata": {"resourceVersion": "7", "creationTimestamp": null}, "spec": {"containers": null, "new": 1}});
+        let pod: SlimPod = serde_json::from_value(object).unwrap();
+        assert_eq!(pod.resource_version().as_deref(), Some("7"));
+    }
+}

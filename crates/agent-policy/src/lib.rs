@@ -1,0 +1,29 @@
+//! The node-agent's NetworkPolicy component.
+//!
+//! In: NetworkPolicies, Pods, Namespaces and the pods' switch ports. Out: port groups, ACLs and address sets; events.
+//! Invariant: nothing is written before all inputs have been read, and each pass is one transaction.
+//! Not here: what the rows contain (`plan-policy`).
+
+mod admission;
+mod controller;
+mod decode;
+mod inputs;
+mod north;
+mod report;
+
+use agent_core::Context;
+
+pub use admission::{AdmitError, Policies};
+pub use decode::pod::attached_condition;
+
+/// Starts the watches. Returns the handle for admitting pods, and the loop, which the caller must run and which never ends.
+///
+/// # Errors
+/// If the metrics are already registered.
+pub fn start(
+    context: &Context,
+) -> Result<(Policies, impl Future<Output = ()> + Send + use<>), prometheus::Error> {
+    let (policies, requests) = admission::channel();
+    let controller = controller::Controller::new(context, requests)?;
+    Ok((policies, controller.run()))
+}

@@ -1,0 +1,230 @@
+//! Follows the Northbound database: passes the pods' ports to the planner, and tracks which rows need to be compared.
+//!
+//! Rows are recognized by their name, so a row whose `external_ids` were edited is repaired and not duplicated.
+
+mod diff;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use model::{Family, NetworkName, ObjectKey};
+use ovsdb::{
+    AccessError, Changes, Condition, Datum, MonitorTable, Record, Replica, Transaction, Uuid,
+};
+use plan_policy::{NAME_PREFIX, Planner, SwitchPort};
+
+pub(crate) const GLOBAL: &str = "NB_Global";
+const PORT: &str = "Logical_Switch_Port";
+const PORT_GROUP: &str = "Port_Group";
+const ADDRESS_SET: &str = "Address_Set";
+const ACL: &str = "ACL";
+
+type Ids<'a> = BTreeMap<&'a str, &'a str>;
+
+pub(crate) fn monitor() -> Vec<MonitorTable> {
+    let is_pod = Condition::includes("external_ids", Datum::map([("pod", "true")]));
+    let acl = [
+        "direction",
+        "priority",
+        "match",
+        "action",
+        "options",
+        "external_ids",
+    ];
+    vec![
+        MonitorTable::new(GLOBAL, &["sb_cfg"]),
+        MonitorTable::new(PORT, &["name", "addresses", "external_ids"]).or(is_pod),
+        MonitorTable::new(PORT_GROUP, &["name", "ports", "acls", "external_ids"]),
+        MonitorTable::new(ADDRESS_SET, &["name", "addresses", "external_ids"]),
+        MonitorTable::new(ACL, &acl).optional(&["tier"]),
+    ]
+}
+
+/// The `nb_cfg` up to which ovn-northd has updated the Southbound database.
+pub(crate) fn southbound_sequence(replica: &Replica) -> Option<i64> {
+    replica
+        .table(GLOBAL)
+        .ok()?
+        .values()
+        .next()?
+        .get("sb_cfg")
+        .ok()
+}
+
+/// The rows of one table that have the component's name prefix.
+#[derive(Debug, Default)]
+struct Named {
+    by_name: BTreeMap<String, Uuid>,
+    by_uuid: BTreeMap<Uuid, String>,
+    /// The names whose rows may differ from the plan.
+    dirty: BTreeSet<String>,
+}
+
+impl Named {
+    fn update(
+        &mut self,
+        rows: &BTreeMap<Uuid, Record>,
+        changed: &BTreeSet<Uuid>,
+    ) -> Result<(), AccessError> {
+        // Removals come first, because a name can move to another row.
+        for name in changed.iter().filter_map(|uuid| self.by_uuid.remove(uuid)) {
+            self.by_name.remove(&name);
+            self.dirty.insert(name);
+        }
+        for (uuid, row) in changed.iter().filter_map(|uuid| rows.get_key_value(uuid)) {
+            let name: &str = row.get("name")?;
+            if name.starts_with(NAME_PREFIX) {
+                self.by_name.insert(name.to_owned(), *uuid);
+                self.by_uuid.insert(*uuid, name.to_owned());
+                self.dirty.insert(name.to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    fn row<'a>(&self, rows: &'a BTreeMap<Uuid, Record>, name: &str) -> Option<(Uuid, &'a Record)> {
+        let uuid = *self.by_name.get(name)?;
+        Some((uuid, rows.get(&uuid)?))
+    }
+}
+
+/// What has been read from the replica.
+#[derive(Debug, Default)]
+pub(crate) struct Tracker {
+    generation: Option<u64>,
+    /// The pod of each port, or `None` if policies do not apply to the port.
+    ports: BTreeMap<Uuid, Option<ObjectKey>>,
+    groups: Named,
+    sets: Named,
+}
+
+impl Tracker {
+    /// Reads the rows that changed since the previous call.
+    pub(crate) fn update(
+        &mut self,
+        replica: &Replica,
+        planner: &mut Planner,
+    ) -> Result<(), AccessError> {
+        let changes = self.generation.map(|since| replica.changes_since(since));
+        let changed = |table: &str, known: &mut dyn Iterator<Item = &Uuid>| match &changes {
+            Some(Changes::Rows(rows)) => Ok(rows.get(table).cloned().unwrap_or_default()),
+            Some(Changes::Everything) | None => {
+                let rows = replica.table(table)?.keys().copied();
+                Ok::<BTreeSet<Uuid>, AccessError>(rows.chain(known.copied()).collect())
+            }
+        };
+        for uuid in changed(PORT, &mut self.ports.keys())? {
+            self.update_port(uuid, replica.table(PORT)?.get(&uuid), planner)?;
+        }
+        for (table, named) in [
+            (PORT_GROUP, &mut self.groups),
+            (ADDRESS_SET, &mut self.sets),
+        ] {
+            let uuids = changed(table, &mut named.by_uuid.keys())?;
+            named.update(replica.table(table)?, &uuids)?;
+        }
+        let acls = changed(ACL, &mut std::iter::empty())?;
+        if !acls.is_empty() {
+            for (uuid, row) in replica.table(PORT_GROUP)? {
+                if row
+                    .get::<Vec<Uuid>>("acls")?
+                    .iter()
+                    .any(|acl| acls.contains(acl))
+                {
+                    self.groups
+                        .dirty
+                        .extend(self.groups.by_uuid.get(uuid).cloned());
+                }
+            }
+        }
+        self.generation = Some(replica.generation());
+        Ok(())
+    }
+
+    fn update_port(
+        &mut self,
+        uuid: Uuid,
+        row: Option<&Record>,
+        planner: &mut Planner,
+    ) -> Result<(), AccessError> {
+        if let Some(Some(pod)) = self.ports.remove(&uuid) {
+            planner.set_port(&pod, uuid.to_bytes(), None);
+        }
+        if let Some(row) = row {
+            let pod = switch_port(row)?.map(|(pod, port)| {
+                planner.set_port(&pod, uuid.to_bytes(), Some(port));
+                pod
+            });
+            self.ports.insert(uuid, pod);
+        }
+        Ok(())
+    }
+
+    /// Whether the planner has been told about all of these ports.
+    pub(crate) fn has_ports(&self, ports: &[Uuid]) -> bool {
+        ports.iter().all(|port| self.ports.contains_key(port))
+    }
+
+    /// Marks rows whose desired state changed.
+    pub(crate) fn invalidate(&mut self, changes: &plan_policy::Changes) {
+        self.groups
+            .dirty
+            .extend(changes.port_groups.iter().cloned());
+        self.sets.dirty.extend(changes.address_sets.iter().cloned());
+    }
+
+    /// The transaction that makes the marked rows equal the plan. They stay marked until [`Self::written`].
+    pub(crate) fn diff(
+        &self,
+        replica: &Replica,
+        planner: &Planner,
+    ) -> Result<Transaction, AccessError> {
+        let mut transaction = Transaction::new("OVN_Northbound");
+        for name in &self.sets.dirty {
+            let actual = self.sets.row(replica.table(ADDRESS_SET)?, name);
+            transaction =
+                diff::address_set(transaction, name, planner.address_sets().get(name), actual)?;
+        }
+        for name in &self.groups.dirty {
+            let actual = self.groups.row(replica.table(PORT_GROUP)?, name);
+            let desired = planner.port_groups().get(name);
+            transaction =
+                diff::port_group(transaction, name, desired, actual, replica.table(ACL)?)?;
+        }
+        Ok(transaction)
+    }
+
+    pub(crate) fn written(&mut self) {
+        self.groups.dirty.clear();
+        self.sets.dirty.clear();
+    }
+}
+
+/// `None` for the default-network port of a pod on a user-defined network, which the pods component locks.
+fn switch_port(row: &Record) -> Result<Option<(ObjectKey, SwitchPort)>, AccessError> {
+    let ids: Ids<'_> = row.get("external_ids")?;
+    if ids.get("noverlay.io/role") == Some(&"infrastructure-locked") {
+        return Ok(None);
+    }
+    // The name ends with `<namespace>_<pod>`, and neither of them can contain an underscore.
+    let name: &str = row.get("name")?;
+    let mut parts = name.rsplit('_');
+    let (Some(pod), Some(namespace)) = (parts.next(), parts.next()) else {
+        return Ok(None);
+    };
+    let addresses: Vec<&str> = row.get("addresses")?;
+    let words = addresses.iter().flat_map(|entry| entry.split_whitespace());
+    let ips = words.filter_map(|word| word.parse::<IpAddr>().ok());
+    let families: BTreeSet<Family> = ips.map(Family::of).collect();
+    let network = ids.get("k8s.ovn.org/network");
+    let port = SwitchPort {
+        name: name.to_owned(),
+        network: network.map_or_else(NetworkName::default_network, |name| (*name).into()),
+        families: if families.is_empty() {
+            Family::ALL.into()
+        } else {
+            families
+        },
+    };
+    Ok(Some((ObjectKey::new(namespace, pod), port)))
+}

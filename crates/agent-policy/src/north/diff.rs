@@ -1,0 +1,166 @@
+//! Compares one desired port group or address set with its row, and adds the operations that make them equal.
+//!
+//! Invariant: members change by `mutate`, and unchanged ACLs keep their rows, so ovn-controller keeps their flows.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use agent_core::COMPONENT;
+use ovsdb::{AccessError, Atom, Condition, Datum, Mutation, Record, Row, Transaction, Uuid};
+use plan_policy::{Acl, AddressSet, Direction, PortGroup};
+
+use super::{ACL, ADDRESS_SET, Ids, PORT_GROUP};
+
+const OWNER: (&str, &str) = (COMPONENT, "policy");
+
+type Actual<'a> = Option<(Uuid, &'a Record)>;
+
+pub(super) fn address_set(
+    transaction: Transaction,
+    name: &str,
+    desired: Option<&AddressSet>,
+    actual: Actual<'_>,
+) -> Result<Transaction, AccessError> {
+    let Some(desired) = desired else {
+        return Ok(delete(transaction, ADDRESS_SET, actual));
+    };
+    let ids = Ids::from([OWNER, ("noverlay.io/peers", &desired.description)]);
+    let addresses: Vec<String> = desired.addresses.iter().map(ToString::to_string).collect();
+    let Some((uuid, row)) = actual else {
+        let row = named_row(name, ids).with("addresses", addresses);
+        return Ok(transaction.insert(ADDRESS_SET, ovsdb::random_uuid(), row));
+    };
+    let addresses: BTreeSet<&str> = addresses.iter().map(String::as_str).collect();
+    let mut mutations = member_changes("addresses", &addresses, &row.get("addresses")?);
+    mutations.extend(id_changes(ids, row)?);
+    Ok(mutate(transaction, ADDRESS_SET, uuid, mutations))
+}
+
+pub(super) fn port_group(
+    mut transaction: Transaction,
+    name: &str,
+    desired: Option<&PortGroup>,
+    actual: Actual<'_>,
+    acl_rows: &BTreeMap<Uuid, Record>,
+) -> Result<Transaction, AccessError> {
+    let Some(desired) = desired else {
+        return Ok(delete(transaction, PORT_GROUP, actual));
+    };
+    let attached: BTreeSet<Uuid> = actual
+        .map(|(_, row)| row.get("acls"))
+        .transpose()?
+        .unwrap_or_default();
+    let mut by_match: BTreeMap<&str, Vec<(Uuid, &Record)>> = BTreeMap::new();
+    for (uuid, row) in attached
+        .iter()
+        .filter_map(|uuid| acl_rows.get_key_value(uuid))
+    {
+        by_match
+            .entry(row.get("match")?)
+            .or_default()
+            .push((*uuid, row));
+    }
+    let mut acls = BTreeSet::new();
+    for acl in &desired.acls {
+        let row = acl_row(acl);
+        let mut candidates = by_match.get(acl.matches.as_str()).into_iter().flatten();
+        if let Some((uuid, _)) = candidates.find(|(_, actual)| is_equal(&row, actual)) {
+            acls.insert(*uuid);
+        } else {
+            let uuid = ovsdb::random_uuid();
+            transaction = transaction.insert(ACL, uuid, row);
+            acls.insert(uuid);
+        }
+    }
+    let policy = desired.policy.to_string();
+    let ids = Ids::from([
+        OWNER,
+        ("noverlay.io/policy", &policy),
+        ("k8s.ovn.org/network", desired.network.as_str()),
+    ]);
+    let ports: BTreeSet<Uuid> = desired
+        .ports
+        .iter()
+        .copied()
+        .map(Uuid::from_bytes)
+        .collect();
+    let Some((uuid, row)) = actual else {
+        let row = named_row(name, ids).with("ports", ports).with("acls", acls);
+        return Ok(transaction.insert(PORT_GROUP, ovsdb::random_uuid(), row));
+    };
+    let mut mutations = member_changes("ports", &ports, &row.get("ports")?);
+    mutations.extend(member_changes("acls", &acls, &attached));
+    mutations.extend(id_changes(ids, row)?);
+    Ok(mutate(transaction, PORT_GROUP, uuid, mutations))
+}
+
+fn acl_row(acl: &Acl) -> Row {
+    let (direction, options) = match acl.direction {
+        Direction::Ingress => ("to-lport", Datum::empty_map()),
+        Direction::Egress => ("from-lport", Datum::map([("apply-after-lb", "true")])),
+    };
+    Row::new()
+        .with("direction", direction)
+        .with("options", options)
+        .with("priority", acl.verdict.priority())
+        .with("action", acl.verdict.action())
+        .with("match", &acl.matches)
+        .with("external_ids", Datum::map([OWNER]))
+}
+
+/// Older schemas have no `tier`.
+fn is_equal(desired: &Row, actual: &Record) -> bool {
+    let mut columns = desired.columns();
+    columns.all(|(column, value)| actual.datum(column) == Some(value))
+        && actual.get::<i64>("tier").unwrap_or_default() == 0
+}
+
+fn named_row(name: &str, ids: Ids<'_>) -> Row {
+    Row::new().with("name", name).with("external_ids", ids)
+}
+
+fn member_changes<T>(
+    column: &'static str,
+    desired: &BTreeSet<T>,
+    actual: &BTreeSet<T>,
+) -> Vec<Mutation>
+where
+    T: Ord + Copy + Into<Atom>,
+{
+    let added: Vec<T> = desired.difference(actual).copied().collect();
+    let removed: Vec<T> = actual.difference(desired).copied().collect();
+    let insert = (!added.is_empty()).then(|| Mutation::insert(column, added));
+    let delete = (!removed.is_empty()).then(|| Mutation::delete(column, removed));
+    delete.into_iter().chain(insert).collect()
+}
+
+/// Keys that others added stay.
+fn id_changes(mut desired: Ids<'_>, row: &Record) -> Result<Vec<Mutation>, AccessError> {
+    let actual: Ids<'_> = row.get("external_ids")?;
+    desired.retain(|key, value| actual.get(key) != Some(value));
+    if desired.is_empty() {
+        return Ok(Vec::new());
+    }
+    Ok(vec![
+        Mutation::delete("external_ids", Datum::set(desired.keys().copied())),
+        Mutation::insert("external_ids", desired),
+    ])
+}
+
+fn mutate(
+    transaction: Transaction,
+    table: &'static str,
+    uuid: Uuid,
+    mutations: Vec<Mutation>,
+) -> Transaction {
+    if mutations.is_empty() {
+        return transaction;
+    }
+    transaction.mutate(table, vec![Condition::uuid(uuid)], mutations)
+}
+
+fn delete(transaction: Transaction, table: &'static str, actual: Actual<'_>) -> Transaction {
+    match actual {
+        Some((uuid, _)) => transaction.delete(table, vec![Condition::uuid(uuid)]),
+        None => transaction,
+    }
+}
