@@ -26,7 +26,7 @@ pub(crate) fn start(
     }
     let (sender, networks) = watch::channel(None);
     daemon.spawn_source("pod networks", publish(planned, sender));
-    let _context = Context {
+    let context = Context {
         node: sources.node.clone(),
         kube: kube.clone(),
         networks,
@@ -35,6 +35,13 @@ pub(crate) fn start(
         registry: daemon.registry.clone(),
         readiness: daemon.readiness.clone(),
         transactions: sources.metrics.transactions.clone(),
+    };
+    let _policies = if enabled.network_policy {
+        let (policies, task) = agent_policy::start(&context)?;
+        daemon.spawn_source("network policies", task);
+        Some(policies)
+    } else {
+        None
     };
     Ok(())
 }
