@@ -2,7 +2,7 @@
 //!
 //! In: a lab whose underlay namespace exists. Out: a server that answers `/readyz`
 //! over TLS with role based access control and an audit log, and kubeconfig files.
-//! There is no controller-manager: what would need one is not here.
+//! Only a lab with kubelets has a controller manager.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -16,6 +16,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
+use crate::family::Family;
 use crate::netns;
 use crate::process::{self, Start, tail};
 use crate::run::{slower, tool, until};
@@ -116,7 +117,16 @@ fn server(lab: &Lab) -> Result<Start> {
         format!("--audit-log-path={}", text(&audit_log(lab))),
         "--audit-log-mode=blocking".to_owned(),
     ];
-    Ok(foreground(lab, "kube-apiserver", argv.to_vec()))
+    let mut argv = argv.to_vec();
+    if lab.outward.kubelets {
+        argv.extend([
+            "--allow-privileged=true".to_owned(),
+            "--kubelet-preferred-address-types=InternalIP".to_owned(),
+            format!("--kubelet-client-certificate={}", file("admin.crt")),
+            format!("--kubelet-client-key={}", file("admin.key")),
+        ]);
+    }
+    Ok(foreground(lab, "kube-apiserver", argv))
 }
 
 /// A daemon that stays in the foreground and talks to standard error.
@@ -145,10 +155,10 @@ fn certificates(lab: &Lab) -> Result<()> {
     openssl(&format!(
         "req|-x509|{key}|-keyout|ca.key|-out|ca.crt|-days|30|-subj|/CN=lab"
     ))?;
-    let san = format!(
-        "subjectAltName=IP:{},IP:127.0.0.1",
-        lab.values.api_address()
-    );
+    let api = lab.values.api_address();
+    let service = services::address(lab, services::KUBERNETES, Family::of(api))?;
+    let san =
+        format!("subjectAltName=IP:{api},IP:127.0.0.1,IP:{service},DNS:kubernetes.default.svc");
     let signed = [
         ("server", "/CN=kube-apiserver", format!("-addext|{san}")),
         (

@@ -17,6 +17,7 @@ use nix::sys::signal::Signal;
 use crate::daemons::{AutoTopology, Outward};
 use crate::example::Example;
 use crate::family::Families;
+use crate::kubelets;
 use crate::networks::{self, UserNetwork};
 use crate::objects::kubeconfig_of;
 use crate::process::{self, tail};
@@ -57,6 +58,7 @@ enum Cmd {
     #[command(after_help = "Examples:
   hack/lab up --no-prove
   hack/lab up --families dual --gateway-mode local
+  hack/lab up --kubelets
   hack/lab up --adopt
   hack/lab up --nodes 5 --topology route-reflector
   hack/lab up --network blue=layer2:10.160.0.0/16")]
@@ -202,6 +204,12 @@ enum Cmd {
         #[command(subcommand)]
         command: crate::pods::plugin::Command,
     },
+    /// Import an OCI or Docker image archive on all nodes (needs `up --kubelets`).
+    #[command(after_help = "Example:\n  hack/lab load-image web.tar")]
+    LoadImage {
+        /// The archive, as `docker save` writes it.
+        archive: PathBuf,
+    },
     /// Run kubectl as the cluster administrator.
     #[command(after_help = "Example:\n  hack/lab kubectl get noderoutes")]
     Kubectl {
@@ -254,6 +262,8 @@ enum Cmd {
     #[command(hide = true)]
     Supervise,
     #[command(hide = true)]
+    NodeInit { node: String },
+    #[command(hide = true)]
     Container { file: PathBuf },
     #[command(hide = true)]
     Reloader { node: String },
@@ -294,6 +304,7 @@ pub(crate) fn run() -> Result<bool> {
             Cmd::Measure { .. }
                 | Cmd::Dataplane { .. }
                 | Cmd::Pod { .. }
+                | Cmd::LoadImage { .. }
                 | Cmd::Kubectl { .. }
                 | Cmd::Noverlay { .. }
                 | Cmd::Exec { .. }
@@ -329,6 +340,8 @@ pub(crate) fn run() -> Result<bool> {
             };
             let mut outward = outward;
             outward.adopt |= ovn_kubernetes.is_some();
+            outward.pod_network |= outward.kubelets;
+            let places = places(outward.kubelets)?;
             networks::check(&network, &values, outward.adopt)?;
             let example = example.map(|folder| Example::read(&folder, &values));
             let example = example.transpose()?;
@@ -354,15 +367,20 @@ pub(crate) fn run() -> Result<bool> {
                 frr_k8s: frr_k8s.map(std::path::absolute).transpose()?,
                 ovn_kubernetes: ovn_kubernetes.map(std::path::absolute).transpose()?,
                 example,
-                places: places()?,
+                places,
                 wait,
             };
             let mut lab = up(&wanted, steps)?;
-            if no_prove {
+            let healthy = if no_prove {
                 status::settle(&lab, wait);
-                return status::print(&lab);
+                status::print(&lab)?
+            } else {
+                proof::prove(&mut lab, &proof::Wanted::default())?
+            };
+            if healthy && lab.outward.kubelets {
+                tell(&kubelets::suggestions(&lab));
             }
-            proof::prove(&mut lab, &proof::Wanted::default())
+            Ok(healthy)
         }
         Cmd::Status => status::print(&Lab::running(&name)?),
         Cmd::Prove {
@@ -404,6 +422,10 @@ pub(crate) fn run() -> Result<bool> {
         Cmd::Pod { command } => {
             crate::pods::plugin::run(&Lab::running(&name)?, command).map(|()| true)
         }
+        Cmd::LoadImage { archive } => {
+            kubelets::load_image_everywhere(&Lab::running(&name)?, &archive).map(|()| true)
+        }
+        Cmd::NodeInit { node } => kubelets::become_init(&record(&name)?, &node).map(|()| true),
         Cmd::Kubectl { arguments } => kubectl(&Lab::running(&name)?, &arguments),
         Cmd::Noverlay { arguments } => noverlay(&Lab::running(&name)?, &arguments),
         Cmd::Exec { node, command } => exec(&Lab::running(&name)?, &node, &command),
@@ -448,7 +470,7 @@ fn lock(name: &str) -> Result<UnixListener> {
         .with_context(|| format!("another command is already running on lab {name}"))
 }
 
-fn places() -> Result<Places> {
+fn places(kubelets: bool) -> Result<Places> {
     let variable = |key: &str| {
         std::env::var_os(key)
             .map(PathBuf::from)
@@ -463,6 +485,9 @@ fn places() -> Result<Places> {
         daemons,
         images: images.map(|folder| PathBuf::from(folder).join("root")),
         tools: variable("NOVERLAY_TOOLS_DIR")?,
+        kubelets: kubelets
+            .then(|| variable("NOVERLAY_KUBELETS_DIR"))
+            .transpose()?,
         manifests: variable("NOVERLAY_MANIFESTS")?,
     })
 }
@@ -566,12 +591,12 @@ mod tests {
         for good in ["1", "9", "1,5,8", "pod-to-pod,routes", "withdrawal,2"] {
             assert_eq!(only(good), Ok(()), "{good}");
         }
-        for bad in ["0", "10", "1,10", "route", "", ","] {
+        for bad in ["0", "99", "1,99", "route", "", ","] {
             assert!(only(bad).is_err(), "--only {bad:?}");
         }
-        let said = only("10").unwrap_err();
+        let said = only("99").unwrap_err();
         assert!(
-            said.contains("'10'") && said.contains("routes (5)"),
+            said.contains("'99'") && said.contains("routes (5)"),
             "{said}"
         );
     }

@@ -93,6 +93,10 @@ pub(crate) struct Outward {
     #[arg(long, conflicts_with_all = ["adopt", "ovn_kubernetes"])]
     #[serde(default)]
     pub(crate) pod_network: bool,
+    /// Run real pods: kubelet and containerd on each node, the scheduler, the controller manager and CoreDNS. Implies --pod-network.
+    #[arg(long, conflicts_with_all = ["adopt", "ovn_kubernetes", "network"])]
+    #[serde(default)]
+    pub(crate) kubelets: bool,
 }
 
 /// Who routes where nothing else is said.
@@ -170,11 +174,13 @@ impl Outward {
             isolation,
             adopt,
             pod_network,
+            kubelets,
         } = self;
+        let kubelets = if *kubelets { ", kubelets" } else { "" };
         let pod_network = if *pod_network { ", pod network" } else { "" };
         let transport = if *adopt { "no-overlay" } else { transport };
         format!(
-            "transport {transport}, gateway mode {gateway_mode}, outbound SNAT {outbound_snat}, {routing} routing, {isolation} isolation, {datapath} datapath, MTU {underlay_mtu}{pod_network}"
+            "transport {transport}, gateway mode {gateway_mode}, outbound SNAT {outbound_snat}, {routing} routing, {isolation} isolation, {datapath} datapath, MTU {underlay_mtu}{pod_network}{kubelets}"
         )
     }
 }

@@ -1,6 +1,6 @@
 //! Taking a lab down, whole or half made.
 //!
-//! In: a lab's name. Out: no process, namespace, mount, file or kernel setting of it
+//! In: a lab's name. Out: no process, namespace, mount, control group, file or kernel setting of it
 //! is left. Invariant: works from the name alone; the record only adds what cannot be
 //! seen (kernel settings to be put back).
 
@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
+use crate::kubelets::cgroups;
 use crate::netns;
 use crate::process::{self, born, end_all, records};
 use crate::state::{Lab, Node, remove_empty_base};
@@ -39,6 +40,7 @@ pub(crate) fn down(name: &str) -> Result<()> {
         );
     }
     end_all(&processes, PATIENCE);
+    cgroups::remove(name)?;
     for namespace in &namespaces {
         netns::delete(namespace)?;
     }
@@ -68,6 +70,7 @@ pub(crate) fn node(lab: &Lab, node: &Node) -> Result<()> {
         processes.push((record.pid, record.born));
     }
     end_all(&processes, PATIENCE);
+    cgroups::remove_node(&lab.name, &node.name)?;
     let all = netns::names(&Lab::prefix(&lab.name));
     for namespace in [lab.pod_namespace(&node.name), lab.namespace(&node.name)] {
         if all.contains(&namespace) {

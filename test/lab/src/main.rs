@@ -17,6 +17,7 @@ mod example;
 mod failover;
 mod family;
 mod frr_k8s;
+mod kubelets;
 mod look;
 mod measure;
 mod membership;

@@ -51,6 +51,9 @@ pub(crate) fn add(
         ovn_kubernetes::start_node(lab, &node)?;
     }
     daemons::start_agents(lab, &node)?;
+    if lab.outward.kubelets {
+        crate::kubelets::join(lab, &node)?;
+    }
     let nodes = u32::try_from(lab.nodes.len())?;
     let patience = patience.unwrap_or(WAIT + WAIT_A_NODE * nodes);
     attach(lab, &[node], patience, steps)?;

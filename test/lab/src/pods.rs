@@ -96,7 +96,9 @@ pub(crate) fn attach(lab: &Lab, node: &Node, subnets: &[IpNet]) -> Result<()> {
         file: "pod.json".to_owned(),
     };
     let seat = Seat::of(lab, subnets);
-    if lab.outward.pod_network {
+    if lab.outward.kubelets {
+        crate::kubelets::attach_pod(lab, node)?;
+    } else if lab.outward.pod_network {
         attach_with_plugin(lab, node, "default", &seat, &place)?;
     } else {
         attach_at(lab, node, seat, &place)?;

@@ -17,6 +17,7 @@ mod quiet;
 mod rows;
 mod services;
 mod withdraw;
+mod workload;
 
 use std::fmt;
 
@@ -145,7 +146,7 @@ type Line = (
     fn(&mut World<'_>) -> Result<Verdict>,
 );
 
-const LINES: [Line; 9] = [
+const LINES: [Line; 10] = [
     (
         1,
         "pod-to-pod",
@@ -200,6 +201,12 @@ const LINES: [Line; 9] = [
         "pods of each network reach their own network and the external host, but no other network",
         networks::apart,
     ),
+    (
+        WORKLOAD,
+        "workload",
+        "a Deployment on three nodes answers through its Service, obeys a NetworkPolicy and passes full-size packets, with no Geneve on the underlay",
+        workload::serves,
+    ),
 ];
 
 /// Parses a check's name or number on the command line.
@@ -221,11 +228,14 @@ pub(crate) fn help() -> String {
 /// The line that only a lab with networks of users has.
 const NETWORKS: u8 = 9;
 
+/// The check that only a lab with kubelets has.
+const WORKLOAD: u8 = 10;
+
 /// The line of a quiet time.
 const QUIET: u8 = 7;
 
 /// The lines that speak of a default network whose pods are routed.
-const ROUTED: [u8; 3] = [5, 6, 8];
+const ROUTED: [u8; 4] = [5, 6, 8, WORKLOAD];
 
 /// Checks the lines; `true` when every one holds. That no line was checked is an error.
 pub(crate) fn prove(lab: &mut Lab, wanted: &Wanted) -> Result<bool> {
@@ -244,6 +254,9 @@ pub(crate) fn prove(lab: &mut Lab, wanted: &Wanted) -> Result<bool> {
             continue;
         }
         if number == NETWORKS && world.lab.networks.is_empty() {
+            continue;
+        }
+        if number == WORKLOAD && !world.lab.outward.kubelets {
             continue;
         }
         if let Some(why) = left_out(world.lab, number) {
@@ -313,6 +326,9 @@ fn run(world: &mut World<'_>, (number, name, claim, check): Line) -> bool {
 fn left_out(lab: &Lab, number: u8) -> Option<&'static str> {
     if ROUTED.contains(&number) && lab.outward.is_overlay() && !lab.is_steered() {
         return Some("applies only to no-overlay networks");
+    }
+    if number == QUIET && lab.outward.kubelets {
+        return Some("kubelets and controllers make writes of their own");
     }
     let writes = number == QUIET && lab.ovn_kubernetes.is_some();
     writes.then_some("OVN-Kubernetes makes writes of its own")

@@ -102,6 +102,9 @@ pub(crate) struct Places {
     pub(crate) images: Option<PathBuf>,
     /// Folder of etcd, kube-apiserver and kubectl.
     pub(crate) tools: PathBuf,
+    /// Directory that `hack/tools --for-kubelets` fills, if the lab has kubelets.
+    #[serde(default)]
+    pub(crate) kubelets: Option<PathBuf>,
     /// Kustomize folder with CRDs, roles and namespaces.
     pub(crate) manifests: PathBuf,
 }

@@ -137,6 +137,9 @@ pub(crate) fn up(wanted: &Wanted, steps: Steps) -> Result<Lab> {
     networks::create(&lab)?;
     services::create(&lab)?;
     start_daemons(&lab, steps)?;
+    if lab.outward.kubelets {
+        crate::kubelets::up(&lab, steps)?;
+    }
     attach(&lab, &lab.nodes, wanted.wait, steps)?;
     networks::attach(&lab, wanted.wait, steps)?;
     services::balance(&lab)?;
