@@ -64,6 +64,7 @@ const OPEN: &[&str] = &[
     "cluster-manager",
     "node-agent",
     "frr-agent",
+    "node-setup",
     "noverlay",
     "fuzz",
     "ovsdb-tests",
