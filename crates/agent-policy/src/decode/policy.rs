@@ -180,3 +180,6 @@ fn port(port: &NetworkPolicyPort) -> Decoded<PolicyPort> {
         port: matched,
     })
 }
+
+#[cfg(test)]
+mod tests;

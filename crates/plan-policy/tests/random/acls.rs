@@ -1,0 +1,128 @@
+//! Evaluates the planned ACLs for one packet. It understands the part of OVN's match language that the planner uses, and
+//! panics on anything else, including a reference to an address set that does not exist.
+
+use std::collections::BTreeSet;
+
+use model::{Family, Prefix};
+use plan_policy::{Acl, Direction, Planner, PortId, Verdict};
+
+use crate::cluster::{Packet, port_name};
+
+type Test = Box<dyn Fn(&Packet<'_>) -> bool>;
+
+/// The direction, verdict and terms of every ACL.
+pub(crate) struct Compiled(Vec<(Direction, Verdict, Vec<Test>)>);
+
+impl Compiled {
+    pub(crate) fn of(planner: &Planner) -> Self {
+        let acls = planner.port_groups().values().flat_map(|group| &group.acls);
+        let compile = |acl: &Acl| {
+            let terms = acl
+                .matches
+                .split(" && ")
+                .map(|text| term(planner, acl.direction, text));
+            (acl.direction, acl.verdict, terms.collect())
+        };
+        Self(acls.map(compile).collect())
+    }
+
+    pub(crate) fn allows(&self, packet: &Packet<'_>) -> bool {
+        let matching = (self.0.iter()).filter(|(direction, _, terms)| {
+            *direction == packet.direction && terms.iter().all(|term| term(packet))
+        });
+        let winner = matching
+            .map(|(_, verdict, _)| *verdict)
+            .max_by_key(|verdict| verdict.priority());
+        winner != Some(Verdict::Drop)
+    }
+}
+
+fn term(planner: &Planner, direction: Direction, text: &str) -> Test {
+    if let Some(inner) = text
+        .strip_prefix("((")
+        .and_then(|text| text.strip_suffix("))"))
+    {
+        let terms: Vec<Test> = inner
+            .split(") || (")
+            .map(|text| term(planner, direction, text))
+            .collect();
+        return Box::new(move |packet| terms.iter().any(|term| term(packet)));
+    }
+    if let Some((field, values)) = text.split_once(" == ") {
+        let values = values.trim_matches(['{', '}']).split(", ");
+        return comparison(planner, direction, field, values.collect());
+    }
+    let text = text.to_owned();
+    match *text.split(" <= ").collect::<Vec<_>>() {
+        [first, field, last] => destination(
+            field,
+            (first.parse().unwrap()..=last.parse().unwrap()).collect(),
+        ),
+        ["ip"] => Box::new(|_| true),
+        ["nd"] => Box::new(|_| false),
+        ["ip4" | "ip6"] => Box::new(move |packet| Family::of(packet.peer).ovn_protocol() == text),
+        ["tcp" | "udp" | "sctp"] => Box::new(move |packet| {
+            packet
+                .destination
+                .is_some_and(|(p, _)| p.ovn_name() == text)
+        }),
+        _ => panic!("unknown term {text}"),
+    }
+}
+
+fn comparison(planner: &Planner, direction: Direction, field: &str, values: Vec<&str>) -> Test {
+    match (field, direction) {
+        ("flags.loopback", _) => Box::new(|_| false),
+        ("outport", Direction::Ingress) | ("inport", Direction::Egress) => {
+            let groups = values.iter().filter_map(|value| value.strip_prefix('@'));
+            let ids: BTreeSet<PortId> = groups
+                .flat_map(|name| planner.port_groups()[name].ports.clone())
+                .collect();
+            let names: Vec<String> = values
+                .iter()
+                .map(|value| value.trim_matches('"').to_owned())
+                .collect();
+            Box::new(move |packet| {
+                ids.contains(&packet.port.id) || names.contains(&port_name(packet.pod))
+            })
+        }
+        ("ip4.src" | "ip6.src", Direction::Ingress)
+        | ("ip4.dst" | "ip6.dst", Direction::Egress) => {
+            let prefixes = values
+                .iter()
+                .flat_map(|value| match value.strip_prefix('$') {
+                    Some(name) => planner.address_sets()[name]
+                        .addresses
+                        .iter()
+                        .copied()
+                        .map(Prefix::host)
+                        .collect(),
+                    None => vec![value.parse().unwrap()],
+                });
+            let prefixes: Vec<Prefix> = prefixes.collect();
+            assert!(
+                prefixes
+                    .iter()
+                    .all(|prefix| field.starts_with(prefix.family().ovn_protocol()))
+            );
+            Box::new(move |packet| {
+                prefixes
+                    .iter()
+                    .any(|prefix| prefix.contains_ip(packet.peer))
+            })
+        }
+        ("tcp.dst" | "udp.dst" | "sctp.dst", _) => {
+            destination(field, values.iter().map(|v| v.parse().unwrap()).collect())
+        }
+        _ => panic!("unknown field {field} in direction {direction:?}"),
+    }
+}
+
+fn destination(field: &str, numbers: BTreeSet<u16>) -> Test {
+    let protocol = field.strip_suffix(".dst").unwrap().to_owned();
+    Box::new(move |packet| {
+        packet
+            .destination
+            .is_some_and(|(p, n)| p.ovn_name() == protocol && numbers.contains(&n))
+    })
+}
