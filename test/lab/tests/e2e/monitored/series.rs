@@ -10,6 +10,8 @@ use super::prometheus::query;
 use crate::harness::Standing;
 use crate::test_node::http;
 
+const PAGE: &str = include_str!("../../../../../docs/reference/metrics.md");
+
 /// Documented metrics and queries of the dashboard that have had no sample.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Unseen {
@@ -33,8 +35,16 @@ impl Unseen {
                 .replace("$node", ".+")
                 .replace(" or vector(0)", "")
         });
+        // This lab runs without `[pod-network]`.
+        let mut sections = PAGE.split("\n#");
+        let optional = sections
+            .find(|text| text.starts_with("## Pod network"))
+            .unwrap();
+        let names = documented().into_keys();
         Self {
-            metrics: documented().into_keys().collect(),
+            metrics: names
+                .filter(|name| !optional.contains(&format!("| `{name}` |")))
+                .collect(),
             queries: queries.collect(),
         }
     }
@@ -80,8 +90,7 @@ fn labels(sample: &str) -> BTreeSet<&str> {
 
 /// Type and labels of each documented metric.
 fn documented() -> BTreeMap<&'static str, (&'static str, BTreeSet<&'static str>)> {
-    let page = include_str!("../../../../../docs/reference/metrics.md");
-    let rows = page.lines().filter(|line| line.starts_with("| `noverlay_"));
+    let rows = PAGE.lines().filter(|line| line.starts_with("| `noverlay_"));
     rows.map(|row| {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
         let (name, unit) = (cells[1].trim_matches('`'), cells[3]);
