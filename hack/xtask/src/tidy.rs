@@ -74,6 +74,7 @@ const OPEN: &[&str] = &[
     "kube-tests",
     "netns-tests",
     "import-tests",
+    "policy-tests",
     "compat-tests",
     "vm-tests",
     "bench",

@@ -31,6 +31,7 @@ mod installed;
 mod layer2;
 mod local_gateway;
 mod monitored;
+mod network_policy;
 mod one_lab;
 mod overlay;
 mod policies;
