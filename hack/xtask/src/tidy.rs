@@ -33,6 +33,24 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     ("offline", &["api", "model", "plan-cluster", "settings"]),
     ("pod-network", &["model"]),
+    ("plan-services", &["model", "plan-node", "pod-network"]),
+    (
+        "agent-services",
+        &[
+            "agent-core",
+            "host",
+            "kube-edge",
+            "model",
+            "netlink",
+            "ovn",
+            "ovsdb",
+            "plan-node",
+            "plan-services",
+            "pod-network",
+            "reconcile",
+            "telemetry",
+        ],
+    ),
     ("plan-policy", &["model"]),
     (
         "agent-policy",
@@ -98,6 +116,7 @@ const PURE: &[&str] = &[
     "import",
     "plan-cluster",
     "plan-node",
+    "plan-services",
     "plan-policy",
     "pod-network",
 ];
