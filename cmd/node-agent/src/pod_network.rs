@@ -36,6 +36,13 @@ pub(crate) fn start(
         readiness: daemon.readiness.clone(),
         transactions: sources.metrics.transactions.clone(),
     };
+    if enabled.services {
+        let options = agent_services::Options {
+            ovs_rundir: sources.settings.ovs_rundir.clone(),
+            bridge: sources.settings.gateway.interface.clone(),
+        };
+        daemon.spawn_source("Services", agent_services::start(&context, options)?);
+    }
     let _policies = if enabled.network_policy {
         let (policies, task) = agent_policy::start(&context)?;
         daemon.spawn_source("network policies", task);
