@@ -5,6 +5,7 @@
 //! Not here: which flows (planners), ports and databases (`ovn`).
 
 pub mod echo;
+mod flow_table;
 pub mod nft;
 
 use std::path::PathBuf;
@@ -19,6 +20,9 @@ use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
 /// How long one call may take.
 pub const DEADLINE: Duration = Duration::from_secs(5);
+
+/// The last table that a controller may write. Open vSwitch reserves table 254.
+const LAST_TABLE: u8 = 253;
 
 /// Why flows could not be read or written. All of them are tried again.
 #[derive(Debug, thiserror::Error)]
@@ -50,13 +54,23 @@ pub enum FlowError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BridgeControl {
     rundir: PathBuf,
+    excluded: Option<u8>,
 }
 
 impl BridgeControl {
     /// Bridges whose sockets (`<bridge>.mgmt`) are in this folder.
     #[must_use]
     pub fn new(rundir: PathBuf) -> Self {
-        Self { rundir }
+        Self {
+            rundir,
+            excluded: None,
+        }
+    }
+
+    /// Makes [`Self::holds`], [`Self::replace`] and [`Self::watch`] ignore a table that has its own writer.
+    #[must_use]
+    pub fn except_table(self, excluded: Option<u8>) -> Self {
+        Self { excluded, ..self }
     }
 
     fn target(&self, bridge: &str) -> String {
@@ -71,12 +85,19 @@ impl BridgeControl {
     /// # Errors
     /// When the bridge cannot be asked.
     pub async fn holds(&self, bridge: &str, flows: &[Flow]) -> Result<bool, FlowError> {
+        let differences = self.differences(bridge, flows).await?;
+        let mut lines = differences.lines();
+        Ok(lines.all(|line| !line.starts_with(['+', '-']) || is_excluded(line, self.excluded)))
+    }
+
+    /// The output of `ovs-ofctl diff-flows`.
+    async fn differences(&self, bridge: &str, flows: &[Flow]) -> Result<String, FlowError> {
         let (code, said) = self
-            .run("diff-flows", bridge, &["/dev/stdin"], Some(flows))
+            .run("diff-flows", bridge, &["/dev/stdin"], lines(flows))
             .await?;
         match code {
-            0 => Ok(true),
-            2 => Ok(false),
+            0 => Ok(String::new()),
+            2 => Ok(said),
             _ => Err(failed("diff-flows", bridge, said)),
         }
     }
@@ -86,15 +107,9 @@ impl BridgeControl {
     /// # Errors
     /// When the bridge cannot be asked.
     pub async fn includes(&self, bridge: &str, flows: &[Flow]) -> Result<bool, FlowError> {
-        let (code, said) = self
-            .run("diff-flows", bridge, &["/dev/stdin"], Some(flows))
-            .await?;
-        match code {
-            0 => Ok(true),
-            // A line with `+` is a flow that only the second source has.
-            2 => Ok(!said.lines().any(|line| line.starts_with('+'))),
-            _ => Err(failed("diff-flows", bridge, said)),
-        }
+        let differences = self.differences(bridge, flows).await?;
+        // A line with `+` is a flow that only the second source has.
+        Ok(!differences.lines().any(|line| line.starts_with('+')))
     }
 
     /// Whether the bridge holds flows with our cookie that serve this uplink.
@@ -103,7 +118,9 @@ impl BridgeControl {
     /// When the bridge cannot be asked.
     pub async fn serves(&self, bridge: &str, uplink: u32) -> Result<bool, FlowError> {
         let filter = format!("cookie={COOKIE:#x}/-1,in_port={uplink}");
-        let (code, said) = self.run("dump-flows", bridge, &[&filter], None).await?;
+        let (code, said) = self
+            .run("dump-flows", bridge, &[&filter], String::new())
+            .await?;
         if code != 0 {
             return Err(failed("dump-flows", bridge, said));
         }
@@ -115,8 +132,13 @@ impl BridgeControl {
     /// # Errors
     /// When the bridge cannot be reached or refuses a flow; then nothing was changed.
     pub async fn replace(&self, bridge: &str, flows: &[Flow]) -> Result<(), FlowError> {
+        if let Some(excluded) = self.excluded {
+            let tables = (0..=LAST_TABLE).filter(|table| *table != excluded);
+            let deletions: String = tables.map(|t| format!("delete table={t}\n")).collect();
+            return self.bundle(bridge, deletions + &lines(flows)).await;
+        }
         let (code, said) = self
-            .run("replace-flows", bridge, &["-"], Some(flows))
+            .run("replace-flows", bridge, &["-"], lines(flows))
             .await?;
         if code == 0 {
             Ok(())
@@ -130,7 +152,12 @@ impl BridgeControl {
     /// # Errors
     /// When the bridge cannot be reached or refuses a flow; then nothing was changed.
     pub async fn add(&self, bridge: &str, flows: &[Flow]) -> Result<(), FlowError> {
-        let (code, said) = self.run("add-flows", bridge, &["-"], Some(flows)).await?;
+        self.bundle(bridge, lines(flows)).await
+    }
+
+    /// Applies additions and deletions, one per line, in one bundle.
+    async fn bundle(&self, bridge: &str, script: String) -> Result<(), FlowError> {
+        let (code, said) = self.run("add-flows", bridge, &["-"], script).await?;
         if code == 0 {
             Ok(())
         } else {
@@ -143,7 +170,7 @@ impl BridgeControl {
         verb: &'static str,
         bridge: &str,
         arguments: &[&str],
-        flows: Option<&[Flow]>,
+        text: String,
     ) -> Result<(i32, String), FlowError> {
         let mut command = Command::new("ovs-ofctl");
         command.args(["-O", "OpenFlow15"]);
@@ -160,11 +187,6 @@ impl BridgeControl {
             .kill_on_drop(true)
             .spawn()
             .map_err(FlowError::Run)?;
-        let text: String = flows
-            .into_iter()
-            .flatten()
-            .map(|flow| format!("{flow}\n"))
-            .collect();
         let stdin = child.stdin.take();
         let whole = async {
             if let Some(mut stdin) = stdin {
@@ -194,11 +216,20 @@ impl BridgeControl {
         FlowWatch {
             socket: self.rundir.join(format!("{bridge}.mgmt")),
             target: self.target(bridge),
+            excluded: self.excluded,
             monitor: None,
             wait: AGAIN,
             backoff: Backoff::new(AGAIN * 2, SELDOM).with_jitter(),
         }
     }
+}
+
+fn lines(flows: &[Flow]) -> String {
+    flows.iter().map(|flow| format!("{flow}\n")).collect()
+}
+
+fn is_excluded(line: &str, excluded: Option<u8>) -> bool {
+    excluded.is_some_and(|table| flow_table::is_in_table(line, table))
 }
 
 fn failed(verb: &'static str, bridge: &str, said: String) -> FlowError {
@@ -223,6 +254,7 @@ pub enum FlowEvent {
 pub struct FlowWatch {
     socket: PathBuf,
     target: String,
+    excluded: Option<u8>,
     monitor: Option<Monitor>,
     /// Until the next process that follows; grows while they end without a word.
     wait: Duration,
@@ -232,10 +264,21 @@ pub struct FlowWatch {
 #[derive(Debug)]
 struct Monitor {
     child: Child,
+    has_reported: bool,
     /// The table as it is at first.
     first: Lines<BufReader<ChildStdout>>,
     /// What happens later goes to its standard error, among its complaints.
     later: Lines<BufReader<ChildStderr>>,
+}
+
+impl Monitor {
+    fn is_change(&self, line: &str, excluded: Option<u8>) -> bool {
+        if excluded.is_some() && self.has_reported {
+            line.contains(" event=") && !is_excluded(line, excluded)
+        } else {
+            line.contains(MESSAGE)
+        }
+    }
 }
 
 /// From the end of one attempt to follow to the next, and between looks at the switch's socket.
@@ -269,7 +312,8 @@ impl FlowWatch {
                 line = monitor.later.next_line() => line,
             };
             match line {
-                Ok(Some(line)) if line.contains(MESSAGE) => {
+                Ok(Some(line)) if monitor.is_change(&line, self.excluded) => {
+                    monitor.has_reported = true;
                     self.wait = AGAIN;
                     self.backoff.reset();
                     return FlowEvent::Changed;
@@ -298,6 +342,7 @@ impl FlowWatch {
         let later = BufReader::new(child.stderr.take()?).lines();
         Some(Monitor {
             child,
+            has_reported: false,
             first,
             later,
         })

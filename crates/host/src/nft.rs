@@ -4,6 +4,7 @@
 //! it: a packet that is on its way through the former rules looks into the sets as they are now; every call has a deadline.
 //! Not here: which rules (planners).
 
+pub mod elements;
 mod forwarding;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -11,6 +11,7 @@
 //! ```
 //! A flow's text is in the spelling of `ovs-ofctl -O OpenFlow15 dump-flows`, so that both can be compared.
 
+mod ingress;
 mod layout;
 mod services;
 
@@ -24,6 +25,7 @@ use model::ovs::{Flow, PortFact, patch_port};
 
 use crate::snapshot::{NetworkView, Snapshot};
 
+pub use ingress::{FRONTEND_TABLE, select_network};
 pub use layout::unsupported;
 pub use services::ServiceInput;
 
@@ -301,6 +303,7 @@ pub fn full(input: &BridgeInput) -> Vec<Flow> {
         }
     }
     flows.extend(services::flows(input));
+    flows.extend(ingress::flows(input));
     flows.sort();
     flows.dedup();
     flows

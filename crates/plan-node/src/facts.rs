@@ -107,6 +107,7 @@ pub struct Facts {
 #[derive(Debug)]
 pub struct Memory {
     config: NodeConfig,
+    load_balancers: bool,
     nodes: Option<Vec<Arc<Node>>>,
     /// What each Node's annotation `k8s.ovn.org/node-subnets` said when it could last be read.
     readable: BTreeMap<NodeName, NodeSubnets>,
@@ -146,6 +147,7 @@ impl Memory {
     pub fn new(config: NodeConfig) -> Self {
         Self {
             config,
+            load_balancers: false,
             nodes: None,
             readable: BTreeMap::new(),
             unreadable: Vec::new(),
@@ -527,6 +529,7 @@ impl Memory {
         let built = self.shares.values().map(|share| &share.network);
         let has_overlay = (networks.iter().chain(built)).any(|n| n.transport == Transport::Geneve);
         let services = has_users.then(|| self.usable_services(networks, is_usable));
+        let services = services.or_else(|| self.load_balancers_only());
         let remotes = has_overlay.then(|| self.remotes.clone());
         let (first, last) = self.config.ephemeral_port_range;
         Some(NodeView {

@@ -235,7 +235,7 @@ pub struct NodeView {
     /// Ranges of the cluster's Services. Source: `[kubernetes] service-cidrs`.
     pub service_cidrs: Vec<Prefix>,
     /// What the node does for Services of the default network that networks of users may use; `None` while it has no network
-    /// of users.
+    /// of users and `[pod-network] services` is off.
     pub services: Option<Services>,
     /// Addresses of cluster routers where networks have an overlay, by node id. Source: `[clustermanager] v4-transit-subnet`,
     /// `v6-transit-subnet`.
@@ -249,6 +249,8 @@ pub struct NodeView {
 pub struct Services {
     /// Their addresses (`Service.spec.clusterIPs`) by `namespace/name`, without those that no network can use.
     pub allowed: BTreeMap<String, BTreeSet<IpAddr>>,
+    /// Whether the node-agent writes the load balancers. Source: `[pod-network] services`.
+    pub load_balancers: bool,
 }
 
 impl Services {

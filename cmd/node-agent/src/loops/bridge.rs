@@ -19,6 +19,13 @@ use crate::loops::failing::{Failing, Outcome};
 use crate::metrics::Metrics;
 use crate::world::Planned;
 
+/// Access to the flows that this loop owns: all except those of the Services component.
+pub(crate) fn control(settings: &Settings) -> BridgeControl {
+    let services = settings.pod_network.services;
+    BridgeControl::new(settings.ovs_rundir.clone())
+        .except_table(services.then_some(bridge::FRONTEND_TABLE))
+}
+
 /// Reconciles them.
 pub(crate) struct BridgeReconciler {
     planned: watch::Receiver<Option<Arc<Planned>>>,
@@ -39,7 +46,7 @@ impl BridgeReconciler {
         Self {
             planned,
             bridge: settings.gateway.interface.clone(),
-            control: BridgeControl::new(settings.ovs_rundir.clone()),
+            control: control(settings),
             metrics,
             warned: WarnOnce::default(),
             failing: Failing::new("flows", readiness),

@@ -1,6 +1,6 @@
 //! Flows by which the host, networks of users and the default network's gateway router meet for Services.
 //! In: what the other flows are made of. Out: flows of tables 0 and 2 to 5. Invariant: nothing while the node has no network of
-//! users; a network of users reaches only Services that it may use, and nothing of the range leaves by the uplink.
+//! users and `[pod-network] services` is off; a network of users reaches only Services that it may use, and nothing of the range leaves by the uplink.
 //! Not here: which Services a load balancer knows.
 //!
 //! ```text
@@ -45,6 +45,10 @@ pub struct ServiceInput {
     pub node: IpAddr,
     /// Services that networks of users may use.
     pub allowed: BTreeSet<IpAddr>,
+    /// Whether the node-agent writes the load balancers.
+    pub load_balancers: bool,
+    /// The host's addresses on other interfaces, which may be endpoints of those load balancers.
+    pub other_addresses: BTreeSet<IpAddr>,
 }
 
 /// What the flows are made of.
@@ -54,6 +58,9 @@ pub(super) fn input(node: &NodeView) -> Vec<ServiceInput> {
     };
     let of = |family| {
         let ranges = node.service_cidrs.iter().copied();
+        let on_bridge = |ip: &IpAddr| node.gateway.addresses.iter().any(|a| a.ip == *ip);
+        let others = node.host_addresses.iter().copied();
+        let others = others.filter(|ip| Family::of(*ip) == family && !on_bridge(ip));
         Some(ServiceInput {
             ranges: ranges.filter(|range| range.family() == family).collect(),
             masquerade: node.masquerade_subnet(family)?,
@@ -61,6 +68,8 @@ pub(super) fn input(node: &NodeView) -> Vec<ServiceInput> {
             host: node.reserved(Reserved::Host, family)?.ip,
             node: node.gateway.address(family)?,
             allowed: services.addresses(family).collect(),
+            load_balancers: services.load_balancers,
+            other_addresses: others.filter(|_| services.load_balancers).collect(),
         })
     };
     Family::ALL.into_iter().filter_map(of).collect()
@@ -178,6 +187,11 @@ impl Maker<'_> {
         let to_host = format!("{ip},in_port={patch},{source}={node},{destination}={host}");
         let commit = format!("ct(commit,table=4,zone={HOST_ZONE},nat(dst={node}))");
         flows.push(Flow::new(0, 500, to_host, commit));
+        for address in &self.services.other_addresses {
+            let to_host = format!("{ip},in_port={patch},{source}={node},{destination}={address}");
+            let commit = format!("ct(commit,table=4,zone={HOST_ZONE})");
+            flows.push(Flow::new(0, 500, to_host, commit));
+        }
         if self.input.mode == GatewayMode::Local {
             // Who forwards is the kernel, also for what a load balancer sent here.
             for protocol in ["tcp", "udp", "sctp"] {

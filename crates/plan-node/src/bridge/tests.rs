@@ -226,6 +226,8 @@ fn the_uplink_is_the_one_port_that_is_neither_internal_nor_a_patch() {
 fn while_a_network_is_not_known_the_host_alone_reaches_every_service() {
     let mut input = input(GatewayMode::Shared);
     input.services = vec![ServiceInput {
+        load_balancers: false,
+        other_addresses: [].into(),
         ranges: vec!["172.31.0.0/16".parse().unwrap()],
         masquerade: "169.254.0.0/17".parse().unwrap(),
         ovn: "169.254.0.1".parse().unwrap(),

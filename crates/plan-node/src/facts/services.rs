@@ -20,6 +20,21 @@ const SERVICE_OUT_OF_RANGE: &str = "ServiceOutOfRange";
 const SERVICE_IN_A_NETWORK: &str = "ServiceInANetwork";
 
 impl Memory {
+    /// Sets whether the node-agent writes load balancers, so that the host and the uplink need paths to them.
+    #[must_use]
+    pub fn with_load_balancers(mut self, load_balancers: bool) -> Self {
+        self.load_balancers = load_balancers;
+        self
+    }
+
+    /// The Service settings of a node without user-defined networks.
+    pub(super) fn load_balancers_only(&self) -> Option<Services> {
+        self.load_balancers.then(|| Services {
+            load_balancers: true,
+            ..Services::default()
+        })
+    }
+
     /// The API server's addresses, and those of Services, which networks of users alone wait for.
     pub(super) fn note_services(&mut self, facts: &mut Facts) -> Option<NotYet> {
         self.api_servers = facts.api_servers.take().or(self.api_servers.take());
@@ -42,6 +57,7 @@ impl Memory {
         });
         Services {
             allowed: allowed.collect(),
+            load_balancers: self.load_balancers,
         }
     }
 
@@ -58,7 +74,9 @@ impl Memory {
             .flat_map(|(_, view)| view.share.network.families())
             .collect();
         let node = snapshot.node.as_ref();
-        let services = node.and_then(|node| node.services.as_ref().and(self.services.as_ref()));
+        let planned = node.and_then(|node| node.services.as_ref());
+        let planned = planned.filter(|services| !services.allowed.is_empty());
+        let services = planned.and(self.services.as_ref());
         let mut found = Vec::new();
         if self.config.service_cidrs.is_empty() && services.is_some_and(|all| !all.is_empty()) {
             let text = "[kubernetes] service-cidrs is not set, so user-defined networks cannot reach any Service; set it to the API server's Service CIDRs";

@@ -1,6 +1,6 @@
 //! What the kernel holds so that networks of users reach Services of the default network, and the host answers OVN.
 //! In: a snapshot, or a network's share of it. Out: addresses, neighbors, routes and rules. Invariant: nothing while the node has
-//! no network of users; what has no way back by the physical network is sent to OVN from a masquerade address.
+//! no network of users and `[pod-network] services` is off; what has no way back by the physical network is sent to OVN from a masquerade address.
 //! Not here: flows that carry it between host and gateway routers (`bridge::services`), marks and translation of Services (whoever runs them).
 //!
 //! ```text
@@ -33,9 +33,11 @@ pub fn host(snapshot: &Snapshot) -> Entries {
     };
     let users = || snapshot.here().map(|(_, view)| view);
     let users = || users().filter(|view| !view.name().is_default() && view.share.vrf.is_some());
-    let families: BTreeSet<Family> = users().flat_map(|v| v.share.network.families()).collect();
     let default = snapshot.here().map(|(_, view)| view);
     let default = default.into_iter().find(|view| view.name().is_default());
+    let has_load_balancers = node.services.as_ref().is_some_and(|s| s.load_balancers);
+    let served = users().chain(default.filter(|_| has_load_balancers));
+    let families: BTreeSet<Family> = served.flat_map(|v| v.share.network.families()).collect();
     for family in families {
         builder.bridge(node, family);
         if let Some(view) = default {

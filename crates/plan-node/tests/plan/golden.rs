@@ -210,7 +210,10 @@ fn an_overlay_of_users_that_is_not_advertised_in_both_gateway_modes() {
     view.node.service_cidrs = vec!["172.31.0.0/16".parse().unwrap()];
     let kubernetes = ["172.31.0.1".parse().unwrap()].into();
     let allowed = [("default/kubernetes".to_owned(), kubernetes)].into();
-    view.node.services = Some(Services { allowed });
+    view.node.services = Some(Services {
+        load_balancers: false,
+        allowed,
+    });
     let remote = RemoteNode {
         id: 3,
         chassis: "n2".to_owned(),

@@ -30,6 +30,7 @@ fn views(mode: GatewayMode, snat: bool) -> [View; 2] {
         (name.to_owned(), ips.into())
     });
     node.services = Some(Services {
+        load_balancers: false,
         allowed: allowed.into(),
     });
     let own = "fd00:30::1/64".parse().unwrap();

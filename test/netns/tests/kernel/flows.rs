@@ -44,6 +44,8 @@ fn services(range: &str, masquerade: &str, node: &str) -> ServiceInput {
     let (range, masquerade): (Prefix, Prefix) =
         (range.parse().unwrap(), masquerade.parse().unwrap());
     ServiceInput {
+        load_balancers: false,
+        other_addresses: [].into(),
         ranges: vec![range],
         masquerade,
         ovn: masquerade.nth(1).unwrap(),

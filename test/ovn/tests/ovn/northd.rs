@@ -113,6 +113,7 @@ fn mk_red(mode: GatewayMode, snat: bool) -> View {
         ["172.31.0.1".parse().unwrap()].into(),
     );
     view.node.services = Some(Services {
+        load_balancers: false,
         allowed: [kubernetes].into(),
     });
     view.share.network = mk_user_network(

@@ -23,6 +23,7 @@ fn mk_rows() -> [Rows; 3] {
     let mut default = mk_view();
     let addresses = ["172.31.0.1", "fd02::1"].map(|ip| ip.parse().unwrap());
     default.node.services = Some(Services {
+        load_balancers: false,
         allowed: [("default/kubernetes".to_owned(), addresses.into())].into(),
     });
     let mut red = default.clone();

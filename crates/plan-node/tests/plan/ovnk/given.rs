@@ -139,6 +139,7 @@ impl Given {
         view.mode = self.mode.unwrap();
         view.service_cidrs.clone_from(&self.service_cidrs);
         view.services = self.has_users().then(|| Services {
+            load_balancers: false,
             allowed: self.allowed.clone(),
         });
         let mut networks = self.networks.values();
