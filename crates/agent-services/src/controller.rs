@@ -1,0 +1,264 @@
+//! The loop that plans changed Services and writes their load balancers.
+//!
+//! Changes that arrive during a transaction form the next batch, so there is no debounce timer. All Services are compared again
+//! if the node's networks change, another client edits the rows, or a write fails.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_core::Context;
+use agent_core::transact::{TransactionFailed, transact};
+use model::ObjectKey;
+use ovsdb::{AccessError, Changes, Client, Replica, Transaction, Uuid};
+use plan_services::{Claims, HostPlan, Plan};
+use pod_network::Networks;
+use reconcile::Backoff;
+use telemetry::{Chain, WarnOnce};
+use tokio::time::Instant;
+
+use crate::caches::Caches;
+use crate::groups;
+use crate::health::HealthChecks;
+use crate::ingress::Ingress;
+use crate::metrics::Metrics;
+use crate::north::{Batch, LOAD_BALANCER, ServiceId};
+use crate::problems::Problems;
+
+const CONDITION: &str = "services";
+/// The interval between comparisons of all Services. They catch edits that coincided with a write to the same row.
+const RESYNC: Duration = Duration::from_secs(300);
+/// The number of changed rows that ends a transaction. It bounds memory, while each transaction costs ovn-northd a run.
+const BATCH_ROWS: usize = 1000;
+
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error("not connected to the Northbound database")]
+    NotConnected,
+    #[error("cannot read the Northbound database")]
+    Read(#[from] AccessError),
+    #[error(transparent)]
+    Write(#[from] TransactionFailed),
+}
+
+pub(crate) struct Controller {
+    context: Context,
+    north: Client,
+    caches: Caches,
+    claims: Claims,
+    ingress: Ingress,
+    health: HealthChecks,
+    problems: Problems,
+    metrics: Metrics,
+    /// The networks of the last complete pass; `None` if the next pass must cover all Services.
+    synced: Option<Arc<Networks>>,
+    /// The replica's generation up to which changes have been examined.
+    generation: u64,
+    /// The rows that this controller has changed since then.
+    written: BTreeSet<Uuid>,
+    is_attached: bool,
+}
+
+impl Controller {
+    pub(crate) fn new(
+        context: &Context,
+        north: Client,
+        (ingress, problems): (Ingress, Problems),
+        metrics: Metrics,
+    ) -> Self {
+        context.readiness.set(CONDITION, false);
+        Self {
+            caches: Caches::start(context.kube.clone(), context.node.clone()),
+            context: context.clone(),
+            north,
+            claims: Claims::default(),
+            ingress,
+            health: HealthChecks::default(),
+            problems,
+            metrics,
+            synced: None,
+            generation: 0,
+            written: BTreeSet::new(),
+            is_attached: false,
+        }
+    }
+
+    pub(crate) async fn run(mut self) {
+        let mut status = self.north.watch();
+        let mut networks = self.context.networks.clone();
+        let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
+        let mut warned = WarnOnce::default();
+        let mut resync = tokio::time::interval_at(Instant::now() + RESYNC, RESYNC);
+        loop {
+            let is_connected = status.borrow_and_update().connection.is_synced();
+            let current = networks.borrow_and_update().clone();
+            let current = current.filter(|networks| networks.default_network().is_some());
+            if let Some(current) = current.filter(|_| is_connected && self.caches.is_filled()) {
+                if let Err(error) = self.pass(&current).await {
+                    let message = format!("cannot write the load balancers: {}", Chain(&error));
+                    self.context.readiness.explain(CONDITION, Some(&message));
+                    warned.warn((), message);
+                    self.metrics.failed("ovn");
+                    tokio::time::sleep(backoff.pause()).await;
+                    continue;
+                }
+                backoff.reset();
+                warned.clear(&());
+                self.context.readiness.explain(CONDITION, None);
+                self.context.readiness.set(CONDITION, self.is_attached);
+            }
+            tokio::select! {
+                () = self.caches.changed() => {}
+                Ok(()) = status.changed() => {}
+                Ok(()) = networks.changed() => {}
+                _ = resync.tick() => self.synced = None,
+            }
+        }
+    }
+
+    async fn pass(&mut self, networks: &Arc<Networks>) -> Result<(), Error> {
+        let started = Instant::now();
+        let (rows_edited, datapaths_changed) = self.examine_replica()?;
+        let synced = self.synced.take();
+        let is_current = synced.is_some_and(|synced| Arc::ptr_eq(&synced, networks));
+        let changed = self.caches.take_changed();
+        let changed = changed.filter(|_| is_current && !rows_edited);
+        if changed.is_none() || datapaths_changed {
+            self.attach(networks).await?;
+        }
+        match changed {
+            Some(keys) if keys.is_empty() => {}
+            Some(keys) => {
+                self.sync(keys, networks).await?;
+                self.metrics.synced("changed", started.elapsed());
+            }
+            None => {
+                self.sync_all(networks).await?;
+                self.metrics.synced("all", started.elapsed());
+            }
+        }
+        self.synced = Some(Arc::clone(networks));
+        let rows = self.read(|replica| Ok(replica.table(LOAD_BALANCER)?.len()))?;
+        let services = self.caches.services.with(BTreeMap::len);
+        self.metrics.count(services, rows, self.problems.len());
+        Ok(())
+    }
+
+    fn read<T>(&self, read: impl FnOnce(&Replica) -> Result<T, AccessError>) -> Result<T, Error> {
+        Ok(self.north.with_replica(read).ok_or(Error::NotConnected)??)
+    }
+
+    /// Returns whether another client changed load balancers or groups, and whether switches or routers changed.
+    fn examine_replica(&mut self) -> Result<(bool, bool), Error> {
+        let (changes, generation) = self
+            .read(|replica| Ok((replica.changes_since(self.generation), replica.generation())))?;
+        self.generation = generation;
+        let written = std::mem::take(&mut self.written);
+        let Changes::Rows(tables) = changes else {
+            return Ok((true, true));
+        };
+        let edited = |table| {
+            tables
+                .get(table)
+                .is_some_and(|rows| !rows.is_subset(&written))
+        };
+        Ok((
+            edited(LOAD_BALANCER) || edited(groups::GROUP),
+            edited(groups::SWITCH) || edited(groups::ROUTER),
+        ))
+    }
+
+    async fn attach(&mut self, networks: &Networks) -> Result<(), Error> {
+        let attachment = self.read(|replica| groups::attach(replica, networks))?;
+        if !attachment.transaction.is_empty() {
+            self.transact(&attachment.transaction).await?;
+        }
+        self.is_attached = attachment.is_complete;
+        Ok(())
+    }
+
+    async fn sync_all(&mut self, networks: &Networks) -> Result<(), Error> {
+        self.caches.watch_pods(networks);
+        let mut keys = self.caches.take_all();
+        let known = keys.iter().map(ServiceId::new).collect();
+        let mut batch = Batch::default();
+        self.read(|replica| batch.delete_others(replica, &known))?;
+        self.commit(batch).await?;
+        // Services that were deleted in the meantime still have state here.
+        keys.extend(self.ingress.services());
+        keys.extend(self.problems.services());
+        keys.extend(self.health.services());
+        self.claims = Claims::default();
+        self.sync(keys, networks).await
+    }
+
+    async fn sync(
+        &mut self,
+        mut keys: BTreeSet<ObjectKey>,
+        networks: &Networks,
+    ) -> Result<(), Error> {
+        let mut rivals = BTreeSet::new();
+        self.caches.services.with(|services| {
+            for key in &keys {
+                let service = services.get(key).map(|entry| &entry.value);
+                rivals.extend(self.claims.update(key, service, networks));
+            }
+        });
+        keys.extend(rivals);
+        let mut batch = Batch::default();
+        let mut hosts = Vec::new();
+        for key in keys {
+            if let Some(host) = self.plan(&key, networks, &mut batch)? {
+                self.health.update(&key, host.health_check);
+                hosts.push((key, host));
+            }
+            if batch.touched.len() >= BATCH_ROWS {
+                self.commit(std::mem::take(&mut batch)).await?;
+            }
+        }
+        self.ingress.update(hosts);
+        self.commit(batch).await
+    }
+
+    /// Adds a Service's rows to `batch`. Returns `None`, and changes nothing, if its network or pods are not known yet.
+    fn plan(
+        &mut self,
+        key: &ObjectKey,
+        networks: &Networks,
+        batch: &mut Batch,
+    ) -> Result<Option<HostPlan>, Error> {
+        let Some(entry) = self.caches.services.get(key) else {
+            self.read(|replica| batch.set(replica, key, None))?;
+            self.problems.update(key, "", BTreeSet::new());
+            return Ok(Some(HostPlan::default()));
+        };
+        let network = networks.built.get(&networks.primary_of(&key.namespace));
+        let Some(network) = network.filter(|_| self.caches.knows_pods(&key.namespace)) else {
+            return Ok(None);
+        };
+        let Plan {
+            load_balancers,
+            host,
+            problems,
+        } = self
+            .caches
+            .plan((key, &entry.value), (networks, network), &self.claims);
+        self.read(|replica| batch.set(replica, key, Some((&network.network, &load_balancers))))?;
+        self.problems.update(key, &entry.uid, problems);
+        Ok(Some(host))
+    }
+
+    async fn commit(&mut self, mut batch: Batch) -> Result<(), Error> {
+        let Some(transaction) = batch.take_transaction() else {
+            return Ok(());
+        };
+        self.transact(&transaction).await?;
+        self.written.append(&mut batch.touched);
+        Ok(())
+    }
+
+    async fn transact(&self, transaction: &Transaction) -> Result<(), Error> {
+        let counter = &self.context.transactions;
+        Ok(transact("north", &self.north, transaction, counter).await?)
+    }
+}

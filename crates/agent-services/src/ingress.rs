@@ -1,0 +1,208 @@
+//! Writes the bridge flows and nftables elements of external frontends.
+//!
+//! It runs beside the controller, so that a slow `nft` or `ovs-ofctl` never delays an endpoint change.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use agent_core::Context;
+use host::nft::NftError;
+use host::nft::elements::ElementTable;
+use host::{BridgeControl, FlowError};
+use model::ObjectKey;
+use model::ovs::Flow;
+use plan_node::bridge::FRONTEND_TABLE;
+use plan_services::{Exposure, HostPlan};
+use reconcile::Backoff;
+use telemetry::{Chain, Readiness, WarnOnce};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use crate::filter;
+use crate::metrics::Metrics;
+
+const CONDITION: &str = "node-ports";
+/// The interval between comparisons with the bridge and nftables. While flows are missing, the host forwards their traffic.
+const RESYNC: Duration = Duration::from_secs(30);
+
+type Exposures = BTreeMap<ObjectKey, Arc<[Exposure]>>;
+
+#[derive(Debug, Default)]
+struct Pending {
+    /// The Services that changed. An empty list removes a Service.
+    changes: Mutex<Exposures>,
+    wake: Notify,
+}
+
+/// The controller's side: the desired state.
+pub(crate) struct Ingress {
+    /// `None` until the first update.
+    desired: Option<BTreeMap<ObjectKey, Arc<[Exposure]>>>,
+    pending: Arc<Pending>,
+}
+
+impl Ingress {
+    pub(crate) fn new(
+        control: BridgeControl,
+        bridge: String,
+        context: &Context,
+        metrics: Metrics,
+    ) -> (Self, Writer) {
+        context.readiness.set(CONDITION, false);
+        let pending = Arc::<Pending>::default();
+        let writer = Writer {
+            pending: Arc::clone(&pending),
+            current: Exposures::new(),
+            control,
+            bridge,
+            table: filter::table(),
+            readiness: context.readiness.clone(),
+            metrics,
+        };
+        (
+            Self {
+                desired: None,
+                pending,
+            },
+            writer,
+        )
+    }
+
+    pub(crate) fn services(&self) -> impl Iterator<Item = ObjectKey> {
+        self.desired.iter().flatten().map(|(key, _)| key.clone())
+    }
+
+    /// Sets the entries of some Services in one step, since a frontend may move between them. The first call must cover all.
+    pub(crate) fn update(&mut self, plans: Vec<(ObjectKey, HostPlan)>) {
+        let is_first = self.desired.is_none();
+        let desired = self.desired.get_or_insert_default();
+        let mut changes = self
+            .pending
+            .changes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        for (key, plan) in plans {
+            if desired.get(&key).map_or(&[][..], |old| old) != plan.exposures {
+                let exposures: Arc<[Exposure]> = plan.exposures.into();
+                store(desired, key.clone(), Arc::clone(&exposures));
+                changes.insert(key, exposures);
+            }
+        }
+        if is_first || !changes.is_empty() {
+            self.pending.wake.notify_one();
+        }
+    }
+}
+
+fn store(
+    all: &mut Exposures,
+    key: ObjectKey,
+    exposures: Arc<[Exposure]>,
+) -> Option<Arc<[Exposure]>> {
+    if exposures.is_empty() {
+        all.remove(&key)
+    } else {
+        all.insert(key, exposures)
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Error {
+    #[error(transparent)]
+    Flows(#[from] FlowError),
+    #[error(transparent)]
+    Filter(#[from] NftError),
+}
+
+pub(crate) struct Writer {
+    pending: Arc<Pending>,
+    current: Exposures,
+    control: BridgeControl,
+    bridge: String,
+    table: ElementTable,
+    readiness: Readiness,
+    metrics: Metrics,
+}
+
+impl Writer {
+    pub(crate) async fn run(mut self) {
+        let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
+        let mut warned = WarnOnce::default();
+        self.pending.wake.notified().await;
+        let mut resync_at = Instant::now();
+        loop {
+            let (old, new) = self.take_changes();
+            let result = if Instant::now() >= resync_at {
+                resync_at = Instant::now() + RESYNC;
+                self.sync_all().await
+            } else {
+                self.update(&old, &new).await
+            };
+            if let Err(error) = result {
+                let message = format!(
+                    "cannot write the node ports and external IPs: {}",
+                    Chain(&error)
+                );
+                self.readiness.explain(CONDITION, Some(&message));
+                warned.warn((), message);
+                self.metrics.failed("host");
+                tokio::time::sleep(backoff.pause()).await;
+                resync_at = Instant::now();
+                continue;
+            }
+            backoff.reset();
+            warned.clear(&());
+            self.readiness.explain(CONDITION, None);
+            self.readiness.set(CONDITION, true);
+            drop(tokio::time::timeout_at(resync_at, self.pending.wake.notified()).await);
+        }
+    }
+
+    /// Applies the pending changes to `current`, and returns the old and new entries of the changed Services.
+    fn take_changes(&mut self) -> (Exposures, Exposures) {
+        let changes = &self.pending.changes;
+        let new = std::mem::take(&mut *changes.lock().unwrap_or_else(PoisonError::into_inner));
+        let old = new.iter().filter_map(|(key, exposures)| {
+            let old = store(&mut self.current, key.clone(), Arc::clone(exposures))?;
+            Some((key.clone(), old))
+        });
+        (old.collect(), new)
+    }
+
+    async fn update(&self, old: &Exposures, new: &Exposures) -> Result<(), Error> {
+        let elements = [old, new].map(|exposures| filter::elements(all(exposures)));
+        let [old_elements, new_elements] = &elements;
+        let filter = self.table.update(old_elements, new_elements).await;
+        self.control
+            .update(&self.bridge, &flows(old), &flows(new))
+            .await?;
+        Ok(filter.map(drop)?)
+    }
+
+    async fn sync_all(&self) -> Result<(), Error> {
+        let filter = self.table.sync(&filter::elements(all(&self.current))).await;
+        let flows: Vec<Flow> = flows(&self.current).into_iter().collect();
+        let wrote_flows = self
+            .control
+            .sync_table(&self.bridge, FRONTEND_TABLE, &flows)
+            .await?;
+        let wrote_nftables = filter?;
+        if wrote_flows || wrote_nftables {
+            tracing::info!(
+                wrote_flows,
+                wrote_nftables,
+                "synchronized the node ports and external IPs"
+            );
+        }
+        Ok(())
+    }
+}
+
+fn all(exposures: &Exposures) -> impl Iterator<Item = &Exposure> {
+    exposures.values().flat_map(|list| list.iter())
+}
+
+fn flows(exposures: &Exposures) -> BTreeSet<Flow> {
+    all(exposures).flat_map(Exposure::flows).collect()
+}

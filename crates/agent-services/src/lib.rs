@@ -1,0 +1,63 @@
+//! The node-agent's Services component, which replaces kube-proxy.
+//!
+//! A change to a Service or an EndpointSlice plans and writes only that Service. Nothing is written until the caches are filled,
+//! and only differences are written after that. The decisions are in `plan-services`.
+//!
+//! ```text
+//!  Services, EndpointSlices, pods --> caches --> controller --> north: Load_Balancer rows and groups
+//!                                                    |--> ingress:  bridge flows and nftables elements
+//!                                                    |--> health:   healthCheckNodePort listeners
+//!                                                    '--> problems: events and log lines
+//! ```
+
+mod caches;
+mod controller;
+mod decode;
+mod filter;
+mod groups;
+mod health;
+mod ingress;
+mod metrics;
+mod north;
+mod problems;
+
+use std::path::PathBuf;
+
+use agent_core::Context;
+use host::BridgeControl;
+
+use crate::controller::Controller;
+use crate::ingress::Ingress;
+use crate::metrics::Metrics;
+
+/// Where the component finds Open vSwitch.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// The directory with the bridges' management sockets.
+    pub ovs_rundir: PathBuf,
+    /// The external bridge.
+    pub bridge: String,
+}
+
+/// Starts the watches, and returns the task that runs the component. The task never ends.
+///
+/// # Errors
+/// If the metrics cannot be registered.
+pub fn start(
+    context: &Context,
+    options: Options,
+) -> Result<impl Future<Output = ()> + Send + use<>, prometheus::Error> {
+    let metrics = Metrics::new(&context.registry)?;
+    let control = BridgeControl::new(options.ovs_rundir);
+    let (ingress, writer) = Ingress::new(control, options.bridge, context, metrics.clone());
+    let (problems, publisher) = problems::Problems::new(context);
+    let north = context.connect_north(north::monitor());
+    let controller = Controller::new(context, north, (ingress, problems), metrics);
+    Ok(async move {
+        tokio::select! {
+            () = controller.run() => {}
+            () = writer.run() => {}
+            () = publisher => {}
+        }
+    })
+}

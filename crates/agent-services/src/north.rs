@@ -1,0 +1,217 @@
+//! Compares planned load balancers with the Northbound replica, and collects the differences in one transaction.
+//!
+//! A row's UUID starts with a hash of its Service's name. All rows of a Service are therefore adjacent in the replica, and are
+//! found without an index or a scan.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use agent_core::COMPONENT;
+use model::ObjectKey;
+use model::network::Network;
+use ovsdb::{
+    AccessError, Atom, Condition, Datum, MonitorTable, Mutation, Operation, Record, Replica, Row,
+    Transaction, Uuid,
+};
+use plan_services::{Frontend, LoadBalancer, Protocol};
+use sha2::{Digest, Sha256};
+
+use crate::groups;
+
+pub(crate) const LOAD_BALANCER: &str = "Load_Balancer";
+const MARKER: (&str, &str) = (COMPONENT, "services");
+
+pub(crate) fn monitor() -> Vec<MonitorTable> {
+    let ours = Condition::includes("external_ids", Datum::map([MARKER]));
+    let balancers = MonitorTable::new(LOAD_BALANCER, &["vips", "protocol", "options"]).or(ours);
+    let counters = MonitorTable::new("NB_Global", &["nb_cfg", "hv_cfg"]);
+    let tables = [balancers, counters].into_iter();
+    tables.chain(groups::monitor()).collect()
+}
+
+/// A UUID that depends only on `name`.
+pub(crate) fn hashed_uuid(name: &str) -> Uuid {
+    let digest = Sha256::digest(format!("noverlay services {name}"));
+    Uuid::version4(digest.first_chunk().copied().unwrap_or_default())
+}
+
+/// The common prefix of the UUIDs of a Service's rows. The last four bytes are the network ID, the protocol and the role.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ServiceId(u128);
+
+impl ServiceId {
+    pub(crate) fn new(key: &ObjectKey) -> Self {
+        Self::of_row(hashed_uuid(&key.to_string()))
+    }
+
+    fn of_row(row: Uuid) -> Self {
+        Self(u128::from_be_bytes(row.to_bytes()) & !u128::from(u32::MAX))
+    }
+
+    fn uuid(self, suffix: u32) -> Uuid {
+        Uuid::from_bytes((self.0 | u128::from(suffix)).to_be_bytes())
+    }
+
+    fn row(self, network: &Network, balancer: &LoadBalancer) -> Uuid {
+        let [high, low] = network.id.to_be_bytes();
+        let (protocol, role) = (balancer.protocol as u8, balancer.role as u8);
+        self.uuid(u32::from_be_bytes([high, low, protocol, role]))
+    }
+}
+
+/// The operations for any number of Services.
+#[derive(Debug, Default)]
+pub(crate) struct Batch {
+    operations: Vec<Operation>,
+    /// The rows to add to each group.
+    members: BTreeMap<Uuid, BTreeSet<Uuid>>,
+    /// The rows and groups that the operations change.
+    pub(crate) touched: BTreeSet<Uuid>,
+    /// The UDP VIPs that get their first backend.
+    pub(crate) new_udp: BTreeSet<Frontend>,
+}
+
+impl Batch {
+    /// Makes `planned` the only rows of a Service.
+    pub(crate) fn set(
+        &mut self,
+        replica: &Replica,
+        key: &ObjectKey,
+        planned: Option<(&Network, &[LoadBalancer])>,
+    ) -> Result<(), AccessError> {
+        let id = ServiceId::new(key);
+        let rows = replica.table(LOAD_BALANCER)?;
+        let mut existing: BTreeMap<&Uuid, &Record> =
+            rows.range(id.uuid(0)..=id.uuid(u32::MAX)).collect();
+        if let Some((network, balancers)) = planned {
+            for balancer in balancers {
+                let uuid = id.row(network, balancer);
+                let record = existing.remove(&uuid);
+                self.note_new_udp(balancer, record)?;
+                self.write(uuid, key, balancer, record);
+                let group = groups::uuid(&network.name, balancer.role.placement());
+                if !groups::contains(replica, group, uuid)? {
+                    self.members.entry(group).or_default().insert(uuid);
+                    self.touched.insert(group);
+                }
+            }
+        }
+        existing
+            .into_keys()
+            .try_for_each(|uuid| self.delete(replica, *uuid))
+    }
+
+    /// Deletes the rows of all Services except `known`.
+    pub(crate) fn delete_others(
+        &mut self,
+        replica: &Replica,
+        known: &BTreeSet<ServiceId>,
+    ) -> Result<(), AccessError> {
+        let rows = replica.table(LOAD_BALANCER)?.keys();
+        let mut orphans = rows.filter(|row| !known.contains(&ServiceId::of_row(**row)));
+        orphans.try_for_each(|uuid| self.delete(replica, *uuid))
+    }
+
+    /// The database removes a deleted row from its group.
+    fn delete(&mut self, replica: &Replica, uuid: Uuid) -> Result<(), AccessError> {
+        self.touched.insert(uuid);
+        self.touched.extend(groups::containing(replica, uuid)?);
+        self.operations.push(Operation::Delete {
+            table: LOAD_BALANCER.into(),
+            conditions: vec![Condition::uuid(uuid)],
+        });
+        Ok(())
+    }
+
+    fn write(
+        &mut self,
+        uuid: Uuid,
+        key: &ObjectKey,
+        balancer: &LoadBalancer,
+        record: Option<&Record>,
+    ) {
+        let vips = balancer.vips.iter().map(|(vip, backends)| {
+            let backends: Vec<String> = backends.iter().map(SocketAddr::to_string).collect();
+            (vip.to_string(), backends.join(","))
+        });
+        let columns = [
+            ("vips", Datum::map(vips)),
+            ("protocol", Datum::from(balancer.protocol.name())),
+            ("options", Datum::from(balancer.options.clone())),
+        ];
+        let mut row = Row::new();
+        for (column, value) in columns {
+            if record.and_then(|record| record.datum(column)) != Some(&value) {
+                row.set(column, value);
+            }
+        }
+        if row.columns().next().is_none() {
+            return;
+        }
+        let table = LOAD_BALANCER.into();
+        self.touched.insert(uuid);
+        self.operations.push(if record.is_some() {
+            let conditions = vec![Condition::uuid(uuid)];
+            Operation::Update {
+                table,
+                conditions,
+                row,
+            }
+        } else {
+            let owner = key.to_string();
+            let ids = [
+                MARKER,
+                ("k8s.ovn.org/kind", "Service"),
+                ("k8s.ovn.org/owner", &owner),
+            ];
+            let row = row
+                .with("name", &balancer.name)
+                .with("external_ids", Datum::map(ids));
+            let id = uuid.into();
+            Operation::Insert { table, id, row }
+        });
+    }
+
+    fn note_new_udp(
+        &mut self,
+        balancer: &LoadBalancer,
+        record: Option<&Record>,
+    ) -> Result<(), AccessError> {
+        if balancer.protocol != Protocol::Udp {
+            return Ok(());
+        }
+        let old = record
+            .map(|record| record.get::<&Datum>("vips"))
+            .transpose()?;
+        for (vip, _) in balancer
+            .vips
+            .iter()
+            .filter(|(_, backends)| !backends.is_empty())
+        {
+            let backends = old.and_then(|vips| vips.value_of(&vip.to_string().into()));
+            if backends.is_none_or(|backends| *backends == Atom::from("")) {
+                self.new_udp.insert(Frontend {
+                    ip: vip.ip(),
+                    protocol: Protocol::Udp,
+                    port: vip.port(),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the operations, or returns `None` if there are none.
+    pub(crate) fn take_transaction(&mut self) -> Option<Transaction> {
+        if self.touched.is_empty() {
+            return None;
+        }
+        let start = Transaction::new(ovn::north::DATABASE).comment("noverlay: Services");
+        let operations = std::mem::take(&mut self.operations).into_iter();
+        let mut transaction = operations.fold(start, Transaction::push);
+        for (group, rows) in std::mem::take(&mut self.members) {
+            let insert = vec![Mutation::insert(groups::MEMBERS, rows)];
+            transaction = transaction.mutate(groups::GROUP, vec![Condition::uuid(group)], insert);
+        }
+        Some(transaction)
+    }
+}

@@ -1,0 +1,26 @@
+//! Plans one Kubernetes Service on one node: OVN load balancers, and the host's entries for its external frontends.
+//!
+//! A plan depends only on the Service, its EndpointSlices, the node's networks and [`Claims`], so its cost does not depend on
+//! the number of Services. Nothing here performs I/O.
+//!
+//! ```text
+//!  pod                  -> node switch: load balancer
+//!  host, to a ClusterIP -> external bridge -> gateway router: load balancer
+//!  uplink, shared mode  -> external bridge: flow -> gateway router: load balancer
+//!  anything else        -> nftables: DNAT to the ClusterIP -> as from the host
+//! ```
+
+mod backends;
+mod balancers;
+mod claims;
+mod frontends;
+mod host;
+mod input;
+mod plan;
+
+pub use balancers::{LoadBalancer, Placement, Role};
+pub use claims::Claims;
+pub use frontends::Frontend;
+pub use host::{Exposure, HealthCheck, HostPlan};
+pub use input::{Endpoint, Port, Protocol, Service, Slice, SlicePort, TrafficPolicy};
+pub use plan::{Inputs, Plan, plan};
