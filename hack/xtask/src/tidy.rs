@@ -69,6 +69,22 @@ const ARROWS: &[(&str, &[&str])] = &[
         "agent-core",
         &["model", "ovsdb", "pod-network", "telemetry"],
     ),
+    ("cni-protocol", &[]),
+    ("noverlay-cni", &["cni-protocol"]),
+    (
+        "agent-pods",
+        &[
+            "agent-core",
+            "agent-policy",
+            "cni-protocol",
+            "kube-edge",
+            "model",
+            "netlink",
+            "ovsdb",
+            "pod-network",
+            "telemetry",
+        ],
+    ),
     // Development only.
     ("testkit", &["model", "offline", "plan-node"]),
     ("xtask", &["api"]),
