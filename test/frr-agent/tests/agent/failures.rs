@@ -102,6 +102,7 @@ fn a_session_that_goes_down_is_reported_within_two_seconds(fixture: &Fixture, si
 }
 
 fn a_frr_reconfigured_by_hand_is_put_back(fixture: &Fixture, since: Since) {
+    let earlier = reloads(fixture);
     let corrected = fixture.metric("noverlay_frr_drift_corrections_total", "");
     fixture
         .frr
@@ -121,6 +122,11 @@ fn a_frr_reconfigured_by_hand_is_put_back(fixture: &Fixture, since: Since) {
         (fixture.metric("noverlay_frr_drift_corrections_total", "") - corrected - 1.0).abs() < 0.5
     );
     fixture.far_is_undisturbed(since);
+    // A reload is counted when it ends, which is some time after its last change.
+    until("the reload has ended", 20, || {
+        let ended = reloads(fixture) > earlier;
+        ended.then_some(()).ok_or("it is still running".to_owned())
+    });
     // And then there is peace: nothing differs any more.
     let before = reloads(fixture);
     std::thread::sleep(Duration::from_secs(7));
