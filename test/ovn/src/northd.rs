@@ -129,6 +129,12 @@ impl Northd {
         output(&mut command, &[datapath, flow])
     }
 
+    /// Sends a signal such as `STOP` to ovn-northd.
+    pub fn signal(&self, name: &str) {
+        let pid = self.children.last().unwrap().id().to_string();
+        run(Command::new("kill").args(["-s", name, &pid]));
+    }
+
     /// Warnings and errors of northd so far.
     pub fn complaints(&self) -> Vec<String> {
         let log = std::fs::read_to_string(&self.log).unwrap();
