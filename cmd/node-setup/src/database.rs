@@ -1,0 +1,60 @@
+//! Creates OVSDB database files and converts them to the schema in the image.
+//! Invariant: a database is never replaced by an empty one, because the Northbound database is the only record of pod addresses.
+
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result};
+
+use crate::system::{self, command, output, with_suffix};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// The database file.
+    #[arg(long)]
+    file: PathBuf,
+    /// The schema that the database must have.
+    #[arg(long)]
+    schema: PathBuf,
+    /// More arguments for ovsdb-server.
+    #[arg(last = true)]
+    arguments: Vec<String>,
+}
+
+pub(crate) fn serve(options: &Options) -> Result<()> {
+    prepare(&options.file, &options.schema)?;
+    let error = Command::new("ovsdb-server")
+        .arg(&options.file)
+        .args(&options.arguments)
+        .exec();
+    Err(error).context("cannot start ovsdb-server")
+}
+
+pub(crate) fn prepare(file: &Path, schema: &Path) -> Result<()> {
+    let name = file.display();
+    if !file
+        .try_exists()
+        .with_context(|| format!("cannot read {name}"))?
+    {
+        // An interrupted `create` would leave an unreadable file.
+        let temporary = with_suffix(file, ".new");
+        system::remove(&temporary)?;
+        output(command("ovsdb-tool create").arg(&temporary).arg(schema))?;
+        system::log(&format!("creating {name}"));
+        return std::fs::rename(temporary, file).with_context(|| format!("cannot create {name}"));
+    }
+    if output(command("ovsdb-tool needs-conversion").arg(file).arg(schema))?.trim() == "no" {
+        return Ok(());
+    }
+    let version = output(command("ovsdb-tool db-version").arg(file))?;
+    let backup = with_suffix(file, &format!(".backup-{}", version.trim()));
+    system::log(&format!(
+        "converting {name} to a new schema; the backup is {}",
+        backup.display()
+    ));
+    system::replace(&backup, system::read(file)?.as_bytes(), 0o600)?;
+    // Both commands replace the file atomically. Compacting first avoids replaying old transactions under the new schema.
+    output(command("ovsdb-tool compact").arg(file))?;
+    output(command("ovsdb-tool convert").arg(file).arg(schema)).map(drop)
+}

@@ -1,0 +1,58 @@
+//! Runs the FRR daemons in one container. frr-agent configures them.
+//! Invariant: they start and stop together, because bgpd does not resend its routes to a new zebra.
+//! They stop without a BGP NOTIFICATION or a BFD Down message, so peers keep the node's routes for a graceful restart.
+
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+
+use crate::children::{Children, TICK, Termination};
+use crate::system::{self, command};
+
+const PROGRAMS: &str = "/usr/lib/frr";
+const RUN_DIRECTORY: &str = "/var/run/frr";
+
+/// In start order. bfdd is killed first, so that it cannot report the end of bgpd.
+const DAEMONS: [(&str, &str); 5] = [
+    ("mgmtd", ""),
+    // Keeps the previous zebra's kernel routes for as long as peers keep theirs.
+    ("zebra", "--graceful_restart 120 --nl-bufsize 90000000"),
+    ("staticd", ""),
+    ("bgpd", ""),
+    ("bfdd", ""),
+];
+
+pub(crate) fn run() -> Result<()> {
+    let mut termination = Termination::watch()?;
+    let integrated = b"service integrated-vtysh-config\n";
+    system::replace(Path::new("/etc/frr/vtysh.conf"), integrated, 0o644)?;
+    let mut children = Children::default();
+    for (name, arguments) in DAEMONS {
+        // FRR 8 has no mgmtd.
+        if name == "mgmtd" && !Path::new(PROGRAMS).join(name).exists() {
+            continue;
+        }
+        let common = "--user root --group root --vty_port 0 --log stdout --log-level informational";
+        children.start(&mut command(&format!(
+            "{PROGRAMS}/{name} {common} {arguments}"
+        )))?;
+        let socket = format!("{RUN_DIRECTORY}/{name}.vty");
+        system::retry(Duration::from_secs(60), || {
+            Ok(UnixStream::connect(&socket)?)
+        })
+        .with_context(|| {
+            children
+                .exited()
+                .unwrap_or_else(|| format!("{name} did not open {socket}"))
+        })?;
+    }
+    while !termination.requested() {
+        if let Some(reason) = children.exited() {
+            bail!(reason);
+        }
+        std::thread::sleep(TICK);
+    }
+    Ok(())
+}

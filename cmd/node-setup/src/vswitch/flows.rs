@@ -1,0 +1,106 @@
+//! Carries the OpenFlow tables over a restart of ovs-vswitchd.
+//! Invariant: a failure here only delays traffic, because ovn-controller and the node-agent write their flows again.
+//! A saved table is restored at most once, so it is never older than the previous process.
+
+use std::path::PathBuf;
+
+use anyhow::Result;
+
+use super::Directories;
+use crate::system::{self, log, output};
+
+pub(super) const INTEGRATION_BRIDGE: &str = "br-int";
+const OFCTL: &str = "ovs-ofctl -O OpenFlow15 --timeout=30 --no-names";
+const TABLES: [&str; 3] = ["tlv-map", "groups", "flows"];
+
+fn path(directories: &Directories, bridge: &str, table: &str) -> PathBuf {
+    directories.state().join(format!("{bridge}.{table}"))
+}
+
+pub(super) fn save(directories: &Directories, external_bridge: &str) {
+    for bridge in [external_bridge, INTEGRATION_BRIDGE] {
+        if let Err(error) = save_bridge(directories, bridge) {
+            log(&format!(
+                "warning: cannot save the flows of {bridge}: {error:#}"
+            ));
+        }
+    }
+}
+
+fn save_bridge(directories: &Directories, bridge: &str) -> Result<()> {
+    let dump = |table: &str| {
+        output(&mut directories.command(&format!("{OFCTL} --no-stats dump-{table} {bridge}")))
+    };
+    let contents = [
+        tlv_map(&dump("tlv-map")?),
+        entries(&dump("groups")?),
+        entries(&dump("flows")?),
+    ];
+    for (table, content) in TABLES.into_iter().zip(contents) {
+        system::replace(&path(directories, bridge, table), content.as_bytes(), 0o600)?;
+    }
+    Ok(())
+}
+
+/// Returns whether the bridge got its flows back.
+pub(super) fn restore(directories: &Directories, bridge: &str) -> bool {
+    if !path(directories, bridge, "flows").exists() {
+        return false;
+    }
+    let result = restore_bridge(directories, bridge);
+    match &result {
+        Ok(()) => log(&format!("restored the flows of {bridge}")),
+        Err(error) => log(&format!(
+            "warning: cannot restore the flows of {bridge}: {error:#}"
+        )),
+    }
+    result.is_ok()
+}
+
+fn restore_bridge(directories: &Directories, bridge: &str) -> Result<()> {
+    let [map, groups, flows] = TABLES.map(|table| path(directories, bridge, table));
+    let ofctl = |verb: &str| directories.command(&format!("{OFCTL} {verb} {bridge}"));
+    let map = system::read(&map)?;
+    if !map.is_empty() {
+        output(ofctl("add-tlv-map").arg(map))?;
+    }
+    output(ofctl("--bundle add-groups").arg(groups))?;
+    output(ofctl("--bundle add-flows").arg(flows)).map(drop)
+}
+
+pub(super) fn discard(directories: &Directories, external_bridge: &str) -> Result<()> {
+    let remove = |bridge| {
+        TABLES
+            .iter()
+            .try_for_each(|table| system::remove(&path(directories, bridge, table)))
+    };
+    [external_bridge, INTEGRATION_BRIDGE]
+        .into_iter()
+        .try_for_each(remove)
+}
+
+/// A dump without its reply headers. `ovs-ofctl` prints IGMP matches in a form that it cannot parse.
+fn entries(dump: &str) -> String {
+    let lines = dump.lines().filter(|line| line.starts_with(' '));
+    let parsable = |line: &str| {
+        let line = line
+            .replace("igmp_type", "tp_src")
+            .replace("igmp_code", "tp_dst");
+        line.replace(",igmp", ",ip,nw_proto=2") + "\n"
+    };
+    lines.map(parsable).collect()
+}
+
+/// The argument of `add-tlv-map` for the output of `dump-tlv-map`.
+fn tlv_map(dump: &str) -> String {
+    let mapping = |line: &str| match line.split_whitespace().collect::<Vec<_>>().as_slice() {
+        [class, kind, length, field] if class.starts_with("0x") => Some(format!(
+            "{{class={class},type={kind},len={length}}}->{field}"
+        )),
+        _ => None,
+    };
+    dump.lines()
+        .filter_map(mapping)
+        .collect::<Vec<_>>()
+        .join(",")
+}

@@ -1,0 +1,98 @@
+//! Databases survive a schema change, and the CNI configuration waits for the node-agent.
+
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+
+use netns_tests::absent;
+use serde_json::{Value, json};
+
+use crate::harness::{sh, wait_until};
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_node-setup");
+
+/// Starts a database with these columns, runs a transaction and stops.
+fn transact(directory: &Path, version: &str, columns: &Value, operation: &Value) -> Output {
+    let schema =
+        json!({"name": "Test", "version": version, "tables": {"Port": {"columns": columns}}});
+    std::fs::write(directory.join("schema"), schema.to_string()).unwrap();
+    let client = format!("--run=ovsdb-client transact unix:db.sock '[\"Test\", {operation}]'");
+    Command::new(PROGRAM)
+        .args(
+            "database --file test.db --schema schema -- --remote=punix:db.sock --unixctl=none"
+                .split(' '),
+        )
+        .arg(client)
+        .env("OVS_RUNDIR", directory)
+        .current_dir(directory)
+        .output()
+        .unwrap()
+}
+
+#[test]
+fn a_database_is_converted_and_is_kept_if_conversion_fails() {
+    if absent(&["ovsdb-server", "ovsdb-tool", "ovsdb-client"]) {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    let insert = json!({"op": "insert", "table": "Port", "row": {"address": "10.244.0.5"}});
+    let select = json!({"op": "select", "table": "Port", "where": []});
+    let old = json!({"address": {"type": "string"}});
+    assert!(transact(directory, "1.0.0", &old, &insert).status.success());
+
+    let incompatible = json!({"address": {"type": "integer"}});
+    let refused = transact(directory, "2.0.0", &incompatible, &select);
+    assert!(
+        String::from_utf8_lossy(&refused.stderr).contains("ovsdb-tool convert"),
+        "{refused:?}"
+    );
+    assert!(!refused.status.success());
+
+    let new = json!({"address": {"type": "string"}, "added": {"type": "integer"}});
+    let rows = String::from_utf8(transact(directory, "1.1.0", &new, &select).stdout).unwrap();
+    assert!(
+        rows.contains("10.244.0.5") && rows.contains("added"),
+        "{rows}"
+    );
+    assert!(directory.join("test.db.backup-1.0.0").exists());
+}
+
+#[test]
+fn the_network_configuration_appears_only_when_the_plugin_reports_ready() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name);
+    let plugin = "#!/bin/sh\ncat > request\n[ $CNI_COMMAND = STATUS ] && [ -e ready ] || { touch refused; exit 1; }\n";
+    std::fs::write(path("plugin"), plugin).unwrap();
+    std::fs::set_permissions(path("plugin"), PermissionsExt::from_mode(0o755)).unwrap();
+    std::fs::write(path("portmap"), "").unwrap();
+    let config = std::path::absolute("../../manifests/overlays/cni/noverlay.conf").unwrap();
+    // `timeout` ends the installer if an assertion fails.
+    let mut installer = Command::new("timeout")
+        .args(["120", PROGRAM])
+        .args("install-plugin --plugin ./plugin --bin-dir . --conf-dir . --config".split(' '))
+        .arg(config)
+        .current_dir(directory.path())
+        .stdout(Stdio::null())
+        .spawn()
+        .unwrap();
+    wait_until("STATUS", || path("refused").exists());
+    assert_eq!(
+        std::fs::read_to_string(path("noverlay-cni")).unwrap(),
+        plugin
+    );
+    assert!(!path("10-noverlay.conflist").exists());
+    std::fs::write(path("ready"), "").unwrap();
+    wait_until("the configuration", || {
+        path("10-noverlay.conflist").exists()
+    });
+    sh(&format!("kill {}", installer.id()));
+    installer.wait().unwrap();
+    let list: Value =
+        serde_json::from_slice(&std::fs::read(path("10-noverlay.conflist")).unwrap()).unwrap();
+    assert_eq!(
+        list.pointer("/plugins/0/socket").unwrap(),
+        "/run/noverlay/cni.sock"
+    );
+    assert_eq!(list.pointer("/plugins/1/type").unwrap(), "portmap");
+}
