@@ -59,6 +59,7 @@ enum Cmd {
   hack/lab up --no-prove
   hack/lab up --families dual --gateway-mode local
   hack/lab up --kubelets
+  hack/lab up --kubelets --overlay cni
   hack/lab up --adopt
   hack/lab up --nodes 5 --topology route-reflector
   hack/lab up --network blue=layer2:10.160.0.0/16")]

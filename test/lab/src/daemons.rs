@@ -97,6 +97,11 @@ pub(crate) struct Outward {
     #[arg(long, conflicts_with_all = ["adopt", "ovn_kubernetes", "network"])]
     #[serde(default)]
     pub(crate) kubelets: bool,
+    /// Start the nodes with a plain NIC, and install the whole pod network with `kubectl apply -k` of this overlay.
+    #[arg(long, value_parser = ["cni"], requires = "kubelets", conflicts_with_all = ["seed", "without", "example", "frr_k8s",
+        "profile", "topology", "auto_reflectors_above", "auto_full_mesh_below", "transport", "outbound_snat", "routing", "isolation", "datapath"])]
+    #[serde(default)]
+    pub(crate) overlay: Option<String>,
 }
 
 /// Who routes where nothing else is said.
@@ -175,12 +180,17 @@ impl Outward {
             adopt,
             pod_network,
             kubelets,
+            overlay,
         } = self;
+        let overlay = overlay
+            .as_ref()
+            .map(|name| format!(", overlay {name}"))
+            .unwrap_or_default();
         let kubelets = if *kubelets { ", kubelets" } else { "" };
         let pod_network = if *pod_network { ", pod network" } else { "" };
         let transport = if *adopt { "no-overlay" } else { transport };
         format!(
-            "transport {transport}, gateway mode {gateway_mode}, outbound SNAT {outbound_snat}, {routing} routing, {isolation} isolation, {datapath} datapath, MTU {underlay_mtu}{pod_network}{kubelets}"
+            "transport {transport}, gateway mode {gateway_mode}, outbound SNAT {outbound_snat}, {routing} routing, {isolation} isolation, {datapath} datapath, MTU {underlay_mtu}{pod_network}{kubelets}{overlay}"
         )
     }
 }

@@ -8,6 +8,7 @@
 mod apiserver;
 mod beside;
 mod cli;
+mod cni_overlay;
 mod container;
 mod daemons;
 mod dataplane;

@@ -28,6 +28,9 @@ pub(crate) fn add(
     steps: Steps,
 ) -> Result<f64> {
     check_name("node", name, 12)?;
+    if lab.outward.overlay.is_some() {
+        bail!("cannot add a node to a lab that was started with --overlay; use up --nodes");
+    }
     if lab.nodes.iter().any(|node| node.name == name) {
         bail!("node {name} already exists");
     }

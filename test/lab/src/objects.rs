@@ -89,7 +89,8 @@ fn apply(lab: &Lab, folder: &Path) -> Result<()> {
     done.with_context(|| format!("installing {}: {last}", folder.display()))
 }
 
-fn write_accounts(lab: &Lab) -> Result<()> {
+/// Writes a kubeconfig file and a token for each ServiceAccount of the manifests.
+pub(crate) fn write_accounts(lab: &Lab) -> Result<()> {
     for result in each(&USERS, |user| {
         let token = kubectl(lab)
             .args(["create", "token", user, "--duration=24h", "-n", ACCOUNTS])

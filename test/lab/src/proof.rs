@@ -327,6 +327,9 @@ fn left_out(lab: &Lab, number: u8) -> Option<&'static str> {
     if ROUTED.contains(&number) && lab.outward.is_overlay() && !lab.is_steered() {
         return Some("applies only to no-overlay networks");
     }
+    if [6, 8].contains(&number) && lab.outward.overlay.is_some() {
+        return Some("needs daemons that the lab starts itself");
+    }
     if number == QUIET && lab.outward.kubelets {
         return Some("kubelets and controllers make writes of their own");
     }

@@ -125,20 +125,10 @@ pub(crate) fn up(wanted: &Wanted, steps: Steps) -> Result<Lab> {
             lab.routers_note()
         ),
     );
-    if lab.ovn_kubernetes.is_some() {
-        ovn_kubernetes::prepare(&lab)?;
-    }
-    bare(&lab, steps)?;
-    objects::create_nodes(&lab, &lab.nodes)?;
-    example::apply(&lab)?;
-    if !lab.outward.adopt {
-        unmanaged::apply(&lab)?;
-    }
-    networks::create(&lab)?;
-    services::create(&lab)?;
-    start_daemons(&lab, steps)?;
-    if lab.outward.kubelets {
-        crate::kubelets::up(&lab, steps)?;
+    if lab.outward.overlay.is_some() {
+        crate::cni_overlay::up(&lab, steps)?;
+    } else {
+        start_cluster(&lab, steps)?;
     }
     attach(&lab, &lab.nodes, wanted.wait, steps)?;
     networks::attach(&lab, wanted.wait, steps)?;
@@ -149,6 +139,26 @@ pub(crate) fn up(wanted: &Wanted, steps: Steps) -> Result<Lab> {
     lab.complete = true;
     lab.save()?;
     Ok(lab)
+}
+
+/// Starts the API server, the nodes and their daemons.
+fn start_cluster(lab: &Lab, steps: Steps) -> Result<()> {
+    if lab.ovn_kubernetes.is_some() {
+        ovn_kubernetes::prepare(lab)?;
+    }
+    bare(lab, steps)?;
+    objects::create_nodes(lab, &lab.nodes)?;
+    example::apply(lab)?;
+    if !lab.outward.adopt {
+        unmanaged::apply(lab)?;
+    }
+    networks::create(lab)?;
+    services::create(lab)?;
+    start_daemons(lab, steps)?;
+    if lab.outward.kubelets {
+        crate::kubelets::up(lab, steps)?;
+    }
+    Ok(())
 }
 
 /// Starts whichever builds the network: OVN-Kubernetes or the noverlay daemons.

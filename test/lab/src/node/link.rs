@@ -59,7 +59,7 @@ pub(crate) fn up_underlay(lab: &Lab) -> Result<()> {
 }
 
 /// Lines for `ip` that give a device the addresses of the host with this index.
-fn addresses(lab: &Lab, index: u32, device: &str) -> String {
+pub(crate) fn addresses(lab: &Lab, index: u32, device: &str) -> String {
     let all = lab.values.interface_addresses(index).into_iter();
     all.map(|address| format!("addr add {address} dev {device}\n"))
         .collect()

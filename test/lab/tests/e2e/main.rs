@@ -19,6 +19,7 @@ mod beside;
 mod beside_features;
 mod beside_writers;
 mod cluster;
+mod cni_overlay;
 mod egress_ip;
 mod failover;
 mod failures;

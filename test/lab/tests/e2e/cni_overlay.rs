@@ -1,0 +1,90 @@
+//! The overlay `cni` alone gives a new cluster its pod network, survives restarts of its pods, and can be removed.
+
+use std::time::Duration;
+
+use crate::harness::{Standing, able, call, wait};
+
+const LIMIT: Duration = Duration::from_secs(180);
+
+fn kubectl(line: &str) -> String {
+    let words: Vec<&str> = ["kubectl", "--namespace=noverlay-system"]
+        .into_iter()
+        .chain(line.split(' '))
+        .collect();
+    let result = call(&words);
+    assert!(result.good, "kubectl {line}: {}", result.text);
+    result.text
+}
+
+fn shell(lab: &Standing, node: &str, script: &str) -> String {
+    lab.exec(node, &["sh", "-c", script])
+}
+
+/// The index and addresses of the bridge. The index changes if the bridge is created again.
+fn bridge(lab: &Standing, node: &str) -> String {
+    shell(lab, node, "ip -4 -o address show dev br-ex | sort")
+}
+
+fn pod_addresses() -> String {
+    kubectl("get pods --namespace=demo -o jsonpath={..podIP}/{..restartCount}")
+}
+
+fn assert_traffic(lab: &Standing) {
+    assert!(
+        wait(LIMIT, || call(&["status"]).good),
+        "the lab does not become healthy"
+    );
+    lab.prove(&["--only", "pod-to-pod,source-addresses"])
+        .assert_all_hold();
+}
+
+fn restart_pod(name: &str, node: &str) {
+    let selector =
+        format!("--selector=app.kubernetes.io/name={name} --field-selector=spec.nodeName={node}");
+    kubectl(&format!("delete pod {selector} --timeout=180s"));
+    let ready = "-o jsonpath={.items[*].status.conditions[?(@.type==\"Ready\")].status}";
+    let replaced = wait(LIMIT, || {
+        kubectl(&format!("get pods {selector} {ready}")).trim() == "True"
+    });
+    assert!(replaced, "{name} on {node} is not ready");
+}
+
+#[test]
+fn the_overlay_installs_restarts_and_uninstalls_the_pod_network() {
+    if !able() {
+        return;
+    }
+    let lab = Standing::up(&["--kubelets", "--overlay", "cni"]);
+    let checks = lab.prove(&[]);
+    checks.assert_all_hold();
+    assert!(checks.passed("check").contains(&"workload"));
+    let node = lab.node(0);
+    let before = (bridge(&lab, &node), pod_addresses());
+
+    for name in ["openvswitch", "ovn", "frr", "node-agent"] {
+        restart_pod(name, &node);
+        assert_traffic(&lab);
+    }
+    kubectl("rollout restart daemonset/openvswitch");
+    kubectl("rollout status daemonset/openvswitch --timeout=300s");
+    let logs = kubectl(
+        "logs --selector=app.kubernetes.io/name=openvswitch --container=openvswitch --tail=-1",
+    );
+    assert_eq!(logs.matches("restored the flows of br-int").count(), 3);
+    assert_traffic(&lab);
+    assert_eq!((bridge(&lab, &node), pod_addresses()), before);
+    // New pods can be attached, too.
+    kubectl("delete pods --namespace=demo --all");
+    lab.prove(&["--only", "workload"]).assert_all_hold();
+
+    let cluster = lab.dir("cluster");
+    kubectl(&format!("delete --timeout=300s -k {}", cluster.display()));
+    for node in (0..3).map(|index| lab.node(index)) {
+        assert!(!shell(&lab, &node, "ip link").contains("br-ex"), "{node}");
+        shell(
+            &lab,
+            &node,
+            "ip route show default dev eth0 | (read -r _ _ router _; ping -c 1 -w 20 $router)",
+        );
+    }
+}
