@@ -8,6 +8,7 @@ mod facts;
 pub mod filter;
 mod kernel;
 mod message;
+mod pod_links;
 pub mod probe;
 pub mod steering;
 pub mod watch;
@@ -15,5 +16,6 @@ pub mod write;
 
 pub use dump::DumpError;
 pub use filter::FilterWatcher;
+pub use pod_links::{PodLinkWatcher, is_pod_device};
 pub use watch::{Change, Watcher};
 pub use write::{WriteError, Written};

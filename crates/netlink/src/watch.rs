@@ -179,6 +179,7 @@ pub(crate) fn note(change: &mut Change, message: Option<(u16, u16, &[u8])>) {
             change.routes = true;
             note_route(change, kind, flags, payload);
         }
+        LINK_FIRST..=LINK_LAST if crate::pod_links::is_pod_link(payload) => {}
         // With a link, an address or a nexthop object routes go that no event tells of.
         LINK_FIRST..=LINK_LAST => {
             change.hints = Hints::Dump;
