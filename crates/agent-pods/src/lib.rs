@@ -1,0 +1,81 @@
+//! The node-agent's pod component: it serves the CNI plugin, and assigns the pods' addresses and ports.
+//!
+//! In: requests on a Unix socket. Out: logical switch ports, Open vSwitch ports and the Pod's annotation.
+//! Invariant: an address is in use from the creation of its logical switch port until that port is deleted. The port is
+//! created first and deleted last, so the process can be killed at any point.
+//! Not here: anything inside a pod's network namespace (`noverlay-cni`).
+
+mod allocator;
+mod api;
+mod attach;
+mod database;
+mod detach;
+mod isolation;
+mod layout;
+mod locks;
+mod metrics;
+mod node;
+mod north;
+mod port;
+mod server;
+mod sweep;
+mod switch;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use agent_core::Context;
+use agent_policy::Policies;
+
+use crate::node::Node;
+
+/// The component's own settings.
+pub struct Options {
+    /// `[pod-network] cni-socket`.
+    pub socket: PathBuf,
+    /// `[ovs] rundir`.
+    pub ovs_rundir: PathBuf,
+    /// The NetworkPolicy component, if it is enabled.
+    pub policies: Option<Policies>,
+}
+
+/// Why the component cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// The socket cannot be created.
+    #[error("cannot listen on [pod-network] cni-socket = {path:?}")]
+    Listen {
+        /// The socket's path.
+        path: PathBuf,
+        /// The cause.
+        source: std::io::Error,
+    },
+    /// The kernel refused the subscription.
+    #[error(transparent)]
+    Links(#[from] netlink::watch::WatchError),
+    /// The metrics are already registered.
+    #[error("cannot register metrics")]
+    Metrics(#[from] prometheus::Error),
+}
+
+/// Creates the socket, and returns the task that serves it. The caller must run the task, which never ends.
+///
+/// # Errors
+/// If the socket or the subscription to link events cannot be created.
+pub fn start(
+    context: &Context,
+    options: Options,
+) -> Result<impl Future<Output = ()> + Send + use<>, StartError> {
+    let path = options.socket.clone();
+    let listener = server::listen(&path).map_err(|source| StartError::Listen { path, source })?;
+    let links = netlink::PodLinkWatcher::open()?;
+    let readiness = context.readiness.clone();
+    readiness.set(sweep::CONDITION, false);
+    let (node, writers) = Node::new(context, options)?;
+    let node = Arc::new(node);
+    let serve = server::serve(Arc::clone(&node), listener);
+    let sweep = sweep::run(node, links, readiness);
+    Ok(async move {
+        tokio::join!(writers, serve, sweep);
+    })
+}

@@ -1,0 +1,39 @@
+//! The component's metrics.
+
+use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, IntGaugeVec, Opts, Registry};
+
+pub(crate) struct Metrics {
+    /// Labels: `command`, `result`.
+    pub(crate) requests: HistogramVec,
+    /// Label: `action`.
+    pub(crate) repairs: IntCounterVec,
+    /// Label: `network`.
+    pub(crate) available: IntGaugeVec,
+}
+
+impl Metrics {
+    pub(crate) fn new(registry: &Registry) -> prometheus::Result<Self> {
+        let requests = HistogramOpts::new(
+            "noverlay_cni_request_duration_seconds",
+            "Time from a request of the CNI plugin to its reply",
+        );
+        let requests = requests.buckets(prometheus::exponential_buckets(0.005, 2.0, 14)?);
+        let repairs = Opts::new(
+            "noverlay_pod_repairs_total",
+            "Pod sandboxes whose ports were collected or restored without a request",
+        );
+        let available = Opts::new(
+            "noverlay_pod_addresses_available",
+            "Number of additional pods that the node's subnets have addresses for",
+        );
+        let metrics = Self {
+            requests: HistogramVec::new(requests, &["command", "result"])?,
+            repairs: IntCounterVec::new(repairs, &["action"])?,
+            available: IntGaugeVec::new(available, &["network"])?,
+        };
+        registry.register(Box::new(metrics.requests.clone()))?;
+        registry.register(Box::new(metrics.repairs.clone()))?;
+        registry.register(Box::new(metrics.available.clone()))?;
+        Ok(metrics)
+    }
+}

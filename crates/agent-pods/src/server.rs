@@ -1,0 +1,138 @@
+//! The Unix socket: it accepts the plugin's connections, and runs each request in its own task.
+
+use std::io;
+use std::os::unix::fs::{FileTypeExt, PermissionsExt};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cni_protocol::{Attachment, Code, Failure, MAX_MESSAGE, Reply, Request, encode};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{UnixListener, UnixStream};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::node::Node;
+use crate::{attach, detach};
+
+/// How long the plugin may take to send a message.
+const PLUGIN_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Creates the socket, replacing that of an earlier process.
+pub(crate) fn listen(path: &Path) -> io::Result<UnixListener> {
+    if let Some(directory) = path.parent() {
+        std::fs::create_dir_all(directory)?;
+    }
+    if std::fs::symlink_metadata(path).is_ok_and(|file| file.file_type().is_socket()) {
+        std::fs::remove_file(path)?;
+    }
+    let listener = UnixListener::bind(path)?;
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600))?;
+    Ok(listener)
+}
+
+/// Serves connections from root.
+pub(crate) async fn serve(node: Arc<Node>, listener: UnixListener) {
+    loop {
+        match listener.accept().await {
+            Ok((stream, _)) if stream.peer_cred().is_ok_and(|peer| peer.uid() == 0) => {
+                tokio::spawn(handle(Arc::clone(&node), Plugin::new(stream)));
+            }
+            Ok(_) => tracing::warn!("refused a CNI connection from a user other than root"),
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept a CNI connection");
+                sleep(Duration::from_secs(1)).await;
+            }
+        }
+    }
+}
+
+async fn handle(node: Arc<Node>, mut plugin: Plugin) {
+    let request = match plugin.receive().await {
+        Ok(request) => request,
+        Err(failure) => return plugin.finish(&Reply::Failed(failure)).await,
+    };
+    let (start, done) = (Instant::now(), |()| Reply::Done);
+    let (command, result) = match request {
+        Request::Add { sandbox, pod } => {
+            let name = format!("{}/{}", pod.namespace, pod.name);
+            let result = attach::add(&node, &mut plugin, &sandbox, pod).await;
+            let (container, took) = (sandbox.container_id, start.elapsed());
+            match &result {
+                Ok(_) => tracing::info!(pod = name, container, ?took, "attached the pod"),
+                Err(error) => {
+                    tracing::warn!(pod = name, container, %error, "cannot attach the pod")
+                }
+            }
+            ("ADD", result)
+        }
+        Request::Del { sandbox } => ("DEL", detach::del(&node, &sandbox).await.map(done)),
+        Request::Check { sandbox } => ("CHECK", attach::check(&node, &sandbox).await),
+        Request::Gc { valid } => ("GC", detach::gc(&node, valid).await),
+        Request::Status => ("STATUS", node.status().map(done)),
+        Request::Connect => return plugin.finish(&Reply::Failed(out_of_order())).await,
+    };
+    let label = if result.is_ok() { "success" } else { "failure" };
+    let histogram = node.metrics.requests.with_label_values(&[command, label]);
+    histogram.observe(start.elapsed().as_secs_f64());
+    plugin.finish(&result.unwrap_or_else(Reply::Failed)).await;
+}
+
+/// The connection to one call of the plugin.
+pub(crate) struct Plugin(BufReader<UnixStream>);
+
+impl Plugin {
+    fn new(stream: UnixStream) -> Self {
+        Self(BufReader::new(stream))
+    }
+
+    /// Has the plugin create the veth pairs.
+    pub(crate) async fn create(&mut self, attachment: &Attachment) -> Result<(), Failure> {
+        let sent = self.send(&Reply::Attachment(attachment.clone())).await;
+        sent.map_err(|_| disconnected())?;
+        if self.receive().await? == Request::Connect {
+            Ok(())
+        } else {
+            Err(out_of_order())
+        }
+    }
+
+    /// Returns when the plugin closes the connection or sends something. It can be cancelled.
+    pub(crate) async fn closed(&mut self) -> Failure {
+        drop(self.0.fill_buf().await);
+        disconnected()
+    }
+
+    /// Sends the last reply. Later replies are discarded.
+    pub(crate) async fn finish(&mut self, reply: &Reply) {
+        drop(self.send(reply).await);
+        drop(self.0.shutdown().await);
+    }
+
+    async fn send(&mut self, reply: &Reply) -> io::Result<()> {
+        timeout(PLUGIN_TIMEOUT, self.0.write_all(&encode(reply)?)).await?
+    }
+
+    async fn receive(&mut self) -> Result<Request, Failure> {
+        let (mut line, mut limited) = (Vec::new(), (&mut self.0).take(MAX_MESSAGE));
+        let read = timeout(PLUGIN_TIMEOUT, limited.read_until(b'\n', &mut line)).await;
+        if read.is_err() {
+            let message = format!("the plugin sent nothing for {PLUGIN_TIMEOUT:?}");
+            return Err(Failure::try_again(message));
+        }
+        if line.is_empty() {
+            return Err(disconnected());
+        }
+        serde_json::from_slice(&line).map_err(|error| {
+            let message = format!("the node-agent cannot decode the request: {error}");
+            Failure::new(Code::DECODING, message)
+        })
+    }
+}
+
+fn disconnected() -> Failure {
+    Failure::try_again("the plugin closed the connection")
+}
+
+fn out_of_order() -> Failure {
+    Failure::new(Code::DECODING, "the plugin sent a request out of order")
+}

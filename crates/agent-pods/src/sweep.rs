@@ -1,0 +1,157 @@
+//! Compares the recorded ports with the node's devices whenever either changes.
+//!
+//! It removes the ports of a sandbox whose veth pair is gone, as after a reboot. It restores the missing rows of a sandbox
+//! whose veth pairs exist, as after the loss of a database. It never touches a pod with a request in progress.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cni_protocol::{Failure, Sandbox};
+use model::ObjectKey;
+use netlink::PodLinkWatcher;
+use pod_network::Networks;
+use telemetry::Readiness;
+use tokio::time::sleep;
+
+use crate::node::{Node, Records, is_gone};
+use crate::port::Port;
+use crate::{allocator, attach, detach, isolation, north};
+
+/// The readiness condition.
+pub(crate) const CONDITION: &str = "pods";
+/// The pause after a pass, which merges the events of a burst of requests.
+const PAUSE: Duration = Duration::from_millis(250);
+/// The longest pause after failures.
+const MAX_PAUSE: Duration = Duration::from_secs(8);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Repair {
+    Collect,
+    Restore,
+}
+
+/// The result of a pass, or of its part for one sandbox. The worst one counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Pass {
+    Complete,
+    Busy,
+    Failed,
+}
+
+/// Runs a pass after each event, and again until one is complete.
+pub(crate) async fn run(node: Arc<Node>, mut links: PodLinkWatcher, readiness: Readiness) {
+    let (mut north, mut switch) = (node.north.watch(), node.switch.watch());
+    let (mut networks, mut retry) = (node.networks.clone(), PAUSE);
+    loop {
+        let cause = node.status().err();
+        readiness.set(CONDITION, cause.is_none());
+        readiness.explain(CONDITION, cause.as_ref().map(|cause| cause.msg.as_str()));
+        let result = pass(&node).await;
+        retry = match result {
+            Pass::Failed => MAX_PAUSE.min(retry * 2),
+            Pass::Complete | Pass::Busy => Duration::from_millis(125),
+        };
+        sleep(PAUSE).await;
+        tokio::select! {
+            () = sleep(retry), if result != Pass::Complete => {}
+            () = links.deleted() => {}
+            Ok(()) = north.changed() => {}
+            Ok(()) = switch.changed() => {}
+            Ok(()) = networks.changed() => {}
+        }
+    }
+}
+
+async fn pass(node: &Node) -> Pass {
+    // An event follows when a missing input arrives.
+    let (Ok(networks), Ok(north), Ok(switch)) =
+        (node.networks(), node.north.now(), node.switch.now())
+    else {
+        return Pass::Complete;
+    };
+    let records = Records { north, switch };
+    count_addresses(node, &networks, &records);
+    let isolated = isolate(node, &networks, &records).await;
+    let sandboxes = records.select(|_| true);
+    let repairs = sandboxes.iter().filter_map(|(sandbox, ports)| {
+        needed(&networks, &records, ports)?;
+        Some(visit(node, sandbox, &ports.first()?.pod.key))
+    });
+    let results = futures::future::join_all(repairs).await;
+    results.into_iter().fold(isolated, Pass::max)
+}
+
+fn needed(networks: &Networks, records: &Records, ports: &[Port]) -> Option<Repair> {
+    if ports.iter().any(is_gone) {
+        return Some(Repair::Collect);
+    }
+    let has_switch = |port: &Port| {
+        let network = networks.built.get(&port.network);
+        network.is_some_and(|network| records.north.switch(network).is_ok())
+    };
+    let is_damaged = ports.iter().any(|port| records.damage(port).is_some());
+    (is_damaged && ports.iter().all(has_switch)).then_some(Repair::Restore)
+}
+
+async fn visit(node: &Node, sandbox: &Sandbox, pod: &ObjectKey) -> Pass {
+    let Some(_lock) = node.locks.try_lock(pod) else {
+        return Pass::Busy;
+    };
+    match repair(node, sandbox, pod).await {
+        Ok(()) => Pass::Complete,
+        Err(error) => {
+            tracing::warn!(%pod, %error, "cannot repair the pod's ports, retrying");
+            Pass::Failed
+        }
+    }
+}
+
+/// Decides again, because a request may have finished before the lock was taken.
+async fn repair(node: &Node, sandbox: &Sandbox, pod: &ObjectKey) -> Result<(), Failure> {
+    let (networks, records) = (node.networks()?, node.records().await?);
+    let ports = records.of(sandbox);
+    let action = match needed(&networks, &records, &ports) {
+        None => return Ok(()),
+        Some(Repair::Collect) => {
+            detach::remove(node, sandbox, &ports).await?;
+            tracing::info!(%pod, "collected the ports of a sandbox whose veth pair is gone");
+            "collected"
+        }
+        Some(Repair::Restore) => {
+            attach::restore(node, &ports).await?;
+            tracing::info!(%pod, "restored the ports of a running pod");
+            "restored"
+        }
+    };
+    node.metrics.repairs.with_label_values(&[action]).inc();
+    Ok(())
+}
+
+async fn isolate(node: &Node, networks: &Networks, records: &Records) -> Pass {
+    let (group, locked) = (
+        records.north.group.as_ref(),
+        records.north.locked().collect(),
+    );
+    let network = networks.default_network();
+    if network.is_some_and(|network| !isolation::holds(group, &locked, network))
+        && let Err(error) = node.north.apply(north::Change::Isolate).await
+    {
+        tracing::warn!(%error, "cannot restore the ACLs of locked ports, retrying");
+        return Pass::Failed;
+    }
+    Pass::Complete
+}
+
+fn count_addresses(node: &Node, networks: &Networks, records: &Records) {
+    let gauges = &node.metrics.available;
+    gauges.reset();
+    let layer3 = networks.built.iter();
+    for (name, network) in layer3.filter(|(_, network)| network.network.layer2.is_none()) {
+        if let Ok(switch) = records.north.switch(network) {
+            let (used, subnets) = (records.north.used(switch), network.subnets.iter());
+            let least = subnets.map(|s| allocator::available(*s, &used)).min();
+            let least = i64::try_from(least.unwrap_or(0)).unwrap_or(i64::MAX);
+            gauges.with_label_values(&[name.as_str()]).set(least);
+        }
+    }
+}
