@@ -43,13 +43,21 @@ pub(crate) fn start(
         };
         daemon.spawn_source("Services", agent_services::start(&context, options)?);
     }
-    let _policies = if enabled.network_policy {
+    let policies = if enabled.network_policy {
         let (policies, task) = agent_policy::start(&context)?;
         daemon.spawn_source("network policies", task);
         Some(policies)
     } else {
         None
     };
+    if enabled.cni {
+        let options = agent_pods::Options {
+            socket: enabled.cni_socket.clone(),
+            ovs_rundir: sources.settings.ovs_rundir.clone(),
+            policies,
+        };
+        daemon.spawn_source("pods", agent_pods::start(&context, options)?);
+    }
     Ok(())
 }
 
