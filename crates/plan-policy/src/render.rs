@@ -59,10 +59,10 @@ impl Renderer<'_> {
         acls
     }
 
-    /// Each direction has at least one of these ACLs. That makes the switch track connections, so replies pass.
+    /// Traffic that no policy blocks. Each direction needs at least one such ACL, or replies would be dropped.
     fn always_allowed(&self, direction: Direction) -> Terms {
         if direction == Direction::Egress {
-            // ovn-northd exempts neighbor discovery only from the ACLs that precede load balancing.
+            // ovn-northd allows this too, but tracks connections only on a switch that has a stateful ACL or a load balancer.
             return vec!["nd".to_owned()];
         }
         // The switch sets this flag when a load balancer returns a packet to its sender. Unlike a source address, it cannot be forged.

@@ -1,0 +1,216 @@
+//! Admission of pods, restarts, repairs and invalid policies.
+
+use std::collections::BTreeSet;
+
+use kube_tests::until;
+use serde_json::{Value, json};
+
+use crate::fixture::{Component, Fixture, PACKET, Packet};
+
+const STRANGER: Packet<'static> = Packet {
+    peer: "10.0.0.99",
+    ..PACKET
+};
+
+fn from_clients() -> Value {
+    let app = |name| json!({"matchLabels": {"app": name}});
+    json!({"podSelector": app("web"), "ingress": [{"from": [{"podSelector": app("client")}]}]})
+}
+
+fn wait_for(what: &str, mut holds: impl FnMut() -> bool) {
+    until(what, 20, || holds().then_some(()).ok_or_else(String::new));
+}
+
+/// The steps share one API server, which takes seconds to start.
+#[test]
+fn pods_stay_protected_through_admission_damage_and_restarts() {
+    let Some(fixture) = Fixture::start() else {
+        return;
+    };
+    fixture.namespace("shop", "sales");
+    fixture.pod("shop", 20, "client");
+    fixture.policy("shop", "web", &from_clients());
+    let component = fixture.component("admin");
+
+    fixture.attach(&component, "shop", 11, "other");
+    assert_eq!(component.transactions(), 0, "no policy selects the pod");
+
+    admission_waits_for_northd(&fixture, &component);
+    admission_prefers_the_newer_pod(&fixture, &component);
+    a_port_without_a_pod_is_isolated(&fixture);
+    damage_is_repaired(&fixture);
+    drop(component);
+    let component = a_restart_writes_nothing(&fixture);
+    an_invalid_policy_isolates_only_its_pods(&fixture, &component);
+
+    fixture
+        .api
+        .kubectl(&["delete", "networkpolicies", "-n", "shop", "--all"]);
+    let tables = ["Port_Group", "Address_Set", "ACL"];
+    wait_for("no rows", || {
+        tables
+            .iter()
+            .all(|table| fixture.list(table, "_uuid").is_empty())
+    });
+}
+
+/// The second round recreates the port.
+fn admission_waits_for_northd(fixture: &Fixture, component: &Component) {
+    let pod = fixture.pod("shop", 10, "web");
+    for _ in 0..2 {
+        fixture.northd.signal("STOP");
+        let sequence = fixture.list("NB_Global", "nb_cfg");
+        let (pod, port, policies) = (
+            pod.clone(),
+            fixture.port("shop", 10),
+            component.policies.clone(),
+        );
+        let admission = fixture
+            .runtime
+            .spawn(async move { policies.admit(&pod, &[port]).await });
+        wait_for("the transaction", || {
+            fixture.list("NB_Global", "nb_cfg") != sequence
+        });
+        assert!(
+            fixture
+                .list("Port_Group", "ports")
+                .contains(&port.to_string())
+        );
+        assert!(!admission.is_finished());
+        fixture.northd.signal("CONT");
+        fixture.runtime.block_on(admission).unwrap().unwrap();
+        assert!(!fixture.passes(&STRANGER));
+        assert!(fixture.passes(&PACKET));
+    }
+}
+
+fn admission_prefers_the_newer_pod(fixture: &Fixture, component: &Component) {
+    let mut pod = fixture.pod("shop", 12, "other");
+    pod.metadata.labels = Some([("app".to_owned(), "web".to_owned())].into());
+    let version: u64 = pod.metadata.resource_version.unwrap().parse().unwrap();
+    pod.metadata.resource_version = Some((version + 1).to_string());
+    let port = fixture.port("shop", 12);
+    fixture
+        .runtime
+        .block_on(component.policies.admit(&pod, &[port]))
+        .unwrap();
+    assert!(!fixture.passes(&Packet {
+        pod: 12,
+        ..STRANGER
+    }));
+    fixture.pod("shop", 12, "newest");
+    fixture.eventually(
+        &Packet {
+            pod: 12,
+            ..STRANGER
+        },
+        true,
+    );
+}
+
+fn a_port_without_a_pod_is_isolated(fixture: &Fixture) {
+    let port = fixture.port("shop", 13).to_string();
+    wait_for("the isolation", || {
+        fixture.list("Port_Group", "ports").contains(&port)
+    });
+    fixture.northd.nbctl(&["sync"]);
+    assert!(!fixture.passes(&Packet { pod: 13, ..PACKET }));
+    fixture.pod("shop", 13, "other");
+    fixture.eventually(&Packet { pod: 13, ..PACKET }, true);
+}
+
+/// The rows without their UUIDs.
+fn contents(fixture: &Fixture) -> Vec<String> {
+    let tables = [
+        ("Port_Group", "name,ports,external_ids"),
+        ("Address_Set", "name,addresses,external_ids"),
+        ("ACL", "direction,priority,match,action,options"),
+    ];
+    let text = tables
+        .map(|(table, columns)| fixture.list(table, columns))
+        .join("\n\n");
+    let mut rows: Vec<String> = text
+        .split("\n\n")
+        .map(|row| row.trim().to_owned())
+        .collect();
+    rows.sort();
+    rows
+}
+
+fn damage_is_repaired(fixture: &Fixture) {
+    let before = contents(fixture);
+    let first = |table, column| {
+        fixture
+            .list(table, column)
+            .lines()
+            .next()
+            .unwrap()
+            .to_owned()
+    };
+    let (acl, group, set) = (
+        first("ACL", "_uuid"),
+        first("Port_Group", "name"),
+        first("Address_Set", "name"),
+    );
+    for damage in [
+        format!("set ACL {acl} priority=7"),
+        format!("acl-add {group} to-lport 2000 ip allow"),
+        format!("clear Port_Group {group} ports -- clear Port_Group {group} external_ids"),
+        format!("pg-del {group}"),
+        format!("set Address_Set {set} addresses=10.0.0.99"),
+        format!("destroy Address_Set {set}"),
+        "create Address_Set name=noverlay_np_unused".to_owned(),
+    ] {
+        fixture.northd.nbctl(&damage.split(' ').collect::<Vec<_>>());
+        wait_for(&damage, || contents(fixture) == before);
+    }
+}
+
+fn a_restart_writes_nothing(fixture: &Fixture) -> Component {
+    let rows = || {
+        ["Port_Group", "Address_Set", "ACL"].map(|table| {
+            fixture
+                .list(table, "_uuid")
+                .lines()
+                .map(str::to_owned)
+                .collect::<BTreeSet<_>>()
+        })
+    };
+    let before = rows();
+    // This account may not list anything, so its caches stay empty.
+    let forbidden = fixture.component("node-agent");
+    let component = fixture.component("admin");
+    wait_for("readiness", || {
+        component.context.readiness.missing().is_empty()
+    });
+    assert_eq!(rows(), before);
+    assert_eq!(forbidden.context.readiness.missing(), ["network-policy"]);
+    assert_eq!((forbidden.transactions(), component.transactions()), (0, 0));
+    component
+}
+
+fn an_invalid_policy_isolates_only_its_pods(fixture: &Fixture, component: &Component) {
+    let hosts: Vec<String> = (1..700).map(|n| format!("{n:x}::1/128")).collect();
+    let large = json!({"from": [{"ipBlock": {"cidr": "::/0", "except": hosts}}]});
+    fixture.policy(
+        "shop",
+        "large",
+        &json!({"podSelector": {}, "ingress": [{}, large]}),
+    );
+    fixture.eventually(&Packet { pod: 11, ..PACKET }, false);
+    assert!(
+        fixture.passes(&PACKET),
+        "the other policy still allows this"
+    );
+    wait_for("the event", || {
+        fixture.api.items("events").iter().any(|event| {
+            event["reason"] == "InvalidNetworkPolicy"
+                && event["involvedObject"]["name"] == "large"
+                && event["message"]
+                    .as_str()
+                    .unwrap()
+                    .contains("spec.ingress[1].from[0].ipBlock")
+        })
+    });
+    assert!(component.context.readiness.missing().is_empty());
+}

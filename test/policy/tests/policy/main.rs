@@ -1,0 +1,6 @@
+//! Tests the NetworkPolicy component between a real API server and a real ovn-northd. `ovn-trace` evaluates the ACLs.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test")]
+
+mod fixture;
+mod lifecycle;
+mod semantics;
