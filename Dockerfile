@@ -22,3 +22,27 @@ COPY frr-agent/ /
 ENV PATH=/usr/sbin:/usr/bin
 WORKDIR /
 ENTRYPOINT ["frr-agent"]
+
+FROM scratch AS node-setup
+COPY node-setup/ /
+ENV PATH=/usr/sbin:/usr/bin
+WORKDIR /
+ENTRYPOINT ["node-setup"]
+
+FROM scratch AS openvswitch
+COPY openvswitch/ /
+ENV PATH=/usr/sbin:/usr/bin
+WORKDIR /
+ENTRYPOINT ["node-setup"]
+
+FROM scratch AS ovn
+COPY ovn/ /
+ENV PATH=/usr/sbin:/usr/bin
+WORKDIR /
+ENTRYPOINT ["node-setup"]
+
+FROM scratch AS frr
+COPY frr/ /
+ENV PATH=/usr/sbin:/usr/bin
+WORKDIR /
+ENTRYPOINT ["node-setup"]

@@ -4,6 +4,7 @@
 //! layout 1.0, one manifest an image), `IMAGE.spdx.json`, `SHA256SUMS`. Invariant: the same programs and packages give the same bytes,
 //! whenever and wherever it runs. Not here: building the programs (`hack/image`).
 
+mod cni;
 mod layout;
 mod root;
 mod spdx;
@@ -17,37 +18,55 @@ use self::root::Root;
 
 /// What one image is made of.
 pub(crate) struct Image {
-    /// Its name, and that of its daemon.
+    /// Its name.
     pub(crate) name: &'static str,
-    /// Our programs in it.
+    /// Our programs in it. The first is the entry point.
     programs: &'static [&'static str],
     /// Programs of Debian's that it runs.
     tools: &'static [&'static str],
+    /// Programs that only some versions of a package have.
+    optional_tools: &'static [&'static str],
     /// Debian packages that it needs whole, but for documents; `{python}` is this machine's, as `python3.11`.
     packages: &'static [&'static str],
     /// Further files of Debian's packages; `{arch}` is this machine's.
     files: &'static [&'static str],
     /// Files of our own: path below the root, and content.
     texts: &'static [(&'static str, &'static str)],
+    /// Symbolic links: path below the root, and target.
+    links: &'static [(&'static str, &'static str)],
 }
 
-/// All of them. `noverlay` itself is where somebody who looks for what is wrong runs it: beside an agent.
+impl Image {
+    const EMPTY: Self = Self {
+        name: "",
+        programs: &[],
+        tools: &[],
+        optional_tools: &[],
+        packages: &[],
+        files: &[],
+        texts: &[],
+        links: &[],
+    };
+}
+
+/// vtysh asks PAM. Debian's file leaves the account check to files that the image lacks, so vtysh would warn at each call.
+const PAM: (&str, &str) = (
+    "etc/pam.d/frr",
+    "auth sufficient pam_permit.so\naccount sufficient pam_permit.so\n",
+);
+
+/// The images of the daemons. `noverlay` itself is where somebody who looks for what is wrong runs it: beside an agent.
 const IMAGES: [Image; 3] = [
     Image {
         name: "cluster-manager",
         programs: &["cluster-manager"],
-        tools: &[],
-        packages: &[],
-        files: &[],
-        texts: &[],
+        ..Image::EMPTY
     },
     Image {
         name: "node-agent",
         programs: &["node-agent", "noverlay"],
         tools: &["/usr/sbin/nft", "/usr/bin/ovs-ofctl"],
-        packages: &[],
-        files: &[],
-        texts: &[],
+        ..Image::EMPTY
     },
     // Of one version of FRR: that which this machine has, as the node's has to be.
     Image {
@@ -59,11 +78,8 @@ const IMAGES: [Image; 3] = [
             "/usr/lib/frr/frr-reload.py",
             "/usr/lib/{arch}-linux-gnu/security/pam_permit.so",
         ],
-        // vtysh asks PAM. Debian's file leaves the account check to files that the image lacks, so vtysh would warn at each call.
-        texts: &[(
-            "etc/pam.d/frr",
-            "auth sufficient pam_permit.so\naccount sufficient pam_permit.so\n",
-        )],
+        texts: &[PAM],
+        ..Image::EMPTY
     },
 ];
 
@@ -74,7 +90,7 @@ const IMAGES: [Image; 3] = [
 pub(crate) fn make(top: &Path, programs: &Path, to: &Path, commit: &str) -> Result<()> {
     let mut layout = Layout::new(&to.join("oci"))?;
     let mut made = Vec::new();
-    for image in &IMAGES {
+    for image in IMAGES.iter().chain(&cni::IMAGES) {
         let root = root_of(image, programs, &to.join("root"))?;
         let size = layout.add(image, &root, commit)?;
         let bill = to.join(format!("{}.spdx.json", image.name));
@@ -88,7 +104,7 @@ pub(crate) fn make(top: &Path, programs: &Path, to: &Path, commit: &str) -> Resu
     sums(to, &made)
 }
 
-/// Makes the images' root file systems alone, in `to/root`: what a lab needs of them.
+/// Makes the root file systems of the daemons' images alone, in `to/root`: what a lab needs of them.
 ///
 /// # Errors
 /// As of [`make`].
@@ -109,16 +125,25 @@ fn root_of(image: &Image, programs: &Path, to: &Path) -> Result<Root> {
     for file in image.tools {
         root.tool(Path::new(file))?;
     }
+    let optional = image.optional_tools.iter().map(Path::new);
+    for file in optional.filter(|file| file.exists()) {
+        root.tool(file)?;
+    }
     for package in image.packages {
         root.package(&package.replace("{python}", &python()?))?;
     }
     for file in image.files {
         root.file(Path::new(&file.replace("{arch}", std::env::consts::ARCH)))?;
     }
+    root.finish()?;
+    // After the common files, which these may replace.
     for (place, text) in image.texts {
         root.text(place, text)?;
     }
-    root.finish()?;
+    for (place, target) in image.links {
+        std::os::unix::fs::symlink(target, root.folder().join(place))
+            .with_context(|| format!("cannot make {place}"))?;
+    }
     Ok(root)
 }
 

@@ -73,7 +73,7 @@ impl Layout {
             "os": "linux",
             "config": {
                 "Env": ["PATH=/usr/sbin:/usr/bin"],
-                "Entrypoint": [image.name],
+                "Entrypoint": [image.programs.first()],
                 "WorkingDir": "/",
                 "Labels": all,
             },

@@ -65,7 +65,7 @@ fn a_release_is_whole(folder: &Path, index: &Value) {
     let kustomized = |more: &str| {
         let cluster = archive.join("cluster");
         std::fs::create_dir_all(&cluster).unwrap();
-        let text = format!("resources: [../manifests/overlays/standalone]\n{more}\n");
+        let text = format!("resources: [../manifests/overlays/cni]\n{more}\n");
         std::fs::write(cluster.join("kustomization.yaml"), text).unwrap();
         output(Command::new(&kubectl).arg("kustomize").arg(&cluster))
     };
@@ -132,20 +132,26 @@ fn archive_is_folder(folder: &Path, manifest: &Value) {
     let sum = output(Command::new("sh").args(sum).arg(&layer));
     let digest = format!("sha256:{}", sum.split_whitespace().next().unwrap());
     assert_eq!(config["rootfs"]["diff_ids"][0], digest.as_str());
-    assert_eq!(config["config"]["Entrypoint"][0], name);
+    let is_daemon = ["cluster-manager", "node-agent", "frr-agent"].contains(&name);
+    let entry_point = if is_daemon { name } else { "node-setup" };
+    assert_eq!(config["config"]["Entrypoint"][0], entry_point);
     dockerfile_says_the_same(name, &config["config"]);
     let bill = read(folder, &format!("{name}.spdx.json"));
     let packages = bill["packages"].as_array().unwrap();
     let has = |of: &str| packages.iter().any(|package| package["name"] == of);
-    assert!(has("libc6") && has("tokio") && has("kube"), "{name}");
+    assert!(has("libc6") && has("clap"), "{name}");
+    assert_eq!(has("tokio") && has("kube"), is_daemon, "{name}");
     // There is a crate of ours of that name, too.
     let of_debian = |of: &str| {
         let id = format!("SPDXRef-deb-{of}-");
         let mut ids = packages.iter().filter_map(|p| p["SPDXID"].as_str());
         ids.any(|found| found.starts_with(&id))
     };
-    assert_eq!(of_debian("nftables"), name == "node-agent");
-    assert_eq!(of_debian("frr"), name == "frr-agent");
+    assert_eq!(
+        of_debian("nftables"),
+        ["node-agent", "openvswitch"].contains(&name)
+    );
+    assert_eq!(of_debian("frr"), name.starts_with("frr"));
 }
 
 /// The Dockerfile's stage of an image has its root file system and its configuration, and nothing else.
@@ -186,7 +192,7 @@ fn the_daemons_run_in_their_images_which_are_made_the_same_twice() {
     make("image", folder);
     let index = read(folder, "oci/index.json");
     let manifests = index["manifests"].as_array().unwrap();
-    assert_eq!(manifests.len(), 3);
+    assert_eq!(manifests.len(), 7);
     a_release_is_whole(release, &index);
     for manifest in manifests {
         archive_is_folder(folder, manifest);
