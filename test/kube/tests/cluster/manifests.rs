@@ -14,7 +14,7 @@ use kube_tests::{ApiServer, tools, top, until};
 use serde_json::{Value, json};
 
 /// Each overlay, and how many objects it has of these kinds.
-const OVERLAYS: [(&str, &[(&str, usize)]); 8] = [
+const OVERLAYS: [(&str, &[(&str, usize)]); 9] = [
     (
         "base",
         &[
@@ -29,6 +29,14 @@ const OVERLAYS: [(&str, &[(&str, usize)]); 8] = [
             ("Deployment", 1),
             ("DaemonSet", 2),
             ("PodDisruptionBudget", 1),
+        ],
+    ),
+    (
+        "overlays/cni",
+        &[
+            ("Deployment", 1),
+            ("DaemonSet", 5),
+            ("ValidatingAdmissionPolicy", 1),
         ],
     ),
     (

@@ -1,0 +1,19 @@
+# The DaemonSet frr provides these directories. The host's own /etc/frr is not used.
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: frr-agent
+  namespace: noverlay-system
+spec:
+  template:
+    spec:
+      containers:
+      - name: frr-agent
+        # FRR runs as root here, so root owns its files and sockets.
+        securityContext:
+          capabilities: {add: []}
+      volumes:
+      - name: frr-run
+        hostPath: {path: /var/run/frr, type: DirectoryOrCreate}
+      - name: frr-etc
+        hostPath: {path: /var/lib/noverlay/frr, type: DirectoryOrCreate}

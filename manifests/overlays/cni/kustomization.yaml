@@ -1,0 +1,27 @@
+# A complete pod network for a new cluster: the overlay standalone, plus Open vSwitch, OVN, FRR and the CNI plugin.
+# The subnets are in noverlay.conf. See README.md.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+labels:
+- pairs:
+    app.kubernetes.io/part-of: noverlay
+resources:
+- ../standalone
+- openvswitch.yaml
+- ovn.yaml
+- frr.yaml
+components:
+- ../../components/pod-network
+patches:
+- path: node-agent.yaml
+- path: frr-agent.yaml
+# Last, so that its init container runs first.
+- path: api-server.yaml
+  target: {group: apps, name: cluster-manager|node-agent|frr-agent|openvswitch}
+- path: api-client.yaml
+  target: {group: apps, name: cluster-manager|node-agent|frr-agent|openvswitch}
+configMapGenerator:
+- name: noverlay-config
+  namespace: noverlay-system
+  behavior: replace
+  files: [noverlay.conf]

@@ -1,0 +1,65 @@
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: node-agent
+  namespace: noverlay-system
+spec:
+  template:
+    metadata:
+      annotations:
+        kubectl.kubernetes.io/default-container: node-agent
+    spec:
+      initContainers:
+      # Waits for the external bridge, and adds the node's default router to a copy of noverlay.conf.
+      - name: config
+        image: noverlay/node-setup
+        imagePullPolicy: IfNotPresent
+        command: [node-setup, agent-config, --config, /etc/noverlay/noverlay.conf, --output, /node-config/noverlay.conf]
+        terminationMessagePolicy: FallbackToLogsOnError
+        resources:
+          requests: {cpu: 10m, memory: 16Mi}
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          runAsUser: 0
+          capabilities: {drop: [ALL]}
+        volumeMounts:
+        - {name: config, mountPath: /etc/noverlay, readOnly: true}
+        - {name: node-config, mountPath: /node-config}
+        - {name: ovs, mountPath: /var/run/openvswitch, readOnly: true}
+      containers:
+      - name: node-agent
+        volumeMounts:
+        - {name: node-config, mountPath: /etc/noverlay, readOnly: true}
+      # Not an init container: the network configuration makes the node Ready, so it must wait for the node-agent.
+      - name: install-plugin
+        image: noverlay/node-setup
+        imagePullPolicy: IfNotPresent
+        command: [node-setup, install-plugin, --config, /etc/noverlay/noverlay.conf]
+        terminationMessagePolicy: FallbackToLogsOnError
+        resources:
+          requests: {cpu: 1m, memory: 16Mi}
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          runAsUser: 0
+          # Some packages of the CNI plugins leave /opt/cni/bin with another owner than root.
+          capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}
+        volumeMounts:
+        - {name: config, mountPath: /etc/noverlay, readOnly: true}
+        - {name: cni-socket, mountPath: /run/noverlay, readOnly: true}
+        - {name: cni-bin, mountPath: /opt/cni/bin}
+        - {name: cni-conf, mountPath: /etc/cni/net.d}
+      volumes:
+      - name: node-config
+        emptyDir: {}
+      - name: cni-bin
+        hostPath: {path: /opt/cni/bin, type: DirectoryOrCreate}
+      - name: cni-conf
+        hostPath: {path: /etc/cni/net.d, type: DirectoryOrCreate}
+      - name: ovn
+        hostPath: {path: /var/run/ovn, type: DirectoryOrCreate}
+      - name: ovs
+        hostPath: {path: /var/run/openvswitch, type: DirectoryOrCreate}
+      - name: frr-run
+        hostPath: {path: /var/run/frr, type: DirectoryOrCreate}

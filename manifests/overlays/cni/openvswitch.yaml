@@ -1,0 +1,81 @@
+# Open vSwitch and the external bridge. This pod does not mount noverlay.conf, so a configuration change does not restart it.
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: openvswitch
+  namespace: noverlay-system
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: openvswitch
+  updateStrategy:
+    # The node needs Open vSwitch to reach the API server, so the new pod must start while the old one runs. With maxSurge,
+    # that also holds for a pod that is deleted. A pod that stops without a successor gives the NIC its addresses back.
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: openvswitch
+    spec:
+      automountServiceAccountToken: false
+      hostNetwork: true
+      terminationGracePeriodSeconds: 60
+      priorityClassName: system-node-critical
+      nodeSelector:
+        kubernetes.io/os: linux
+      tolerations:
+      - operator: Exists
+      securityContext:
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+      - name: openvswitch
+        image: noverlay/openvswitch
+        # The node cannot reach a registry while this container restarts.
+        imagePullPolicy: IfNotPresent
+        command:
+        - node-setup
+        - openvswitch
+        - --node=$(NODE_NAME)
+        - --node-ips=$(NODE_IPS)
+        - --kubeconfig=/etc/noverlay-api/kubeconfig
+        - --sysctl-dir=/host/proc/sys/net
+        env:
+        - name: NODE_NAME
+          valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+        - name: NODE_IPS
+          valueFrom: {fieldRef: {fieldPath: status.hostIPs}}
+        startupProbe:
+          exec: {command: [node-setup, probe]}
+          periodSeconds: 2
+          timeoutSeconds: 25
+          failureThreshold: 90
+        livenessProbe:
+          exec: {command: [node-setup, probe]}
+          periodSeconds: 30
+          timeoutSeconds: 25
+        terminationMessagePolicy: FallbackToLogsOnError
+        resources:
+          requests: {cpu: 100m, memory: 128Mi}
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          runAsUser: 0
+          capabilities: {drop: [ALL], add: [NET_ADMIN, NET_RAW]}
+        volumeMounts:
+        - {name: ovs, mountPath: /var/run/openvswitch}
+        - {name: database, mountPath: /var/lib/openvswitch}
+        - {name: sysctl, mountPath: /host/proc/sys/net}
+        - {name: tun, mountPath: /dev/net}
+        - {name: tmp, mountPath: /tmp}
+      volumes:
+      - name: ovs
+        hostPath: {path: /var/run/openvswitch, type: DirectoryOrCreate}
+      - name: database
+        hostPath: {path: /var/lib/noverlay/openvswitch, type: DirectoryOrCreate}
+      - name: sysctl
+        hostPath: {path: /proc/sys/net, type: Directory}
+      # For the userspace datapath.
+      - name: tun
+        hostPath: {path: /dev/net, type: DirectoryOrCreate}
+      - name: tmp
+        emptyDir: {}
