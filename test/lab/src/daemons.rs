@@ -102,6 +102,10 @@ pub(crate) struct Outward {
         "profile", "topology", "auto_reflectors_above", "auto_full_mesh_below", "transport", "outbound_snat", "routing", "isolation", "datapath"])]
     #[serde(default)]
     pub(crate) overlay: Option<String>,
+    /// Run the OVN and Open vSwitch that are installed in this directory (`bin`, `sbin` and `share`), instead of the machine's.
+    #[arg(long, value_name = "DIR", value_parser = crate::ovn_kubernetes::ovn_directory, conflicts_with_all = ["ovn_kubernetes", "overlay"])]
+    #[serde(default)]
+    pub(crate) ovn: Option<PathBuf>,
 }
 
 /// Who routes where nothing else is said.

@@ -82,19 +82,34 @@ pub(crate) fn check(folder: &Path, by_kernel: bool, has_networks: bool) -> Resul
     Ok(())
 }
 
-/// Where a program of Open vSwitch or OVN is: in the folder, or, without OVN-Kubernetes, wherever the machine has it.
+/// Parses the value of `--ovn`.
+pub(crate) fn ovn_directory(value: &str) -> Result<PathBuf> {
+    let directory = std::path::absolute(value)?;
+    for part in PARTS.iter().filter_map(|part| part.strip_prefix("ovn/")) {
+        ensure!(directory.join(part).exists(), "it does not contain {part}");
+    }
+    Ok(directory)
+}
+
+/// Where OVN and Open vSwitch are installed, unless the lab uses the machine's.
+fn installation(lab: &Lab) -> Option<PathBuf> {
+    let bundled = lab.ovn_kubernetes.as_ref().map(|folder| folder.join("ovn"));
+    bundled.or_else(|| lab.outward.ovn.clone())
+}
+
+/// Where a program of Open vSwitch or OVN is: in the lab's installation, or wherever the machine has it.
 pub(crate) fn program(lab: &Lab, name: &str) -> String {
-    let folder = lab.ovn_kubernetes.iter();
-    let mut places = folder
-        .flat_map(|folder| ["sbin", "bin"].map(|part| folder.join("ovn").join(part).join(name)));
+    let folder = installation(lab).into_iter();
+    let mut places =
+        folder.flat_map(|folder| ["sbin", "bin"].map(|part| folder.join(part).join(name)));
     let found = places.find(|path| path.exists());
     found.map_or_else(|| name.to_owned(), |path| text(&path))
 }
 
 /// The schema of a database: of the folder, or of the machine.
 pub(crate) fn schema(lab: &Lab, path: &str) -> String {
-    match &lab.ovn_kubernetes {
-        Some(folder) => text(&folder.join("ovn/share").join(path)),
+    match installation(lab) {
+        Some(folder) => text(&folder.join("share").join(path)),
         None => format!("/usr/share/{path}"),
     }
 }

@@ -71,7 +71,7 @@ pub(crate) fn ranges(lab: &Lab) -> Result<String> {
 
 fn range(family: Family) -> Result<IpNet> {
     let range = match family {
-        Family::V4 => "10.254.0.0/24",
+        Family::V4 => "10.254.0.0/19",
         Family::V6 => "fd97:254::/112",
     };
     Ok(range.parse()?)
