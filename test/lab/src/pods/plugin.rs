@@ -28,6 +28,7 @@ pub(crate) enum Command {
         /// The node's name.
         node: String,
         /// The pod's name.
+        #[arg(id = "pod", value_name = "NAME")]
         name: String,
         /// The pod's namespace, which is created if it does not exist.
         #[arg(long, short, default_value = "default")]
@@ -42,6 +43,7 @@ pub(crate) enum Command {
     /// Detach a pod and delete its Pod.
     Remove {
         /// The pod's name.
+        #[arg(id = "pod", value_name = "NAME")]
         name: String,
         /// The pod's namespace.
         #[arg(long, short, default_value = "default")]
