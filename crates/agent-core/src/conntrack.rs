@@ -10,8 +10,11 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
+use tokio::sync::Semaphore;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// ovs-vswitchd has a short listen queue, which its other clients need too.
+static CONNECTIONS: Semaphore = Semaphore::const_new(8);
 
 // OpenFlow 1.5, which ovn-controller needs on the integration bridge.
 const VERSION: u8 = 6;
@@ -89,6 +92,7 @@ pub async fn flush(socket: &Path, filters: &[Filter]) -> Result<(), FlushError> 
 
 /// Returns whether the barrier was answered before any error.
 async fn exchange(socket: &Path, request: &[u8]) -> io::Result<bool> {
+    let _permit = CONNECTIONS.acquire().await;
     let mut stream = UnixStream::connect(socket).await?;
     stream.write_all(request).await?;
     loop {
