@@ -185,6 +185,7 @@ impl Outward {
             pod_network,
             kubelets,
             overlay,
+            ovn: _,
         } = self;
         let overlay = overlay
             .as_ref()
