@@ -14,6 +14,9 @@ use crate::decode;
 /// Shorter than the time that the plugin waits for the node-agent, so that the kubelet learns the cause.
 const DEADLINE: Duration = Duration::from_secs(20);
 
+/// What an admission waits for while a transaction is under way.
+pub(crate) const ANSWER: &str = "the Northbound database to answer";
+
 /// Admits pods. It is cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Policies(mpsc::UnboundedSender<Request>);
@@ -75,7 +78,7 @@ impl Policies {
     /// After 20 s. The caller must not connect the pod.
     pub async fn admit(&self, pod: &Pod, ports: &[Uuid]) -> Result<(), AdmitError> {
         let key = ObjectKey::new(pod.namespace().unwrap_or_default(), pod.name_any());
-        let initial = Progress::Waiting("the Northbound database to answer".to_owned());
+        let initial = Progress::Waiting(ANSWER.to_owned());
         let (progress, mut state) = watch::channel(initial);
         // If the loop has ended, the request is dropped, and that ends the wait below.
         drop(self.0.send(Request {

@@ -18,7 +18,7 @@ use telemetry::Chain;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
-use crate::admission::Request;
+use crate::admission::{ANSWER, Request};
 use crate::inputs::Inputs;
 use crate::north::{self, GLOBAL, Tracker};
 use crate::report::Reporter;
@@ -169,6 +169,9 @@ impl Controller {
             .iter()
             .any(|request| tracker.has_ports(&request.ports));
         if is_admitting {
+            for request in &self.pending {
+                request.waits_for(ANSWER);
+            }
             let increment = Mutation::new("nb_cfg", Mutator::Add, 1_i64);
             transaction = transaction.mutate(GLOBAL, Vec::new(), vec![increment]);
             transaction = transaction.select(GLOBAL, Vec::new(), &["nb_cfg"]);
