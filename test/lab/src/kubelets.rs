@@ -78,6 +78,8 @@ pub(crate) fn start_control_plane(lab: &Lab) -> Result<()> {
         &[
             format!("--controllers={CONTROLLERS}"),
             format!("--root-ca-file={}", text(&dir.join("ca.crt"))),
+            // Debian's etcd is too old for it.
+            "--feature-gates=WatchListClient=false".to_owned(),
             "--kube-api-qps=100".to_owned(),
             "--kube-api-burst=200".to_owned(),
         ],

@@ -29,6 +29,7 @@ mod frr_k8s;
 mod harness;
 mod images;
 mod installed;
+mod kubelets;
 mod layer2;
 mod local_gateway;
 mod monitored;
