@@ -10,18 +10,23 @@ use model::{NetworkName, NodeName};
 use ovsdb::{ClientConfig, Endpoint, MonitorTable, TlsFiles};
 use settings::{OvnTopology, Settings};
 
+use crate::sources::relevance::hide_components;
+
 /// The Northbound database of a node, over TLS where `[ovnnorth] address` says so. Key and certificates are read at each connection.
 ///
 /// # Errors
 /// When `[ovnnorth] address` is none.
 pub fn north(settings: &Settings, node: &NodeName) -> anyhow::Result<ClientConfig> {
-    let tables = match settings.ovn.topology {
+    let mut tables = match settings.ovn.topology {
         OvnTopology::Build => ovn::north::monitor(),
         OvnTopology::Adopt => {
             let keys = plan_node::beside::north::keys(&NetworkName::default_network(), node);
             ovn::north::monitor_beside(&keys)
         }
     };
+    if settings.pod_network.is_enabled() {
+        hide_components(&mut tables);
+    }
     let mut config = config(&settings.ovn_north.address, ovn::north::DATABASE, tables)
         .with_context(|| format!("[ovnnorth] address = {:?}", settings.ovn_north.address))?;
     config.tls = settings.ovn_north.tls.as_ref().map(|paths| TlsFiles {
@@ -42,7 +47,11 @@ pub(crate) fn south(settings: &Settings) -> anyhow::Result<ClientConfig> {
 /// The configuration database of the local Open vSwitch.
 pub(crate) fn switch(settings: &Settings) -> anyhow::Result<ClientConfig> {
     let address = format!("unix:{}", settings.ovs_rundir.join("db.sock").display());
-    config(&address, ovn::switch::DATABASE, ovn::switch::monitor())
+    let mut tables = ovn::switch::monitor();
+    if settings.pod_network.is_enabled() {
+        hide_components(&mut tables);
+    }
+    config(&address, ovn::switch::DATABASE, tables)
         .with_context(|| format!("[ovs] rundir = {:?}", settings.ovs_rundir))
 }
 

@@ -2,6 +2,8 @@
 //! In: subscriptions. Out: requests, and the cache of Nodes. Invariant: a source that may have lost something enqueues everything.
 //! Not here: state; the loops read it themselves.
 
+pub(crate) mod relevance;
+
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -20,6 +22,7 @@ use ovsdb::{Client, Replica};
 use settings::{OvnTopology, Settings};
 use telemetry::{Chain, Readiness};
 
+use self::relevance::Relevance;
 use crate::beside::Sight;
 use crate::kernel_events::KernelEvents;
 use crate::keys::{ApiKey, BridgeKey, FilterKey, PortKey, Queues, SouthKey};
@@ -122,14 +125,16 @@ async fn north(sources: Sources, ready: Readiness) {
         to.north.resync();
         to.import.resync();
     };
-    follow(sources.north, sources.metrics, "north", enqueue).await;
+    let relevance = Relevance::new("Logical_Switch", "Logical_Switch_Port");
+    let relevance = sources.settings.pod_network.cni.then_some(relevance);
+    follow(sources.north, sources.metrics, "north", relevance, enqueue).await;
 }
 
 /// The Southbound database: chassis that somebody else changed.
 async fn south(sources: Sources, client: Client) {
     let queue = sources.queues.south;
     let enqueue = move |_| queue.enqueue(SouthKey::Chassis);
-    follow(client, sources.metrics, "south", enqueue).await;
+    follow(client, sources.metrics, "south", None, enqueue).await;
 }
 
 /// The switch's database: ports, and what the plan takes from the bridge.
@@ -141,7 +146,16 @@ async fn switch(sources: Sources) {
         to.bridge.enqueue(BridgeKey::Flows);
         to.port.resync();
     };
-    follow(sources.switch, sources.metrics, "switch", enqueue).await;
+    let relevance = Relevance::new("Bridge", "Port");
+    let relevance = sources.settings.pod_network.cni.then_some(relevance);
+    follow(
+        sources.switch,
+        sources.metrics,
+        "switch",
+        relevance,
+        enqueue,
+    )
+    .await;
 }
 
 /// Watches all Nodes; what is published and reported hangs on the own one only.
@@ -298,6 +312,7 @@ async fn follow(
     client: Client,
     metrics: Metrics,
     name: &'static str,
+    mut relevance: Option<Relevance>,
     mut enqueue: impl FnMut(bool),
 ) {
     let mut status = client.watch();
@@ -340,9 +355,13 @@ async fn follow(
             .with_label_values(&[name])
             .set(i64::from(synced));
         let now = (synced, generation, sessions, conditions);
-        if before != Some(now) {
-            before = Some(now);
-            enqueue(synced);
+        let previous = before.replace(now);
+        if previous != Some(now) {
+            let is_same_session = previous.is_some_and(|p| (p.0, generation, p.2, p.3) == now);
+            let is_hidden = relevance.as_mut().is_some_and(|r| r.is_hidden(&client));
+            if !(is_same_session && is_hidden) {
+                enqueue(synced);
+            }
         }
         if status.changed().await.is_err() {
             return;
