@@ -122,6 +122,7 @@ const DEV_ARROWS: &[(&str, &[&str])] = &[
     ("import", &["plan-node", "testkit"]),
     ("frr", &["api"]),
     ("lab", &["journal"]),
+    ("agent-pods", &["ovn-tests", "ovsdb-tests", "testkit"]),
 ];
 
 /// Foreign crates that decide nothing and are banned where decisions are made.

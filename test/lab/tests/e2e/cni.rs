@@ -1,0 +1,290 @@
+//! The CNI plugin and the node-agent's pod component, called as a container runtime calls them.
+
+use serde_json::{Value, json};
+
+use crate::cluster::{apply, must};
+use crate::cni_runtime::{
+    DEADLINE, Sandbox, annotation, arguments, create_pod, finish, inventory, ips, manifest, pings,
+    settles,
+};
+use crate::harness::{Standing, able, wait};
+use crate::test_node::http;
+
+#[test]
+fn pods_are_attached_checked_and_detached() {
+    if !able() {
+        return;
+    }
+    let lab = Standing::up(&["--pod-network", "--nodes", "2", "--families", "dual"]);
+    let before = inventory(&lab);
+    for scenario in [
+        add_check_and_del,
+        spoofed_packets_are_dropped,
+        late_requests_leave_the_new_sandbox_alone,
+        static_pods_need_no_mirror_pod,
+        errors_name_their_cause_and_leave_nothing,
+        lost_rows_are_restored,
+        many_pods_at_once_cause_no_route_dump,
+    ] {
+        scenario(&lab);
+        settles(&lab, &before);
+    }
+    gc_removes_only_unlisted_sandboxes(&lab);
+}
+
+fn on_node(lab: &Standing, words: &str) -> String {
+    lab.exec(&lab.node(0), &words.split(' ').collect::<Vec<_>>())
+}
+
+/// Also a step of the build-mode smoke lab.
+pub(crate) fn add_check_and_del(lab: &Standing) {
+    let before = inventory(lab);
+    let sandbox = Sandbox::new(lab, "web", &create_pod(lab, "default", "web"));
+    sandbox.call("STATUS").unwrap();
+    sandbox.fails("CHECK", 3, "no attachment");
+    let result = sandbox.call("ADD").unwrap();
+    assert!(!sandbox.run("ip address").contains("tentative"));
+    for peer in lab.pod_addresses(1) {
+        assert!(pings("web", &format!("-Mdo -s1452 {peer}")), "{peer}");
+    }
+    let published = annotation("default", "web");
+    assert_eq!(
+        published.pointer("/default/ip_addresses/1"),
+        result.pointer("/ips/1/address")
+    );
+    assert_eq!(sandbox.call("ADD").unwrap(), result);
+
+    let check = || finish(sandbox.start("CHECK", &json!({"prevResult": result})));
+    check().unwrap();
+    sandbox.run("ip route del default");
+    assert!(check().unwrap_err().1.contains("no route to 0.0.0.0/0"));
+
+    assert!(pings(&lab.node(0), ips(&result).first().unwrap()));
+    sandbox.call("ADD").unwrap();
+    assert!(pings("web", &lab.host(100)));
+    let tracked = || {
+        let entries = on_node(lab, "ovs-appctl dpctl/dump-conntrack");
+        ips(&result)
+            .iter()
+            .any(|ip| entries.contains(&format!("src={ip},")))
+    };
+    assert!(tracked());
+    for _ in 0..2 {
+        sandbox.call("DEL").unwrap();
+        assert_eq!(inventory(lab), before);
+    }
+    assert!(!tracked());
+    assert_ne!(ips(&sandbox.call("ADD").unwrap()), ips(&result));
+    sandbox.call("DEL").unwrap();
+}
+
+fn spoofed_packets_are_dropped(lab: &Standing) {
+    let sandbox = Sandbox::new(lab, "spoof", &create_pod(lab, "default", "spoof"));
+    let result = sandbox.call("ADD").unwrap();
+    let (peer, gateway) = (lab.pod(0).to_string(), lab.gateway(0));
+    let received = || {
+        let counters = lab.exec("n1-pod", &["nstat", "-asz", "IcmpInEchos"]);
+        counters.split_whitespace().nth(2).unwrap().to_owned()
+    };
+    let count = received();
+    sandbox.run("ip address add 10.128.0.200/32 dev eth0");
+    sandbox.run(&format!(
+        "ip neigh replace {peer} dev eth0 lladdr 0a:58:0a:80:00:03"
+    ));
+    pings("spoof", &format!("-I 10.128.0.200 {peer}"));
+    assert_eq!(received(), count);
+    assert!(pings("spoof", &peer));
+    assert_ne!(received(), count);
+
+    // A frame for the host end of the veth pair must not reach the host past OVN.
+    let device = result.pointer("/interfaces/0/name").and_then(Value::as_str);
+    let mac = on_node(
+        lab,
+        &format!("cat /sys/class/net/{}/address", device.unwrap()),
+    );
+    let management = gateway.replace(".0.1", ".0.2");
+    assert!(pings("spoof", &management));
+    sandbox.run(&format!(
+        "ip neigh replace {management} dev eth0 lladdr {}",
+        mac.trim()
+    ));
+    assert!(!pings("spoof", &management));
+}
+
+fn late_requests_leave_the_new_sandbox_alone(lab: &Standing) {
+    let peer = lab.pod(1).to_string();
+    let original = create_pod(lab, "default", "db");
+    let (first, second) = (
+        Sandbox::new(lab, "first", &original),
+        Sandbox::new(lab, "second", &original),
+    );
+    first.call("ADD").unwrap();
+    second.call("ADD").unwrap();
+    assert!(pings("second", &peer));
+    first.call("DEL").unwrap();
+    assert!(pings("second", &peer) && !first.has_eth0());
+
+    let port = || on_node(lab, "ovn-nbctl get logical_switch_port default_db _uuid");
+    let old_port = port();
+    must(&["delete", "pod", "db", "--force"]);
+    let third = Sandbox::new(lab, "third", &create_pod(lab, "default", "db"));
+    third.call("ADD").unwrap();
+    assert_ne!(port(), old_port);
+    let published = annotation("default", "db");
+    first.fails("ADD", 101, "was recreated");
+    second.call("DEL").unwrap();
+    assert!(pings("third", &peer));
+    third.call("DEL").unwrap();
+    first.fails("ADD", 101, "was recreated");
+    assert_eq!(annotation("default", "db"), published);
+}
+
+fn static_pods_need_no_mirror_pod(lab: &Standing) {
+    let uid = "0123456789abcdef0123456789abcdef";
+    let sandbox = Sandbox::new(lab, "static", &arguments("default", "static-n1", uid));
+    let result = sandbox.call("ADD").unwrap();
+    assert!(pings("static", &lab.pod(1).to_string()));
+    let mut mirror = manifest(lab, "default", "static-n1");
+    let metadata = mirror.get_mut("metadata").and_then(Value::as_object_mut);
+    let annotations = json!({"kubernetes.io/config.mirror": uid});
+    metadata.unwrap().insert("annotations".into(), annotations);
+    apply(lab, &mirror);
+    assert_eq!(sandbox.call("ADD").unwrap(), result);
+    let published = annotation("default", "static-n1");
+    assert_eq!(
+        published.pointer("/default/ip_addresses/0"),
+        result.pointer("/ips/0/address")
+    );
+}
+
+fn errors_name_their_cause_and_leave_nothing(lab: &Standing) {
+    let before = inventory(lab);
+    let unknown = Sandbox::new(lab, "unknown", &arguments("default", "unknown", "1-2"));
+    unknown.fails("ADD", 101, "pod default/unknown does not exist");
+    assert_eq!(inventory(lab), before);
+
+    let labels = json!({"k8s.ovn.org/primary-user-defined-network": ""});
+    apply(
+        lab,
+        &json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "early", "labels": labels}}),
+    );
+    let early = Sandbox::new(lab, "early", &create_pod(lab, "early", "web"));
+    early.fails("ADD", 11, "no primary user-defined network yet");
+
+    let sandbox = Sandbox::new(lab, "failing", &create_pod(lab, "default", "failing"));
+    let all: Vec<String> = (4..255).map(|host| format!("10.128.0.{host}")).collect();
+    let addresses = format!("0a:00:00:00:00:01 {}", all.join(" "));
+    on_node(lab, "ovn-nbctl lsp-add n1 foreign");
+    lab.exec(
+        "n1",
+        &["ovn-nbctl", "lsp-set-addresses", "foreign", &addresses],
+    );
+    sandbox.fails(
+        "ADD",
+        100,
+        "subnet 10.128.0.0/24 of network default is exhausted",
+    );
+    on_node(lab, "ovn-nbctl lsp-del foreign");
+
+    sandbox.run("ip link add eth0 type veth peer name other");
+    sandbox.fails("ADD", 5, "File exists");
+    assert!(sandbox.has_eth0());
+    sandbox.run("ip link del eth0");
+    settles(lab, &before);
+    assert!(wait(DEADLINE, || annotation("default", "failing").is_null()));
+
+    lab.daemon("end", "n1", "ovsdb-ovnnb");
+    sandbox.fails("ADD", 11, "OVN's Northbound database is not answering");
+    sandbox.fails("STATUS", 50, "OVN's Northbound database is not answering");
+    lab.daemon("start", "n1", "ovsdb-ovnnb");
+    sandbox.wait_ready();
+    assert_eq!(inventory(lab), before);
+}
+
+fn lost_rows_are_restored(lab: &Standing) {
+    let before = inventory(lab);
+    let device = before.iter().find(|name| name.starts_with("pod")).unwrap();
+    for damage in [
+        "ovn-nbctl --wait=hv lsp-del default_pod-n1",
+        "ovn-nbctl --wait=hv lsp-set-port-security default_pod-n1 0a:00:00:00:00:01",
+        "ovn-nbctl --wait=hv ls-del n1",
+        &format!("ovs-vsctl del-port {device}"),
+    ] {
+        on_node(lab, damage);
+        settles(lab, &before);
+        let peer = lab.pod(1).to_string();
+        assert!(wait(DEADLINE, || pings("n1-pod", &peer)), "{damage}");
+    }
+}
+
+fn many_pods_at_once_cause_no_route_dump(lab: &Standing) {
+    let names: Vec<String> = (0..30).map(|n| format!("many{n}")).collect();
+    let items: Vec<Value> = names.iter().map(|n| manifest(lab, "default", n)).collect();
+    apply(
+        lab,
+        &json!({"apiVersion": "v1", "kind": "List", "items": items}),
+    );
+    let sandbox = |name: &String| Sandbox::new(lab, name, &arguments("default", name, ""));
+    let sandboxes: Vec<Sandbox<'_>> = names.iter().map(sandbox).collect();
+    let dumps = || {
+        let (_, metrics) = http("n1", 9101, "/metrics");
+        let is_wanted =
+            |line: &&str| line.starts_with(r#"noverlay_import_resyncs_total{cause="links""#);
+        metrics.lines().find(is_wanted).map(str::to_owned)
+    };
+    let (count, before) = (dumps(), inventory(lab));
+    for (command, added) in [("ADD", 3 * names.len()), ("DEL", 0)] {
+        let plugins: Vec<_> = sandboxes
+            .iter()
+            .map(|s| s.start(command, &Value::Null))
+            .collect();
+        plugins.into_iter().for_each(|p| drop(finish(p).unwrap()));
+        assert_eq!(inventory(lab).len(), before.len() + added);
+    }
+    assert_eq!(dumps(), count);
+}
+
+/// This also removes the lab's own pod on n1.
+fn gc_removes_only_unlisted_sandboxes(lab: &Standing) {
+    let [kept, stale] =
+        ["kept", "stale"].map(|n| Sandbox::new(lab, n, &create_pod(lab, "default", n)));
+    kept.call("ADD").unwrap();
+    stale.call("ADD").unwrap();
+    let valid = json!({"cni.dev/valid-attachments": [{"containerID": "kept", "ifname": "eth0"}]});
+    finish(kept.start("GC", &valid)).unwrap();
+    stale.fails("CHECK", 3, "no attachment");
+    assert!(!stale.has_eth0() && pings("kept", &lab.pod(1).to_string()));
+}
+
+/// Geneve networks work without VRFs, except for their management ports. The shard `vm-pods` covers no-overlay networks.
+#[test]
+fn a_pod_with_a_user_defined_network_is_isolated_on_the_default_one() {
+    if !able() {
+        return;
+    }
+    let networks = "green=geneve:10.150.0.0/16/24,blue=layer2:10.160.0.0/16";
+    let lab = Standing::up(&["--pod-network", "--nodes", "2", "--network", networks]);
+    let before = inventory(&lab);
+    let layer2 = Sandbox::new(&lab, "layer2", &create_pod(&lab, "blue", "web"));
+    layer2.fails("ADD", 101, "has topology Layer2");
+
+    let sandbox = Sandbox::new(&lab, "green", &create_pod(&lab, "green", "web"));
+    let result = sandbox.call("ADD").unwrap();
+    finish(sandbox.start("CHECK", &json!({"prevResult": result}))).unwrap();
+    let [locked, primary] = ips(&result).try_into().unwrap();
+    assert!(
+        sandbox
+            .run("ip route show default")
+            .contains("dev ovn-udn1")
+    );
+    let published = annotation("green", "web");
+    assert_eq!(published.pointer("/green~1green/role").unwrap(), "primary");
+    assert!(wait(DEADLINE, || pings("n2-pod-green", &primary)));
+    assert!(pings("n1", &locked));
+    for outsider in ["n1-pod", "n2-pod", "n2"] {
+        assert!(!pings(outsider, &locked), "{outsider}");
+    }
+    assert!(!pings("green", &lab.pod(0).to_string()));
+    sandbox.call("DEL").unwrap();
+    assert_eq!(inventory(&lab), before);
+}
