@@ -20,6 +20,8 @@ mod port;
 mod server;
 mod sweep;
 mod switch;
+#[cfg(test)]
+mod testing;
 
 use std::path::PathBuf;
 use std::sync::Arc;

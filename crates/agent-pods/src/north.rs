@@ -152,3 +152,6 @@ fn foreign_port(name: String, record: &Record) -> Result<ForeignPort, AccessErro
         ips,
     })
 }
+
+#[cfg(test)]
+mod tests;
