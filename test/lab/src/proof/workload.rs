@@ -28,6 +28,8 @@ const START_LIMIT: Duration = Duration::from_secs(120);
 const POLICY_LIMIT: Duration = Duration::from_secs(30);
 /// With this many requests, the chance that one of three endpoints gets none is below 10^-10.
 const REQUESTS: usize = 60;
+/// Prints a URL. The option `-T` crashes the wget of Debian 12's busybox.
+const FETCH: &str = "timeout 2 wget -q -O -";
 /// What a request prints if it gets no answer.
 const NO_ANSWER: &str = "no-answer";
 
@@ -127,9 +129,8 @@ fn names(servers: &[Placed]) -> BTreeSet<&str> {
 
 /// Every request to the Service's name is answered, and every server answers some.
 fn balanced(lab: &Lab, servers: &[Placed]) -> std::result::Result<(), Failure> {
-    let script = format!(
-        "for i in $(seq {REQUESTS}); do wget -q -T 2 -O - http://web/hostname 2>&1 || break; done"
-    );
+    let script =
+        format!("for i in $(seq {REQUESTS}); do {FETCH} http://web/hostname 2>&1 || break; done");
     prints(lab, (CLIENT, &script), &names(servers), START_LIMIT).map_err(|seen| {
         let expected = format!("{REQUESTS} answers from http://web, some from each server");
         Failure::new(Layer::Packets, expected, seen)
@@ -167,7 +168,7 @@ fn obeys_policy(lab: &Lab, servers: &[Placed]) -> Step {
     let targets = addresses.map(|address| std::net::SocketAddr::new(*address, PORT).to_string());
     let targets: Vec<String> = targets.chain(["web".to_owned()]).collect();
     let script = format!(
-        "for target in '{}'; do {{ wget -q -T 2 -O - http://$target/hostname || echo {NO_ANSWER}; }} & done; wait",
+        "for target in '{}'; do {{ {FETCH} http://$target/hostname || echo {NO_ANSWER}; }} & done; wait",
         targets.join("' '")
     );
     let (all, none) = (names(servers), BTreeSet::from([NO_ANSWER]));
