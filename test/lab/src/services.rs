@@ -185,7 +185,7 @@ fn all_of<'a>(port: u16, ips: impl IntoIterator<Item = &'a IpAddr>) -> String {
 /// Those of the default network's Services that pods ask by their addresses, on each node that has a pod; again when a node came
 /// or left.
 pub(crate) fn of_default_network(lab: &Lab) -> Result<()> {
-    if lab.ovn_kubernetes.is_some() {
+    if lab.ovn_kubernetes.is_some() || lab.outward.pod_network {
         endpoints(lab, "kube-system", "kube-dns", "default")?;
         return endpoints(lab, "default", "other", "default");
     }
