@@ -1,0 +1,61 @@
+"""Parses the options, and measures each pod network in a lab of its own."""
+
+import argparse
+import signal
+import sys
+from pathlib import Path
+
+from . import cluster
+from .cases import Cases, Sizes
+from .report import Report
+from .system import BenchError
+
+FULL = Sizes(pods=110, services=(500, 5000), changes=100)
+QUICK = Sizes(pods=10, services=(20, 200), changes=10)
+
+
+def peer_directory(value: str) -> Path:
+    directory = Path(value).absolute()
+    for part in "ovnkube", "ovn-k8s-cni-overlay", "crds", "ovn":
+        if not (directory / part).exists():
+            raise argparse.ArgumentTypeError(f"{directory} does not contain {part}")
+    return directory
+
+
+def parse() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="hack/bench pods")
+    parser.add_argument(
+        "--ovn-kubernetes",
+        type=peer_directory,
+        metavar="DIR",
+        help="also measure OVN-Kubernetes, and run both on the OVN in DIR (see hack/lab help up)",
+    )
+    parser.add_argument("--only", choices=["add", "services"], help="run only these cases")
+    parser.add_argument("--quick", action="store_true", help="use 10 pods and 200 Services")
+    parser.add_argument("--json", type=Path, metavar="FILE", help="also write JSON Lines to FILE")
+    return parser.parse_args()
+
+
+def main() -> None:
+    options = parse()
+    # Remove the lab on SIGTERM too.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    directory: Path | None = options.ovn_kubernetes
+    report = Report()
+    try:
+        for peer in [None, directory] if directory else [None]:
+            with cluster.running(peer, directory / "ovn" if directory else None) as running:
+                cases = Cases(running, QUICK if options.quick else FULL, report)
+                if options.only != "services":
+                    cases.add()
+                if options.only != "add":
+                    cases.endpoints()
+    except BenchError as error:
+        sys.exit(f"bench: {error}")
+    finally:
+        report.print()
+        if options.json:
+            report.write_json(options.json)
+
+
+main()
