@@ -24,6 +24,7 @@ use crate::ingress::Ingress;
 use crate::metrics::Metrics;
 use crate::north::{Batch, LOAD_BALANCER, ServiceId};
 use crate::problems::Problems;
+use crate::stale::NewVips;
 
 const CONDITION: &str = "services";
 /// The interval between comparisons of all Services. They catch edits that coincided with a write to the same row.
@@ -49,6 +50,7 @@ pub(crate) struct Controller {
     ingress: Ingress,
     health: HealthChecks,
     problems: Problems,
+    new_vips: NewVips,
     metrics: Metrics,
     /// The networks of the last complete pass; `None` if the next pass must cover all Services.
     synced: Option<Arc<Networks>>,
@@ -63,7 +65,7 @@ impl Controller {
     pub(crate) fn new(
         context: &Context,
         north: Client,
-        (ingress, problems): (Ingress, Problems),
+        (ingress, problems, new_vips): (Ingress, Problems, NewVips),
         metrics: Metrics,
     ) -> Self {
         context.readiness.set(CONDITION, false);
@@ -75,6 +77,7 @@ impl Controller {
             ingress,
             health: HealthChecks::default(),
             problems,
+            new_vips,
             metrics,
             synced: None,
             generation: 0,
@@ -249,11 +252,17 @@ impl Controller {
     }
 
     async fn commit(&mut self, mut batch: Batch) -> Result<(), Error> {
-        let Some(transaction) = batch.take_transaction() else {
+        let Some(mut transaction) = batch.take_transaction() else {
             return Ok(());
         };
+        if !batch.new_udp.is_empty() {
+            transaction = self.read(|replica| ovn::in_force::counted(replica, transaction))?;
+        }
         self.transact(&transaction).await?;
         self.written.append(&mut batch.touched);
+        if !batch.new_udp.is_empty() {
+            drop(self.new_vips.send(batch.new_udp));
+        }
         Ok(())
     }
 

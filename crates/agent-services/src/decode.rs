@@ -5,14 +5,14 @@ use std::net::IpAddr;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::discovery::v1 as discovery;
 use model::address::Prefix;
-use plan_services::{Endpoint, Port, Protocol, Service, Slice, SlicePort, TrafficPolicy};
+use plan_services::{
+    DEFAULT_AFFINITY, Endpoint, Port, Protocol, Service, Slice, SlicePort, TrafficPolicy,
+};
 use serde_json::Value;
 
 /// The label that ties an EndpointSlice to its Service.
 pub(crate) const SERVICE_NAME: &str = "kubernetes.io/service-name";
 const POD_NETWORKS: &str = "k8s.ovn.org/pod-networks";
-/// Kubernetes' default for `sessionAffinityConfig.clientIP.timeoutSeconds`.
-const DEFAULT_AFFINITY: u32 = 10_800;
 
 /// Collects messages about invalid values.
 #[derive(Default)]

@@ -19,19 +19,21 @@ pub(crate) fn table() -> ElementTable {
             Family::V4 => ("ip", "ip protocol"),
             Family::V6 => ("ip6", "ip6 nexthdr"),
         };
-        let key_type = format!("typeof {ip} daddr . meta l4proto . tcp dport");
+        let key_type = format!("typeof {ip} daddr . meta l4proto . th dport");
         sets.extend([
-            format!("map targets-{v} {{ {key_type} : {ip} daddr . tcp dport; }}"),
-            format!("map host-targets-{v} {{ {key_type} : {ip} daddr . tcp dport; }}"),
+            format!("map targets-{v} {{ {key_type} : {ip} daddr . th dport; }}"),
+            format!("map host-targets-{v} {{ {key_type} : {ip} daddr . th dport; }}"),
             format!("map marks-{v} {{ {key_type} : meta mark; }}"),
             format!("set local-{v} {{ {key_type}; }}"),
             format!("set restricted-{v} {{ {key_type}; }}"),
-            format!("set sources-{v} {{ typeof {ip} daddr . {protocol} . tcp dport . {ip} saddr; flags interval; }}"),
+            format!("set sources-{v} {{ typeof {ip} daddr . {protocol} . th dport . {ip} saddr; flags interval; }}"),
         ]);
         let key = format!("{ip} daddr . meta l4proto . th dport");
         let source = format!("{ip} daddr . {protocol} . th dport . {ip} saddr");
         let mark = format!("ct direction original meta mark set {key} map @marks-{v}");
-        let dnat = |map: &str| format!("dnat {ip} to {key} map @{map}-{v}");
+        let dnat = |map: &str| {
+            format!("meta l4proto {{ tcp, udp, sctp }} dnat {ip} to {key} map @{map}-{v}")
+        };
         filter.extend([
             format!("ct direction original {key} @restricted-{v} {source} != @sources-{v} drop"),
             format!("ct direction original {key} @local-{v} meta mark set {SERVICE_MARK:#x}"),

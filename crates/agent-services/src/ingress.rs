@@ -3,6 +3,7 @@
 //! It runs beside the controller, so that a slow `nft` or `ovs-ofctl` never delays an endpoint change.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use host::{BridgeControl, FlowError};
 use model::ObjectKey;
 use model::ovs::Flow;
 use plan_node::bridge::FRONTEND_TABLE;
-use plan_services::{Exposure, HostPlan};
+use plan_services::{Exposure, HostPlan, Protocol};
 use reconcile::Backoff;
 use telemetry::{Chain, Readiness, WarnOnce};
 use tokio::sync::Notify;
@@ -177,7 +178,11 @@ impl Writer {
         self.control
             .update(&self.bridge, &flows(old), &flows(new))
             .await?;
-        Ok(filter.map(drop)?)
+        if filter? {
+            let [old, new] = [old, new].map(udp_targets);
+            forget_udp(old.symmetric_difference(&new)).await;
+        }
+        Ok(())
     }
 
     async fn sync_all(&self) -> Result<(), Error> {
@@ -188,6 +193,9 @@ impl Writer {
             .sync_table(&self.bridge, FRONTEND_TABLE, &flows)
             .await?;
         let wrote_nftables = filter?;
+        if wrote_nftables {
+            forget_udp(udp_targets(&self.current).iter()).await;
+        }
         if wrote_flows || wrote_nftables {
             tracing::info!(
                 wrote_flows,
@@ -205,4 +213,25 @@ fn all(exposures: &Exposures) -> impl Iterator<Item = &Exposure> {
 
 fn flows(exposures: &Exposures) -> BTreeSet<Flow> {
     all(exposures).flat_map(Exposure::flows).collect()
+}
+
+/// A UDP frontend and its DNAT targets.
+type UdpTarget = (SocketAddr, SocketAddr, Option<SocketAddr>);
+
+fn udp_targets(exposures: &Exposures) -> BTreeSet<UdpTarget> {
+    let udp = all(exposures).filter(|exposure| exposure.frontend.protocol == Protocol::Udp);
+    udp.map(|e| (e.frontend.address(), e.target, e.host_target))
+        .collect()
+}
+
+/// The host translates only the first packet of a flow, so a UDP client that keeps sending would never get a new target.
+async fn forget_udp(changed: impl Iterator<Item = &UdpTarget>) {
+    let frontends: BTreeSet<SocketAddr> = changed.map(|(frontend, ..)| *frontend).collect();
+    if frontends.is_empty() {
+        return;
+    }
+    let task = tokio::task::spawn_blocking(move || netlink::conntrack::delete_udp(&frontends));
+    if let Ok(Err(error)) = task.await {
+        tracing::warn!(%error, "cannot delete the host's stale UDP conntrack entries");
+    }
 }

@@ -7,6 +7,7 @@
 //!  Services, EndpointSlices, pods --> caches --> controller --> north: Load_Balancer rows and groups
 //!                                                    |--> ingress:  bridge flows and nftables elements
 //!                                                    |--> health:   healthCheckNodePort listeners
+//!                                                    |--> stale:    conntrack entries that predate a UDP VIP
 //!                                                    '--> problems: events and log lines
 //! ```
 
@@ -20,11 +21,13 @@ mod ingress;
 mod metrics;
 mod north;
 mod problems;
+mod stale;
 
 use std::path::PathBuf;
 
 use agent_core::Context;
 use host::BridgeControl;
+use model::ovs::INTEGRATION_BRIDGE;
 
 use crate::controller::Controller;
 use crate::ingress::Ingress;
@@ -48,16 +51,21 @@ pub fn start(
     options: Options,
 ) -> Result<impl Future<Output = ()> + Send + use<>, prometheus::Error> {
     let metrics = Metrics::new(&context.registry)?;
+    let socket = options
+        .ovs_rundir
+        .join(format!("{INTEGRATION_BRIDGE}.mgmt"));
     let control = BridgeControl::new(options.ovs_rundir);
     let (ingress, writer) = Ingress::new(control, options.bridge, context, metrics.clone());
     let (problems, publisher) = problems::Problems::new(context);
     let north = context.connect_north(north::monitor());
-    let controller = Controller::new(context, north, (ingress, problems), metrics);
+    let (new_vips, flusher) = stale::flusher(north.clone(), socket);
+    let controller = Controller::new(context, north, (ingress, problems, new_vips), metrics);
     Ok(async move {
         tokio::select! {
             () = controller.run() => {}
             () = writer.run() => {}
             () = publisher => {}
+            () = flusher => {}
         }
     })
 }

@@ -23,7 +23,8 @@ const MARKER: (&str, &str) = (COMPONENT, "services");
 
 pub(crate) fn monitor() -> Vec<MonitorTable> {
     let ours = Condition::includes("external_ids", Datum::map([MARKER]));
-    let balancers = MonitorTable::new(LOAD_BALANCER, &["vips", "protocol", "options"]).or(ours);
+    let columns = ["vips", "protocol", "selection_fields", "options"];
+    let balancers = MonitorTable::new(LOAD_BALANCER, &columns).or(ours);
     let counters = MonitorTable::new("NB_Global", &["nb_cfg", "hv_cfg"]);
     let tables = [balancers, counters].into_iter();
     tables.chain(groups::monitor()).collect()
@@ -137,6 +138,10 @@ impl Batch {
         let columns = [
             ("vips", Datum::map(vips)),
             ("protocol", Datum::from(balancer.protocol.name())),
+            (
+                "selection_fields",
+                Datum::set(balancer.selection_fields.iter().copied()),
+            ),
             ("options", Datum::from(balancer.options.clone())),
         ];
         let mut row = Row::new();

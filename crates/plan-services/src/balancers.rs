@@ -7,10 +7,8 @@ use model::ObjectKey;
 use pod_network::Networks;
 
 use crate::backends::Backends;
-use crate::input::{Protocol, Service};
+use crate::input::{DEFAULT_AFFINITY, Protocol, Service};
 
-/// The largest `affinity_timeout` that OVN accepts, in seconds.
-const MAX_AFFINITY: u32 = 65_535;
 /// The offset in the masquerade subnet of the source address of a pod that reaches itself.
 const HAIRPIN: u128 = 5;
 
@@ -34,8 +32,10 @@ pub enum Role {
     Switch,
     /// Other VIPs on the router.
     Router,
-    /// VIPs on the router that keep the client's address.
+    /// VIPs on the router that keep the client's address, or have no backends.
     LocalRouter,
+    /// VIPs without backends on the switch and the router, if other VIPs have backends.
+    Rejecting,
 }
 
 impl Role {
@@ -43,7 +43,7 @@ impl Role {
     #[must_use]
     pub fn placement(self) -> Placement {
         match self {
-            Self::Common => Placement::Both,
+            Self::Common | Self::Rejecting => Placement::Both,
             Self::Switch => Placement::Switch,
             Self::Router | Self::LocalRouter => Placement::Router,
         }
@@ -55,6 +55,7 @@ impl Role {
             Self::Switch => "switch",
             Self::Router => "router",
             Self::LocalRouter => "local_router",
+            Self::Rejecting => "reject",
         }
     }
 }
@@ -70,17 +71,31 @@ pub struct LoadBalancer {
     pub role: Role,
     /// Column `vips`. A VIP without backends rejects connections.
     pub vips: BTreeMap<SocketAddr, Backends>,
+    /// Column `selection_fields`.
+    pub selection_fields: &'static [&'static str],
     /// Column `options`.
     pub options: BTreeMap<&'static str, String>,
 }
 
-/// The VIPs of one Service.
-#[derive(Debug, Default)]
-pub(crate) struct Vips(BTreeMap<(Protocol, Role), BTreeMap<SocketAddr, Backends>>);
+type VipMap = BTreeMap<SocketAddr, Backends>;
 
-impl Vips {
+/// The VIPs of one Service.
+pub(crate) struct Vips<'a> {
+    service: &'a Service,
+    rows: BTreeMap<(Protocol, Role), VipMap>,
+}
+
+impl<'a> Vips<'a> {
+    pub(crate) fn new(service: &'a Service) -> Self {
+        let rows = BTreeMap::new();
+        Self { service, rows }
+    }
+
     pub(crate) fn insert(&mut self, protocol: Protocol, role: Role, vip: SocketAddr, to: Backends) {
-        self.0.entry((protocol, role)).or_default().insert(vip, to);
+        self.rows
+            .entry((protocol, role))
+            .or_default()
+            .insert(vip, to);
     }
 
     /// Adds a VIP to the switch, the router or both.
@@ -91,7 +106,7 @@ impl Vips {
         switch: Option<Backends>,
         router: Option<Backends>,
     ) {
-        let rows = if switch == router {
+        let rows = if switch == router && self.service.affinity.is_none() {
             [(Role::Common, switch), (Role::Router, None)]
         } else {
             [(Role::Switch, switch), (Role::Router, router)]
@@ -103,28 +118,54 @@ impl Vips {
         }
     }
 
-    pub(crate) fn into_rows(
-        self,
-        key: &ObjectKey,
-        service: &Service,
-        networks: &Networks,
-    ) -> Vec<LoadBalancer> {
-        let row = |((protocol, role), vips): ((Protocol, Role), _)| LoadBalancer {
-            name: format!("Service_{key}_{protocol}_{}", role.suffix()),
-            protocol,
-            role,
-            vips,
-            options: options(service, networks, protocol, role),
+    pub(crate) fn into_rows(mut self, key: &ObjectKey, networks: &Networks) -> Vec<LoadBalancer> {
+        self.separate_rejections();
+        let row = |((protocol, role), vips): ((Protocol, Role), VipMap)| {
+            let mut row = LoadBalancer {
+                name: format!("Service_{key}_{protocol}_{}", role.suffix()),
+                protocol,
+                role,
+                options: options(networks, protocol, role, &vips),
+                vips,
+                selection_fields: &[],
+            };
+            set_affinity(&mut row, self.service.affinity);
+            row
         };
-        self.0.into_iter().map(row).collect()
+        self.rows.into_iter().map(row).collect()
+    }
+
+    /// The router would SNAT its own rejections, so VIPs without backends need a row with `skip_snat`.
+    ///
+    /// If a row has no backends at all, it gets that option itself, and the first endpoint does not move any VIP.
+    fn separate_rejections(&mut self) {
+        let mut moved = Vec::new();
+        for ((protocol, role), vips) in &mut self.rows {
+            let target = match role {
+                Role::Common => Role::Rejecting,
+                Role::Router => Role::LocalRouter,
+                Role::Switch | Role::LocalRouter | Role::Rejecting => continue,
+            };
+            if !rejects_all(vips) {
+                let empty = vips.extract_if(.., |_, backends| backends.is_empty());
+                moved.extend(empty.map(|(vip, _)| (*protocol, target, vip)));
+            }
+        }
+        for (protocol, role, vip) in moved {
+            self.insert(protocol, role, vip, Backends::new());
+        }
     }
 }
 
+fn rejects_all(vips: &VipMap) -> bool {
+    vips.values().all(Backends::is_empty)
+}
+
 fn options(
-    service: &Service,
     networks: &Networks,
     protocol: Protocol,
     role: Role,
+    vips: &VipMap,
 ) -> BTreeMap<&'static str, String> {
     let subnets = networks.masquerade_subnets.iter();
     let hairpin = subnets.filter_map(|subnet| Some(subnet.nth(HAIRPIN)?.to_string()));
@@ -137,11 +178,22 @@ fn options(
         // UDP has no handshake that would move a client away from a removed backend.
         options.insert("ct_flush", "true".to_owned());
     }
-    if role == Role::LocalRouter {
+    if role == Role::LocalRouter || (role != Role::Switch && rejects_all(vips)) {
         options.insert("skip_snat", "true".to_owned());
     }
-    if let Some(seconds) = service.affinity {
-        options.insert("affinity_timeout", seconds.min(MAX_AFFINITY).to_string());
-    }
     options
+}
+
+/// OVN's own affinity costs each client its first connection, because OVN drops the packet that it learns from. It is therefore
+/// used only if the Service asks for a short timeout, and only on the switch. Otherwise the client's address is hashed.
+fn set_affinity(row: &mut LoadBalancer, timeout: Option<u32>) {
+    match (timeout, row.role) {
+        (None, _) => {}
+        (Some(seconds @ ..DEFAULT_AFFINITY), Role::Switch) => {
+            row.options.insert("affinity_timeout", seconds.to_string());
+        }
+        // `ip_src` covers only IPv4, and a pod's MAC address identifies it in both families.
+        (Some(_), Role::Switch) => row.selection_fields = &["eth_src", "ip_src"],
+        (Some(_), _) => row.selection_fields = &["ip_src"],
+    }
 }

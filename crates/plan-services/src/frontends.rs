@@ -21,7 +21,9 @@ pub struct Frontend {
 }
 
 impl Frontend {
-    pub(crate) fn address(&self) -> SocketAddr {
+    /// The address and port.
+    #[must_use]
+    pub fn address(&self) -> SocketAddr {
         SocketAddr::new(self.ip, self.port)
     }
 }

@@ -5,6 +5,9 @@ use std::net::IpAddr;
 
 use model::address::Prefix;
 
+/// Kubernetes' default for `sessionAffinityConfig.clientIP.timeoutSeconds`.
+pub const DEFAULT_AFFINITY: u32 = 10_800;
+
 /// A transport protocol. The discriminant is its IP protocol number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Protocol {

@@ -22,5 +22,7 @@ pub use balancers::{LoadBalancer, Placement, Role};
 pub use claims::Claims;
 pub use frontends::Frontend;
 pub use host::{Exposure, HealthCheck, HostPlan};
-pub use input::{Endpoint, Port, Protocol, Service, Slice, SlicePort, TrafficPolicy};
+pub use input::{
+    DEFAULT_AFFINITY, Endpoint, Port, Protocol, Service, Slice, SlicePort, TrafficPolicy,
+};
 pub use plan::{Inputs, Plan, plan};

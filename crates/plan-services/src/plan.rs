@@ -53,7 +53,7 @@ pub fn plan(inputs: &Inputs<'_>, network: &NodeNetwork) -> Plan {
     let mut planner = Planner {
         inputs,
         network,
-        vips: Vips::default(),
+        vips: Vips::new(service),
         plan: Plan::default(),
     };
     planner.check();
@@ -73,7 +73,7 @@ pub fn plan(inputs: &Inputs<'_>, network: &NodeNetwork) -> Plan {
         }
     }
     let Planner { vips, mut plan, .. } = planner;
-    plan.load_balancers = vips.into_rows(inputs.key, service, networks);
+    plan.load_balancers = vips.into_rows(inputs.key, networks);
     plan.host.health_check = service.health_check_port.map(|port| HealthCheck {
         port,
         local_endpoints: backends::local_ready(inputs, network),
@@ -91,7 +91,7 @@ fn free_port(port: u16, used: &mut BTreeSet<u16>) -> Option<u16> {
 struct Planner<'a> {
     inputs: &'a Inputs<'a>,
     network: &'a NodeNetwork,
-    vips: Vips,
+    vips: Vips<'a>,
     plan: Plan,
 }
 

@@ -135,20 +135,59 @@ impl Maker<'_> {
         self.services.masquerade.family()
     }
 
+    /// Commits a connection, with the NAT action `nat` unless that is empty, and continues in `table`.
+    ///
+    /// The userspace datapath drops a packet after six recirculations, and a load balancer on the gateway router can need all of
+    /// them. The node-agent's own load balancers therefore get flows that do not recirculate.
+    fn commit(&self, zone: u16, nat: &str, table: u8) -> String {
+        let nat = if nat.is_empty() {
+            String::new()
+        } else {
+            format!(",nat({nat})")
+        };
+        if self.services.load_balancers {
+            format!("ct(commit,zone={zone}{nat}),resubmit(,{table})")
+        } else {
+            format!("ct(commit,table={table},zone={zone}{nat})")
+        }
+    }
+
+    /// Gives a connection from the host its masquerade address.
+    fn masquerade_host(&self) -> String {
+        let host = self.services.host;
+        if !self.services.load_balancers {
+            return self.commit(HOST_ZONE, &format!("src={host}"), 2);
+        }
+        // Without a recirculation, later flows would still match the old source.
+        let field = match self.family() {
+            Family::V4 => "ip_src",
+            Family::V6 => "ipv6_src",
+        };
+        format!(
+            "ct(commit,zone={HOST_ZONE},nat(src={host})),set_field:{host}->{field},resubmit(,2)"
+        )
+    }
+
+    /// Reverses that translation. Rejections come from ovn-controller, and such packets cannot recirculate behind a patch port.
+    fn reply_to_host(&self) -> String {
+        if self.services.load_balancers {
+            format!("ct(zone={HOST_ZONE},nat),resubmit(,3)")
+        } else {
+            format!("ct(table=3,zone={HOST_ZONE},nat)")
+        }
+    }
+
     fn host(&self, flows: &mut Vec<Flow>) {
         let (ip, source, destination) = self.words();
         let ServiceInput {
-            masquerade,
-            ovn,
-            host,
-            ..
+            masquerade, ovn, ..
         } = self.services;
         for range in &self.services.ranges {
             let to = format!("{destination}={range}");
             let as_it_is = format!("{ip},in_port=LOCAL,{source}={masquerade},{to}");
-            let commit = format!("ct(commit,table=2,zone={HOST_ZONE})");
+            let commit = self.commit(HOST_ZONE, "", 2);
             flows.push(Flow::new(0, 550, as_it_is, commit));
-            let from_host = format!("ct(commit,table=2,zone={HOST_ZONE},nat(src={host}))");
+            let from_host = self.masquerade_host();
             flows.push(Flow::new(
                 0,
                 500,
@@ -159,7 +198,7 @@ impl Maker<'_> {
         let back = format!("ct(table=5,zone={OVN_ZONE},nat)");
         let to_ovn = format!("{ip},in_port=LOCAL,{destination}={ovn}");
         flows.push(Flow::new(0, 500, to_ovn, back));
-        let from_ovn = format!("ct(commit,table=3,zone={OVN_ZONE},nat(src={ovn}))");
+        let from_ovn = self.commit(OVN_ZONE, &format!("src={ovn}"), 3);
         flows.push(Flow::new(4, 0, ip, from_ovn));
         let to_ovn = format!("ct(commit,table=2,zone={HOST_ZONE},nat)");
         flows.push(Flow::new(5, 0, ip, to_ovn));
@@ -178,18 +217,18 @@ impl Maker<'_> {
         for range in &self.services.ranges {
             let answer =
                 format!("{ip},in_port={patch},{source}={range},{destination}={masquerade}");
-            let back = format!("ct(table=3,zone={HOST_ZONE},nat)");
+            let back = self.reply_to_host();
             flows.push(Flow::new(0, 500, answer, back));
             // No load balancer knew it.
             let lost = format!("{ip},in_port={patch},{destination}={range}");
             flows.push(Flow::new(0, 115, lost, "drop"));
         }
         let to_host = format!("{ip},in_port={patch},{source}={node},{destination}={host}");
-        let commit = format!("ct(commit,table=4,zone={HOST_ZONE},nat(dst={node}))");
+        let commit = self.commit(HOST_ZONE, &format!("dst={node}"), 4);
         flows.push(Flow::new(0, 500, to_host, commit));
         for address in &self.services.other_addresses {
             let to_host = format!("{ip},in_port={patch},{source}={node},{destination}={address}");
-            let commit = format!("ct(commit,table=4,zone={HOST_ZONE})");
+            let commit = self.commit(HOST_ZONE, "", 4);
             flows.push(Flow::new(0, 500, to_host, commit));
         }
         if self.input.mode == GatewayMode::Local {
@@ -213,7 +252,7 @@ impl Maker<'_> {
             flows.push(Flow::new(2, 300, to, to_patch(self.input, network)));
             let patch = network.patch;
             let answer = format!("{ip},in_port={patch},{source}={address}");
-            let back = format!("ct(table=3,zone={HOST_ZONE},nat)");
+            let back = self.reply_to_host();
             flows.push(Flow::new(0, 490, answer, back));
         }
     }
@@ -233,7 +272,7 @@ impl Maker<'_> {
             flows.push(no_others(subnet));
             for range in &self.services.ranges {
                 let own = format!("{ip},in_port=LOCAL,{source}={subnet},{destination}={range}");
-                let commit = format!("ct(commit,table=2,zone={HOST_ZONE})");
+                let commit = self.commit(HOST_ZONE, "", 2);
                 flows.push(Flow::new(0, 550, own, commit));
             }
         }

@@ -59,6 +59,14 @@ pub fn plan(view: NetworkView<'_>) -> Rows {
         for family in view.share.network.families() {
             way_back(view, family, &mut rows_builder);
         }
+        let has_load_balancers = view
+            .node
+            .services
+            .as_ref()
+            .is_some_and(|s| s.load_balancers);
+        if has_load_balancers && view.node.mode == GatewayMode::Local && view.name().is_default() {
+            host_through_gateway_router(view, &mut rows_builder);
+        }
         if view.node.mode == GatewayMode::Shared && !view.name().is_default() {
             ways_there(view, &mut rows_builder);
         }
@@ -96,6 +104,22 @@ fn way_back(view: NetworkView<'_>, family: Family, rows_builder: &mut RowsBuilde
                 ("override_dynamic_mac", Value::Flag(true)),
             ],
         );
+    }
+}
+
+/// Cluster router: replies to the host's masquerade address return through the load balancer that they passed.
+///
+/// The gateway router does not SNAT packets that follow the first one before any reply, so pods can see this address.
+fn host_through_gateway_router(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
+    for join in view.gateway_join() {
+        if let Some(host) = view.node.reserved(Reserved::Host, Family::of(join.ip)) {
+            put_route(
+                rows_builder,
+                (view.cluster_router().as_str(), ""),
+                (host.ip.to_string(), join.ip.to_string(), ""),
+                None,
+            );
+        }
     }
 }
 

@@ -1,0 +1,109 @@
+//! Deletes entries from the host's connection tracker. The calls block, and need `CAP_NET_ADMIN`.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+
+use netlink_packet_core::{
+    NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR, NetlinkBuffer, NlasIterator,
+};
+use netlink_sys::Socket;
+use netlink_sys::protocols::NETLINK_NETFILTER;
+
+// From linux/netfilter/nfnetlink_conntrack.h.
+const GET: u16 = 0x0101;
+const DELETE: u16 = 0x0102;
+const CTA_TUPLE_ORIG: u16 = 1;
+const CTA_ZONE: u16 = 18;
+const CTA_TUPLE_IP: u16 = 1;
+const CTA_TUPLE_PROTO: u16 = 2;
+const CTA_IP_V4_DST: u16 = 2;
+const CTA_IP_V6_DST: u16 = 4;
+const CTA_PROTO_NUM: u16 = 1;
+const CTA_PROTO_DST_PORT: u16 = 3;
+/// The length of `struct nfgenmsg`, which precedes the attributes.
+const HEADER: usize = 4;
+const UDP: u8 = 17;
+
+/// Deletes the UDP entries of zone 0 whose original destination is one of `destinations`. Returns how many it found.
+///
+/// # Errors
+/// If the kernel refuses to list or delete entries.
+pub fn delete_udp(destinations: &BTreeSet<SocketAddr>) -> io::Result<usize> {
+    let mut socket = Socket::new(NETLINK_NETFILTER)?;
+    socket.bind_auto()?;
+    let mut entries = Vec::new();
+    request(&socket, GET, NLM_F_DUMP, &[0; HEADER], |entry| {
+        if udp_destination(entry).is_some_and(|to| destinations.contains(&to)) {
+            entries.push(entry.to_vec());
+        }
+    })?;
+    for entry in &entries {
+        // The kernel accepts an entry as it listed it, and deletes it only if its ID still matches.
+        match request(&socket, DELETE, NLM_F_ACK, entry, |_| ()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            result => result?,
+        }
+    }
+    Ok(entries.len())
+}
+
+/// Sends one request, and passes the payload of each reply to `each`.
+fn request(
+    socket: &Socket,
+    kind: u16,
+    flags: u16,
+    payload: &[u8],
+    mut each: impl FnMut(&[u8]),
+) -> io::Result<()> {
+    let length = u32::try_from(16 + payload.len()).map_err(io::Error::other)?;
+    let flags = flags | NLM_F_REQUEST;
+    let message: [&[u8]; 5] = [
+        &length.to_ne_bytes(),
+        &kind.to_ne_bytes(),
+        &flags.to_ne_bytes(),
+        &[0; 8],
+        payload,
+    ];
+    socket.send(&message.concat(), 0)?;
+    loop {
+        let (datagram, _) = socket.recv_from_full()?;
+        let mut rest = datagram.as_slice();
+        while !rest.is_empty() {
+            let reply = NetlinkBuffer::new_checked(rest).map_err(io::Error::other)?;
+            if matches!(reply.message_type(), NLMSG_DONE | NLMSG_ERROR) {
+                let code = reply.payload().first_chunk().copied().unwrap_or_default();
+                return match i32::from_ne_bytes(code) {
+                    0 => Ok(()),
+                    code => Err(io::Error::from_raw_os_error(code.saturating_neg())),
+                };
+            }
+            each(reply.payload());
+            let next = (reply.length() as usize).next_multiple_of(4);
+            rest = rest.get(next..).unwrap_or_default();
+        }
+    }
+}
+
+fn attribute(attributes: &[u8], kind: u16) -> Option<&[u8]> {
+    let mut all = NlasIterator::new(attributes).map_while(Result::ok);
+    let found = all.find(|attribute| attribute.kind() == kind)?;
+    let length = usize::from(found.length());
+    found.into_inner().get(4..length)
+}
+
+fn udp_destination(entry: &[u8]) -> Option<SocketAddr> {
+    let attributes = entry.get(HEADER..)?;
+    let tuple = attribute(attributes, CTA_TUPLE_ORIG)?;
+    let transport = attribute(tuple, CTA_TUPLE_PROTO)?;
+    if attribute(transport, CTA_PROTO_NUM)? != [UDP] || attribute(attributes, CTA_ZONE).is_some() {
+        return None;
+    }
+    let port = attribute(transport, CTA_PROTO_DST_PORT)?.try_into().ok()?;
+    let addresses = attribute(tuple, CTA_TUPLE_IP)?;
+    let ip = match attribute(addresses, CTA_IP_V4_DST) {
+        Some(v4) => IpAddr::from(<[u8; 4]>::try_from(v4).ok()?),
+        None => IpAddr::from(<[u8; 16]>::try_from(attribute(addresses, CTA_IP_V6_DST)?).ok()?),
+    };
+    Some(SocketAddr::new(ip, u16::from_be_bytes(port)))
+}
