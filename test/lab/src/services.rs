@@ -115,13 +115,21 @@ pub(crate) fn create(lab: &Lab) -> Result<()> {
             .iter()
             .map(|ip| if ip.is_ipv4() { "IPv4" } else { "IPv6" })
             .collect();
+        // Otherwise the lab writes the node ports itself.
+        let has_node_port = lab.outward.pod_network && !lab.networks.is_empty() && number != DNS;
+        let kind = if has_node_port {
+            "NodePort"
+        } else {
+            "ClusterIP"
+        };
+        let node_port = has_node_port.then_some(u32::from(FIRST_NODE_PORT) + number);
         let object = json!({
             "apiVersion": "v1", "kind": "Service",
             "metadata": {"namespace": namespace, "name": name},
             "spec": {"clusterIP": addresses.first(), "clusterIPs": addresses, "ipFamilies": families,
-                "ipFamilyPolicy": policy, "ports": [
-                {"name": "tcp", "protocol": "TCP", "port": echo::PORT},
-                {"name": "udp", "protocol": "UDP", "port": echo::PORT},
+                "ipFamilyPolicy": policy, "type": kind, "ports": [
+                {"name": "tcp", "protocol": "TCP", "port": echo::PORT, "nodePort": node_port},
+                {"name": "udp", "protocol": "UDP", "port": echo::PORT, "nodePort": node_port},
             ]},
         });
         kubectl(lab)
@@ -136,7 +144,7 @@ pub(crate) fn create(lab: &Lab) -> Result<()> {
 /// Writes the load balancers of each node; where OVN-Kubernetes runs Services, what it makes them of.
 pub(crate) fn balance(lab: &Lab) -> Result<()> {
     of_default_network(lab)?;
-    if lab.ovn_kubernetes.is_some() {
+    if lab.ovn_kubernetes.is_some() || lab.outward.pod_network {
         let names = lab.networks.iter().map(|network| network.name.as_str());
         return names
             .into_iter()

@@ -147,7 +147,7 @@ fn targets(
     if own.family() == Family::of(api) {
         targets.push(("API server".to_owned(), api, by_node));
         // OVN-Kubernetes has it by its own port alone, where nobody tells whom he sees.
-        if lab.ovn_kubernetes.is_none() {
+        if lab.ovn_kubernetes.is_none() && !lab.outward.pod_network {
             let to = services::address(lab, KUBERNETES, own.family())?;
             targets.push(("Service default/kubernetes".to_owned(), to, by_node));
         }

@@ -45,6 +45,8 @@ mod reference;
 mod repairs;
 mod routing;
 mod sabotage;
+mod services;
+mod services_traffic;
 mod smoke;
 mod test_node;
 mod traces;
