@@ -12,7 +12,7 @@ use std::time::Duration;
 use agent_core::Context;
 use agent_core::transact::TransactionFailed;
 use ovsdb::{AccessError, Client, Mutation, Mutator, OpResult, Replica, Transaction};
-use plan_policy::{Host, Planner};
+use plan_policy::Planner;
 use reconcile::Backoff;
 use telemetry::Chain;
 use tokio::sync::{Notify, mpsc};
@@ -116,22 +116,17 @@ impl Controller {
         }
     }
 
-    /// Passes the node's management port to the planner. Returns the input that has not been read yet, if any.
+    /// Passes the management port's addresses to the planner. Returns the input that has not been read yet, if any.
     fn load_missing(&mut self) -> Option<String> {
         let Some(networks) = self.context.networks.borrow_and_update().clone() else {
             return Some("the node's networks".to_owned());
         };
+        let management = networks
+            .default_network()
+            .into_iter()
+            .flat_map(|network| &network.management);
         self.planner
-            .set_host(networks.default_network().map(|network| {
-                Host {
-                    port: network.management_port.clone(),
-                    addresses: network
-                        .management
-                        .iter()
-                        .map(|address| address.ip)
-                        .collect(),
-                }
-            }));
+            .set_probe_sources(management.map(|address| address.ip).collect());
         self.inputs.missing()
     }
 

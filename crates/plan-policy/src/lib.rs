@@ -22,7 +22,7 @@ mod rows;
 mod selector;
 
 pub use planner::{Changes, Planner};
-pub use pod::{Host, NamedPort, Pod, PortId, SwitchPort};
+pub use pod::{NamedPort, Pod, PortId, SwitchPort};
 pub use policy::{Peers, PodPeer, Policy, PolicyPort, PortMatch, Protocol, Rule};
 pub use rows::{Acl, AddressSet, Direction, NAME_PREFIX, PortGroup, Verdict};
 pub use selector::{Labels, Scope, Selector};

@@ -1,12 +1,13 @@
 //! Tracks which policies a change affects, and plans only those again.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use model::{NetworkName, ObjectKey};
 
 use crate::peers::{Filter, PeerIndex, in_namespace};
-use crate::pod::{Host, Pod, PortId, SwitchPort};
+use crate::pod::{Pod, PortId, SwitchPort};
 use crate::policy::Policy;
 use crate::render::{Member, Renderer};
 use crate::rows::{self, AddressSet, PortGroup};
@@ -18,7 +19,7 @@ pub struct Planner {
     index: PeerIndex,
     policies: BTreeMap<ObjectKey, Arc<Policy>>,
     ports: BTreeMap<ObjectKey, BTreeMap<PortId, SwitchPort>>,
-    host: Option<Host>,
+    probe_sources: Vec<IpAddr>,
     stale: BTreeSet<ObjectKey>,
     /// The policies that select a local port.
     applied: BTreeMap<ObjectKey, Applied>,
@@ -86,10 +87,10 @@ impl Planner {
         self.invalidate_policies_of(pod);
     }
 
-    /// Sets the source of the kubelet's probes.
-    pub fn set_host(&mut self, host: Option<Host>) {
-        if self.host != host {
-            self.host = host;
+    /// Sets the source addresses of the kubelet's probes: those of the default network's management port.
+    pub fn set_probe_sources(&mut self, addresses: Vec<IpAddr>) {
+        if self.probe_sources != addresses {
+            self.probe_sources = addresses;
             self.stale.extend(self.applied.keys().cloned());
         }
     }
@@ -182,7 +183,7 @@ impl Planner {
                 group: &name,
                 network,
                 members: &members,
-                host: self.host.as_ref(),
+                probe_sources: &self.probe_sources,
                 index: &mut self.index,
                 used: &mut applied.sets,
             };

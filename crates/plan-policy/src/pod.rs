@@ -1,4 +1,4 @@
-//! What policies need to know about pods, their switch ports and the node.
+//! What policies need to know about pods and their switch ports.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -57,13 +57,4 @@ pub struct SwitchPort {
     pub network: NetworkName,
     /// The families of the port's addresses.
     pub families: BTreeSet<Family>,
-}
-
-/// Where the kubelet's probes come from: the management port of the default network.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Host {
-    /// The name of the logical switch port.
-    pub port: String,
-    /// Its addresses.
-    pub addresses: Vec<IpAddr>,
 }

@@ -5,11 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::net::IpAddr;
 
 use model::{Family, NetworkName, ObjectKey};
 
 use crate::peers::{Filter, PeerIndex};
-use crate::pod::{Host, Pod, PortId, SwitchPort};
+use crate::pod::{Pod, PortId, SwitchPort};
 use crate::policy::{Peers, PodPeer, Policy, PortMatch, Protocol, Rule};
 use crate::rows::{Acl, Direction, Verdict};
 use crate::selector::{Scope, Selector};
@@ -27,7 +28,7 @@ pub(crate) struct Renderer<'a> {
     pub(crate) group: &'a str,
     pub(crate) network: &'a NetworkName,
     pub(crate) members: &'a [Member<'a>],
-    pub(crate) host: Option<&'a Host>,
+    pub(crate) probe_sources: &'a [IpAddr],
     pub(crate) index: &'a mut PeerIndex,
     /// Collects the address sets that the ACLs use.
     pub(crate) used: &'a mut BTreeSet<(Scope, Filter)>,
@@ -67,10 +68,10 @@ impl Renderer<'_> {
         }
         // The switch sets this flag when a load balancer returns a packet to its sender. Unlike a source address, it cannot be forged.
         let mut terms = vec!["ip && flags.loopback == 1".to_owned()];
-        if let Some(host) = self.host.filter(|_| self.network.is_default()) {
-            terms.extend(host.addresses.iter().map(|address| {
-                let ip = Family::of(*address).ovn_protocol();
-                format!("inport == {:?} && {ip}.src == {address}", host.port)
+        // The ingress port does not identify a probe: in shared gateway mode, it arrives through the cluster router.
+        if self.network.is_default() {
+            terms.extend(self.probe_sources.iter().map(|address| {
+                format!("{}.src == {address}", Family::of(*address).ovn_protocol())
             }));
         }
         terms

@@ -29,7 +29,7 @@ const CASES: &[(Way, &str, &str, bool)] = &[
     (InFromHost, "10.0.0.2", "tcp.dst == 9", true),
     (InFromHost, "fd00::2", "tcp.dst == 9", true),
     (InFromHost, "10.0.0.21", "tcp.dst == 9", false),
-    (In, "10.0.0.2", "tcp.dst == 9", false),
+    (In, "10.0.0.2", "tcp.dst == 9", true),
     (In, "fe80::1", SOLICITATION, true),
     (Out, "fe80::1", SOLICITATION, true),
     (Out, "10.0.0.20", "tcp.dst == 8020", true),
