@@ -67,7 +67,7 @@ pub(super) fn table(world: &mut World<'_>) -> Result<Verdict> {
     let count: usize = checked.iter().map(|(paths, _)| paths).sum();
     let all: Vec<(bool, String)> = checked
         .into_iter()
-        .flat_map(|(_, complaints)| complaints)
+        .flat_map(|(_, path | complaints(lab, path))| complaints)
         .collect();
     if all.is_empty() && count > 0 {
         return Ok(Ok(format!(
@@ -254,13 +254,13 @@ fn by_services(
 }
 
 /// What is wrong with a path; the flag tells a host's way to a pod.
-fn complaints(path: &Path) -> Vec<(bool, String)> {
+fn complaints(lab: &Lab, path: &Path) -> Vec<(bool, String)> {
     let Path { name, from, to, .. } = path;
     let name = format!("{name} at {to}");
     let seen = [("TCP", echo::tcp(from, *to)), ("UDP", echo::udp(from, *to))];
     let mut texts: Vec<String> = seen
         .into_iter()
-        .filter_map(|(protocol, seen)| wrong(path, &name, protocol, seen))
+        .filter_map(|(protocol, seen)| wrong(lab, path, &name, protocol, seen))
         .collect();
     if path.service.is_none()
         && let Err(error) = echo::refused(from, *to)
@@ -273,7 +273,18 @@ fn complaints(path: &Path) -> Vec<(bool, String)> {
         .collect()
 }
 
-fn wrong(path: &Path, name: &str, protocol: &str, seen: Result<SocketAddr>) -> Option<String> {
+fn wrong(
+    lab: &Lab,
+    path: &Path,
+    name: &str,
+    protocol: &str,
+    seen: Result<SocketAddr>,
+) -> Option<String> {
+    // With the overlay cni, the nodes keep the kernel's default port range, and SNAT uses the ports above it.
+    let ports = match lab.outward.overlay {
+        Some(_) => 61000..=u16::MAX,
+        None => SNAT_PORTS,
+    };
     match seen {
         Err(error) => Some(format!("{name} ({protocol}): {error:#}")),
         Ok(seen) if path.service == Some(Service::OfPods(seen.ip())) => None,
@@ -282,7 +293,7 @@ fn wrong(path: &Path, name: &str, protocol: &str, seen: Result<SocketAddr>) -> O
             seen.ip(),
             path.source
         )),
-        Ok(seen) if path.translated && !SNAT_PORTS.contains(&seen.port()) => Some(format!(
+        Ok(seen) if path.translated && !ports.contains(&seen.port()) => Some(format!(
             "{name} ({protocol}): source port {} is outside the SNAT row's port range",
             seen.port()
         )),
