@@ -62,12 +62,18 @@ pub(super) fn table(world: &mut World<'_>) -> Result<Verdict> {
         let all = families.iter();
         let all = all.filter_map(|family| of_node(lab, &pods, from, *family));
         let paths: Vec<Path> = all.flatten().collect();
-        (paths.len(), paths.iter().flat_map(complaints).collect())
+        (
+            paths.len(),
+            paths
+                .iter()
+                .flat_map(|path| complaints(lab, path))
+                .collect(),
+        )
     });
     let count: usize = checked.iter().map(|(paths, _)| paths).sum();
     let all: Vec<(bool, String)> = checked
         .into_iter()
-        .flat_map(|(_, path | complaints(lab, path))| complaints)
+        .flat_map(|(_, complaints)| complaints)
         .collect();
     if all.is_empty() && count > 0 {
         return Ok(Ok(format!(
