@@ -41,7 +41,9 @@ pub(crate) fn start(
             ovs_rundir: sources.settings.ovs_rundir.clone(),
             bridge: sources.settings.gateway.interface.clone(),
         };
-        daemon.spawn_source("Services", agent_services::start(&context, options)?);
+        let (load_balancers, host) = agent_services::start(&context, options)?;
+        daemon.spawn_source("load balancers", load_balancers);
+        daemon.spawn_source("node ports", host);
     }
     let policies = if enabled.network_policy {
         let (policies, task) = agent_policy::start(&context)?;

@@ -109,6 +109,7 @@ const OPEN: &[&str] = &[
     "netns-tests",
     "import-tests",
     "policy-tests",
+    "services-tests",
     "compat-tests",
     "vm-tests",
     "bench",
@@ -117,6 +118,7 @@ const OPEN: &[&str] = &[
 /// What tests of a crate may use beside its own arrows.
 const DEV_ARROWS: &[(&str, &[&str])] = &[
     ("plan-cluster", &["testkit"]),
+    ("plan-services", &["testkit"]),
     ("offline", &["testkit"]),
     ("plan-node", &["import", "testkit"]),
     ("import", &["plan-node", "testkit"]),
