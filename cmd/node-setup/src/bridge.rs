@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use nix::ifaddrs::getifaddrs;
@@ -47,6 +47,12 @@ pub(crate) fn wait(directories: &Directories) -> Result<Record> {
         let record = load(directories)?.filter(|record| record.verified);
         record.context("the node has no external bridge; see the log of its openvswitch pod")
     })
+}
+
+/// When the addresses were last moved to the bridge, if there is a verified one.
+pub(crate) fn last_move(directories: &Directories) -> Option<SystemTime> {
+    load(directories).ok()?.filter(|record| record.verified)?;
+    record_path(directories).metadata().ok()?.modified().ok()
 }
 
 /// Returns the bridge that an earlier process left in working order. Rolls back any other.
@@ -208,7 +214,9 @@ pub(crate) fn repair(options: &Options, record: &Record) -> Result<()> {
         "warning: another program added {address} to {}; moving it to {} again",
         uplink.name, record.bridge
     ));
-    run(options, &record.move_to_bridge())
+    run(options, &record.move_to_bridge())?;
+    // For `last_move`.
+    save(&options.directories, record)
 }
 
 pub(crate) fn run(options: &Options, steps: &[Step]) -> Result<()> {

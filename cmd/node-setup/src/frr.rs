@@ -1,6 +1,8 @@
 //! Runs the FRR daemons in one container. frr-agent configures them.
 //! Invariant: they start and stop together, because bgpd does not resend its routes to a new zebra.
 //! They stop without a BGP NOTIFICATION or a BFD Down message, so peers keep the node's routes for a graceful restart.
+//! They run only while the external bridge exists, and restart whenever its addresses have moved: zebra 8.4 can keep
+//! a connected route on the interface that an address has left, and then fails to install BGP routes.
 
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -8,8 +10,10 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 
+use crate::bridge;
 use crate::children::{Children, TICK, Termination};
-use crate::system::{self, command};
+use crate::system::{self, command, log};
+use crate::vswitch::Directories;
 
 const PROGRAMS: &str = "/usr/lib/frr";
 const RUN_DIRECTORY: &str = "/var/run/frr";
@@ -24,11 +28,34 @@ const DAEMONS: [(&str, &str); 5] = [
     ("bfdd", ""),
 ];
 
-pub(crate) fn run() -> Result<()> {
+pub(crate) fn run(directories: &Directories) -> Result<()> {
     let mut termination = Termination::watch()?;
     let integrated = b"service integrated-vtysh-config\n";
     system::replace(Path::new("/etc/frr/vtysh.conf"), integrated, 0o644)?;
+    log("FRR starts when the external bridge exists");
     let mut children = Children::default();
+    let mut known = None;
+    while !termination.requested() {
+        let moved = bridge::last_move(directories);
+        if moved != known {
+            if known.is_some() {
+                log("the node's addresses have moved; stopping FRR");
+            }
+            known = moved;
+            children = Children::default();
+            if moved.is_some() {
+                start(&mut children)?;
+            }
+        }
+        if let Some(reason) = children.exited() {
+            bail!(reason);
+        }
+        std::thread::sleep(2 * TICK);
+    }
+    Ok(())
+}
+
+fn start(children: &mut Children) -> Result<()> {
     for (name, arguments) in DAEMONS {
         // FRR 8 has no mgmtd.
         if name == "mgmtd" && !Path::new(PROGRAMS).join(name).exists() {
@@ -47,12 +74,6 @@ pub(crate) fn run() -> Result<()> {
                 .exited()
                 .unwrap_or_else(|| format!("{name} did not open {socket}"))
         })?;
-    }
-    while !termination.requested() {
-        if let Some(reason) = children.exited() {
-            bail!(reason);
-        }
-        std::thread::sleep(TICK);
     }
     Ok(())
 }

@@ -45,7 +45,7 @@ enum Command {
     /// Create or convert a database, then run ovsdb-server on it.
     Database(database::Options),
     /// Run the FRR daemons.
-    Frr,
+    Frr(vswitch::Directories),
     /// Wait for the external bridge, then add this node's settings to the node-agent's configuration.
     AgentConfig(agent_config::Options),
     /// Install the CNI plugin, and its network configuration when the node-agent can attach pods. Runs until it is stopped.
@@ -62,7 +62,7 @@ fn run(command: Command) -> Result<()> {
         Command::Probe(directories) => vswitch::probe(&directories),
         Command::WaitForBridge(directories) => bridge::wait(&directories).map(drop),
         Command::Database(options) => database::serve(&options),
-        Command::Frr => frr::run(),
+        Command::Frr(directories) => frr::run(&directories),
         Command::AgentConfig(options) => agent_config::write(&options),
         Command::InstallPlugin(options) => plugin::install(&options),
     }

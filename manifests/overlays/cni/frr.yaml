@@ -50,6 +50,7 @@ spec:
         volumeMounts:
         - {name: frr-run, mountPath: /var/run/frr}
         - {name: frr-etc, mountPath: /etc/frr}
+        - {name: bridge, mountPath: /var/run/openvswitch/noverlay, readOnly: true}
         - {name: state, mountPath: /var/lib/frr}
         - {name: tmp, mountPath: /var/tmp}
       volumes:
@@ -57,6 +58,9 @@ spec:
         hostPath: {path: /var/run/frr, type: DirectoryOrCreate}
       - name: frr-etc
         hostPath: {path: /var/lib/noverlay/frr, type: DirectoryOrCreate}
+      # FRR starts after the node's addresses have moved to the external bridge.
+      - name: bridge
+        hostPath: {path: /var/run/openvswitch/noverlay, type: DirectoryOrCreate}
       - name: state
         emptyDir: {}
       - name: tmp
