@@ -155,6 +155,24 @@ fn service(lab: &Standing, pod: &Pod) -> Vec<IpAddr> {
     )
 }
 
+/// Lets `client` reach only `web`, and lets `web` accept only some ports from `client` and open no connection.
+fn isolate(lab: &Standing) {
+    let app = |name| json!({"matchLabels": {"app": name}});
+    let ports = json!([{"port": "http"}, {"protocol": "UDP", "port": 5, "endPort": 10}]);
+    let ingress = json!([{"from": [{"podSelector": app("client")}], "ports": ports}]);
+    policy(
+        lab,
+        "web",
+        &json!({"podSelector": app("web"), "policyTypes": ["Ingress", "Egress"], "ingress": ingress}),
+    );
+    let egress = json!([{"to": [{"podSelector": app("web")}]}]);
+    policy(
+        lab,
+        "client",
+        &json!({"podSelector": app("client"), "policyTypes": ["Egress"], "egress": egress}),
+    );
+}
+
 fn policies_are_enforced(mode: &str) {
     let lab = Standing::up(&[
         "--pod-network",
@@ -196,20 +214,7 @@ fn policies_are_enforced(mode: &str) {
     let open = cases.map(|(from, protocol, to, port, _)| (from, protocol, to, port, true));
     converges(&open);
 
-    let app = |name| json!({"matchLabels": {"app": name}});
-    let ports = json!([{"port": "http"}, {"protocol": "UDP", "port": 5, "endPort": 10}]);
-    let ingress = json!([{"from": [{"podSelector": app("client")}], "ports": ports}]);
-    policy(
-        &lab,
-        "web",
-        &json!({"podSelector": app("web"), "policyTypes": ["Ingress", "Egress"], "ingress": ingress}),
-    );
-    let egress = json!([{"to": [{"podSelector": app("web")}]}]);
-    policy(
-        &lab,
-        "client",
-        &json!({"podSelector": app("client"), "policyTypes": ["Egress"], "egress": egress}),
-    );
+    isolate(&lab);
     converges(&cases);
 
     // Neighbor discovery and enforcement need neither cached neighbors nor the node-agent.
