@@ -26,8 +26,15 @@ fn build_mode_routes_pods_and_repairs_its_state() {
     if !able() {
         return;
     }
-    let lab = Standing::up(&["--families", "dual", "--seed", &seed().to_string()]);
+    let lab = Standing::up(&[
+        "--pod-network",
+        "--families",
+        "dual",
+        "--seed",
+        &seed().to_string(),
+    ]);
     let steady_state = run_checks(&lab);
+    crate::cni::add_check_and_del(&lab);
     repairs::rows::broken_by_hand(&lab, DEADLINE);
     repairs::kernel_broken_by_hand(&lab, DEADLINE);
     unsupported_bridge::is_refused_and_keeps_its_flows(&lab, DEADLINE);

@@ -8,6 +8,7 @@ mod isolation;
 mod layer2;
 mod machine;
 mod networks_of_users;
+mod pods;
 mod vrf;
 mod vrf_devices;
 mod vrf_lite;
