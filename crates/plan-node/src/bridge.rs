@@ -25,7 +25,7 @@ use model::ovs::{Flow, PortFact, patch_port};
 
 use crate::snapshot::{NetworkView, Snapshot};
 
-pub use ingress::{FRONTEND_TABLE, select_network};
+pub use ingress::{FROM_ROUTER, FROM_UPLINK, FRONTEND_TABLE, select_network};
 pub use layout::unsupported;
 pub use services::ServiceInput;
 

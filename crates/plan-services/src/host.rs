@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use model::address::{Family, Prefix};
 use model::ovs::Flow;
-use plan_node::bridge::{FRONTEND_TABLE, select_network};
+use plan_node::bridge::{FROM_ROUTER, FROM_UPLINK, FRONTEND_TABLE, select_network};
 
 use crate::frontends::Frontend;
 
@@ -31,6 +31,8 @@ pub struct HealthCheck {
 pub struct Exposure {
     /// The frontend.
     pub frontend: Frontend,
+    /// Whether its address belongs to this node.
+    pub is_node_address: bool,
     /// The DNAT target for traffic that reaches the host.
     pub target: SocketAddr,
     /// The DNAT target for the host's own connections, if it differs.
@@ -57,17 +59,19 @@ impl Exposure {
             Family::V4 => ("", "nw"),
             Family::V6 => ("6", "ipv6"),
         };
-        let matches = format!(
-            "{}{suffix},{fields}_dst={ip},tp_dst={port}",
-            protocol.name()
-        );
-        let flow = |matches| Flow::new(FRONTEND_TABLE, 100, matches, select_network(network_id));
-        match &self.sources {
-            None => vec![flow(matches)],
+        let protocol = format!("{}{suffix}", protocol.name());
+        let request = format!("{protocol},{FROM_UPLINK},{fields}_dst={ip},tp_dst={port}");
+        let reply = format!("{protocol},{FROM_ROUTER},{fields}_src={ip},tp_src={port}");
+        let mut matches = match &self.sources {
+            None => vec![request],
             Some(sources) => (sources.iter())
-                .map(|source| flow(format!("{matches},{fields}_src={source}")))
+                .map(|source| format!("{request},{fields}_src={source}"))
                 .collect(),
-        }
+        };
+        // The node's plan already passes everything from its own addresses.
+        matches.extend((!self.is_node_address).then_some(reply));
+        let flow = |matches| Flow::new(FRONTEND_TABLE, 100, matches, select_network(network_id));
+        matches.into_iter().map(flow).collect()
     }
 }
 

@@ -208,6 +208,7 @@ impl Planner<'_> {
         let ranges = ranges.filter(|_| kind == Kind::LoadBalancer);
         self.plan.host.exposures.push(Exposure {
             frontend,
+            is_node_address: on_host(frontend.ip),
             target,
             host_target: (from_host != target).then_some(from_host),
             via_management_port: self.uses_management_port() && host_endpoint.is_none(),

@@ -4,9 +4,10 @@
 //! address selects a network. A packet that selects none takes its usual path.
 //!
 //! ```text
-//!  uplink (shared mode) -> table 8: which network? -> table 7: commit with its mark -> patch port
-//!  patch port, unknown source -> table 6: reply with the network's mark -> uplink
-//!                                     '-> table 9: SNAT that the gateway router omitted -> table 0
+//!  uplink (shared mode) -> table 8: to a frontend? -> table 7: commit with the network's mark -> patch port
+//!  patch port -> table 8: from a frontend? -> table 10 -> uplink
+//!                                                 '-> conntrack -> table 6: related to a frontend -> uplink
+//!                                                                      '-> table 9: SNAT that OVN omitted -> table 0
 //! ```
 
 use model::address::Family;
@@ -20,8 +21,14 @@ pub const FRONTEND_TABLE: u8 = 8;
 const REPLY_TABLE: u8 = 6;
 const DISPATCH_TABLE: u8 = 7;
 const LATE_SNAT_TABLE: u8 = 9;
+const OUTBOUND_TABLE: u8 = 10;
 
-/// The actions of a flow in [`FRONTEND_TABLE`] that sends a packet to a network's gateway router.
+/// Matches, in [`FRONTEND_TABLE`], packets from the uplink.
+pub const FROM_UPLINK: &str = "reg1=0";
+/// Matches, in [`FRONTEND_TABLE`], packets from a gateway router.
+pub const FROM_ROUTER: &str = "reg1=0x1";
+
+/// The actions of a flow in [`FRONTEND_TABLE`] that assigns a packet to a network.
 #[must_use]
 pub fn select_network(network_id: u16) -> String {
     format!("set_field:{:#x}->reg0", mark(network_id))
@@ -76,20 +83,24 @@ fn inbound(input: &BridgeInput, family: Family) -> Vec<Flow> {
             ),
             Flow::new(REPLY_TABLE, 10, reply, output(*uplink)),
         ]);
-        flows.extend(rejections(input, family, patch));
+        flows.extend(replies(input, family, network));
     }
     flows
 }
 
-/// Rejections for external addresses. They come from ovn-controller, so they cannot recirculate to reach [`REPLY_TABLE`].
-fn rejections(input: &BridgeInput, family: Family, patch: u32) -> [Flow; 2] {
-    let kinds = match family {
-        Family::V4 => ["tcp,tcp_flags=+rst", "icmp,icmp_type=3,icmp_code=3"],
-        Family::V6 => ["tcp6,tcp_flags=+rst", "icmp6,icmp_type=1,icmp_code=4"],
+/// Replies from external addresses that need no conntrack lookup.
+///
+/// ovn-controller sends rejections, and packets that waited for neighbor discovery. Its packets cannot recirculate here.
+fn replies(input: &BridgeInput, family: Family, network: &BridgeNetwork) -> [Flow; 2] {
+    let (ip, ..) = words(family);
+    let port_unreachable = match family {
+        Family::V4 => "icmp,icmp_type=3,icmp_code=3",
+        Family::V6 => "icmp6,icmp_type=1,icmp_code=4",
     };
-    kinds.map(|kind| {
-        let matches = format!("{kind},in_port={patch},dl_src={}", input.mac);
-        Flow::new(0, 12, matches, output(input.uplink))
+    let own = format!("{ip},reg0={:#x}", mark(network.network_id));
+    [own.as_str(), port_unreachable].map(|kind| {
+        let matches = format!("{kind},in_port={}", network.patch);
+        Flow::new(OUTBOUND_TABLE, 10, matches, output(input.uplink))
     })
 }
 
@@ -102,9 +113,12 @@ fn outbound(input: &BridgeInput, services: &ServiceInput) -> Vec<Flow> {
         if network.network_id == 0 {
             flows.extend(late_snat(services, network, &from_router));
         }
-        let track = format!("ct(table={REPLY_TABLE},zone={ZONE})");
-        flows.push(Flow::new(0, 11, from_router, track));
+        let classify =
+            format!("set_field:0x1->reg1,resubmit(,{FRONTEND_TABLE}),resubmit(,{OUTBOUND_TABLE})");
+        flows.push(Flow::new(0, 11, from_router, classify));
     }
+    let track = format!("ct(table={REPLY_TABLE},zone={ZONE})");
+    flows.push(Flow::new(OUTBOUND_TABLE, 0, ip, track));
     flows
 }
 

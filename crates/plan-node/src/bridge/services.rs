@@ -118,7 +118,15 @@ pub(super) fn flows(input: &BridgeInput) -> Vec<Flow> {
 }
 
 fn to_patch(input: &BridgeInput, network: &BridgeNetwork) -> String {
-    format!("set_field:{}->eth_dst,{}", input.mac, output(network.patch))
+    // A rejection returns to the request's source MAC address, which must therefore not be the router's own.
+    let has_load_balancers = input.services.iter().any(|s| s.load_balancers);
+    let source = if has_load_balancers {
+        "move:NXM_OF_ETH_DST[]->NXM_OF_ETH_SRC[],"
+    } else {
+        ""
+    };
+    let patch = output(network.patch);
+    format!("{source}set_field:{}->eth_dst,{patch}", input.mac)
 }
 
 struct Maker<'a> {

@@ -251,3 +251,33 @@ fn while_a_network_is_not_known_the_host_alone_reaches_every_service() {
         "{some:?}"
     );
 }
+
+#[test]
+fn load_balancers_leave_the_frontend_table_empty_and_cost_no_recirculation() {
+    for mode in [GatewayMode::Shared, GatewayMode::Local] {
+        let mut input = input(mode);
+        input.services = vec![ServiceInput {
+            load_balancers: true,
+            other_addresses: ["192.168.0.1".parse().unwrap()].into(),
+            ranges: vec!["172.31.0.0/16".parse().unwrap()],
+            masquerade: "169.254.0.0/17".parse().unwrap(),
+            ovn: "169.254.0.1".parse().unwrap(),
+            host: "169.254.0.2".parse().unwrap(),
+            node: "172.30.0.1".parse().unwrap(),
+            allowed: BTreeSet::new(),
+        }];
+        let flows = full(&input);
+        assert!(flows.iter().all(|flow| flow.table != FRONTEND_TABLE));
+        for matches in [
+            "ip,in_port=LOCAL,nw_dst=172.31.0.0/16",
+            "ip,in_port=2,nw_src=172.31.0.0/16,nw_dst=169.254.0.0/17",
+            "ip,in_port=2,nw_src=172.30.0.1,nw_dst=169.254.0.2",
+            "ip,in_port=2,nw_src=172.30.0.1,nw_dst=192.168.0.1",
+        ] {
+            let actions = action(&flows, 500, matches).unwrap();
+            assert!(!actions.contains("table="), "{matches}: {actions}");
+        }
+        let from_uplink = action(&flows, 60, &format!("ip,in_port=1,dl_dst={MAC}"));
+        assert_eq!(from_uplink.is_some(), mode == GatewayMode::Shared);
+    }
+}

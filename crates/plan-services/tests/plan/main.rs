@@ -1,0 +1,11 @@
+//! Plans of Services on node n1 (172.30.0.1), which has the default network and the user-defined network `red`.
+
+#![expect(
+    clippy::unwrap_used,
+    reason = "tests stop at the first unexpected value"
+)]
+
+mod claims;
+mod external;
+mod fixture;
+mod rows;
