@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::Service;
+use agent_services::ServiceObject as Service;
 use kube_edge::{Cache, watch};
 use model::ObjectKey;
 use plan_node::ServiceAddresses;

@@ -16,6 +16,7 @@ use pod_network::{Networks, NodeNetwork};
 use tokio::sync::Notify;
 
 use crate::decode;
+use crate::object::ServiceObject;
 
 /// Excludes objects that another proxy handles, or that need none.
 const PROXIED: &str = "!service.kubernetes.io/service-proxy-name,!service.kubernetes.io/headless";
@@ -65,7 +66,7 @@ impl Caches {
     pub(crate) fn start(kube: kube::Client, node: NodeName) -> Self {
         let changes = Arc::<Changes>::default();
         let services = watch_labelled(
-            Api::<core::Service>::all(kube.clone()),
+            Api::<ServiceObject>::all(kube.clone()),
             PROXIED,
             decode::service,
             changes.recorder(Source::Service),

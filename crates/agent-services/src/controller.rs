@@ -58,6 +58,8 @@ pub(crate) struct Controller {
     generation: u64,
     /// The rows that this controller has changed since then.
     written: BTreeSet<Uuid>,
+    /// The Services whose network or pods are not known yet.
+    held: BTreeSet<ObjectKey>,
     is_attached: bool,
 }
 
@@ -82,6 +84,7 @@ impl Controller {
             synced: None,
             generation: 0,
             written: BTreeSet::new(),
+            held: BTreeSet::new(),
             is_attached: false,
         }
     }
@@ -100,6 +103,7 @@ impl Controller {
                 if let Err(error) = self.pass(&current).await {
                     let message = format!("cannot write the load balancers: {}", Chain(&error));
                     self.context.readiness.explain(CONDITION, Some(&message));
+                    self.context.readiness.set(CONDITION, false);
                     warned.warn((), message);
                     self.metrics.failed("ovn");
                     tokio::time::sleep(backoff.pause()).await;
@@ -192,6 +196,7 @@ impl Controller {
         keys.extend(self.problems.services());
         keys.extend(self.health.services());
         self.claims = Claims::default();
+        self.held.clear();
         self.sync(keys, networks).await
     }
 
@@ -213,13 +218,16 @@ impl Controller {
         for key in keys {
             if let Some(host) = self.plan(&key, networks, &mut batch)? {
                 self.health.update(&key, host.health_check);
+                self.held.remove(&key);
                 hosts.push((key, host));
+            } else {
+                self.held.insert(key);
             }
             if batch.touched.len() >= BATCH_ROWS {
                 self.commit(std::mem::take(&mut batch)).await?;
             }
         }
-        self.ingress.update(hosts);
+        self.ingress.update(hosts, self.held.is_empty());
         self.commit(batch).await
     }
 

@@ -10,6 +10,8 @@ use plan_services::{
 };
 use serde_json::Value;
 
+use crate::object::ServiceObject;
+
 /// The label that ties an EndpointSlice to its Service.
 pub(crate) const SERVICE_NAME: &str = "kubernetes.io/service-name";
 const POD_NETWORKS: &str = "k8s.ovn.org/pod-networks";
@@ -72,7 +74,7 @@ impl Decoder {
     }
 }
 
-pub(crate) fn service(object: &core::Service) -> Service {
+pub(crate) fn service(object: &ServiceObject) -> Service {
     let is_proxied = |spec: &&core::ServiceSpec| {
         spec.type_.as_deref() != Some("ExternalName")
             && !matches!(spec.cluster_ip.as_deref(), None | Some("" | "None"))
@@ -197,3 +199,6 @@ pub(crate) fn pod_addresses(pod: &core::Pod) -> Box<[IpAddr]> {
     let parse = |address: &Value| address.as_str()?.split('/').next()?.parse().ok();
     addresses.flatten().filter_map(parse).collect()
 }
+
+#[cfg(test)]
+mod tests;

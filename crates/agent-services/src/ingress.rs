@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -33,6 +34,8 @@ type Exposures = BTreeMap<ObjectKey, Arc<[Exposure]>>;
 struct Pending {
     /// The Services that changed. An empty list removes a Service.
     changes: Mutex<Exposures>,
+    /// Whether all Services are planned. Until then, unknown entries may belong to one of the others, and are kept.
+    is_complete: AtomicBool,
     wake: Notify,
 }
 
@@ -74,8 +77,8 @@ impl Ingress {
         self.desired.iter().flatten().map(|(key, _)| key.clone())
     }
 
-    /// Sets the entries of some Services in one step, since a frontend may move between them. The first call must cover all.
-    pub(crate) fn update(&mut self, plans: Vec<(ObjectKey, HostPlan)>) {
+    /// Sets the entries of some Services in one step, since a frontend may move between them.
+    pub(crate) fn update(&mut self, plans: Vec<(ObjectKey, HostPlan)>, is_complete: bool) {
         let is_first = self.desired.is_none();
         let desired = self.desired.get_or_insert_default();
         let mut changes = self
@@ -90,6 +93,9 @@ impl Ingress {
                 changes.insert(key, exposures);
             }
         }
+        self.pending
+            .is_complete
+            .store(is_complete, Ordering::SeqCst);
         if is_first || !changes.is_empty() {
             self.pending.wake.notify_one();
         }
@@ -133,10 +139,12 @@ impl Writer {
         self.pending.wake.notified().await;
         let mut resync_at = Instant::now();
         loop {
+            // Read first: the changes that completed the state are then among those taken.
+            let prune = self.pending.is_complete.load(Ordering::SeqCst);
             let (old, new) = self.take_changes();
             let result = if Instant::now() >= resync_at {
                 resync_at = Instant::now() + RESYNC;
-                self.sync_all().await
+                self.sync_all(prune).await
             } else {
                 self.update(&old, &new).await
             };
@@ -146,6 +154,7 @@ impl Writer {
                     Chain(&error)
                 );
                 self.readiness.explain(CONDITION, Some(&message));
+                self.readiness.set(CONDITION, false);
                 warned.warn((), message);
                 self.metrics.failed("host");
                 tokio::time::sleep(backoff.pause()).await;
@@ -185,12 +194,15 @@ impl Writer {
         Ok(())
     }
 
-    async fn sync_all(&self) -> Result<(), Error> {
-        let filter = self.table.sync(&filter::elements(all(&self.current))).await;
+    async fn sync_all(&self, prune: bool) -> Result<(), Error> {
+        let filter = self
+            .table
+            .sync(&filter::elements(all(&self.current)), prune)
+            .await;
         let flows: Vec<Flow> = flows(&self.current).into_iter().collect();
         let wrote_flows = self
             .control
-            .sync_table(&self.bridge, FRONTEND_TABLE, &flows)
+            .sync_table(&self.bridge, FRONTEND_TABLE, &flows, prune)
             .await?;
         let wrote_nftables = filter?;
         if wrote_nftables {

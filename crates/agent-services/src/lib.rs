@@ -20,6 +20,7 @@ mod health;
 mod ingress;
 mod metrics;
 mod north;
+mod object;
 mod problems;
 mod stale;
 
@@ -32,6 +33,7 @@ use model::ovs::INTEGRATION_BRIDGE;
 use crate::controller::Controller;
 use crate::ingress::Ingress;
 use crate::metrics::Metrics;
+pub use crate::object::{ServiceObject, ServiceStatus};
 
 /// Where the component finds Open vSwitch.
 #[derive(Debug, Clone)]
@@ -42,14 +44,19 @@ pub struct Options {
     pub bridge: String,
 }
 
-/// Starts the watches, and returns the task that runs the component. The task never ends.
+/// A future that can be spawned.
+pub trait Task: Future<Output = ()> + Send + 'static {}
+
+impl<F: Future<Output = ()> + Send + 'static> Task for F {}
+
+/// Starts the watches, and returns two tasks that never end: one writes the load balancers, and one does everything else.
 ///
 /// # Errors
 /// If the metrics cannot be registered.
 pub fn start(
     context: &Context,
     options: Options,
-) -> Result<impl Future<Output = ()> + Send + use<>, prometheus::Error> {
+) -> Result<(impl Task + use<>, impl Task + use<>), prometheus::Error> {
     let metrics = Metrics::new(&context.registry)?;
     let socket = options
         .ovs_rundir
@@ -60,12 +67,8 @@ pub fn start(
     let north = context.connect_north(north::monitor());
     let (new_vips, flusher) = stale::flusher(north.clone(), socket);
     let controller = Controller::new(context, north, (ingress, problems, new_vips), metrics);
-    Ok(async move {
-        tokio::select! {
-            () = controller.run() => {}
-            () = writer.run() => {}
-            () = publisher => {}
-            () = flusher => {}
-        }
-    })
+    let host = async move {
+        tokio::join!(writer.run(), publisher, flusher);
+    };
+    Ok((controller.run(), host))
 }

@@ -8,6 +8,7 @@ use crate::{BridgeControl, FlowError};
 
 impl BridgeControl {
     /// Compares `table` with `flows`, and replaces it in one bundle if it differs. Returns whether it did.
+    /// Other flows in the table are deleted only if `prune` is true.
     ///
     /// # Errors
     /// If the bridge cannot be reached or rejects a flow.
@@ -16,12 +17,15 @@ impl BridgeControl {
         bridge: &str,
         table: u8,
         flows: &[Flow],
+        prune: bool,
     ) -> Result<bool, FlowError> {
         let differences = self.differences(bridge, flows).await?;
-        if !differences.lines().any(|line| is_in_table(line, table)) {
+        let mut lines = differences.lines().filter(|line| is_in_table(line, table));
+        if !lines.any(|line| prune || line.starts_with('+')) {
             return Ok(false);
         }
-        let script = format!("delete table={table}\n{}", crate::lines(flows));
+        let deletion = prune.then(|| format!("delete table={table}\n"));
+        let script = deletion.unwrap_or_default() + &crate::lines(flows);
         self.bundle(bridge, script).await?;
         Ok(true)
     }

@@ -34,17 +34,20 @@ pub struct BaseChain {
 
 impl ElementTable {
     /// Reads the table, and writes what differs from the definition and `wanted`. Returns whether it wrote anything.
+    /// Other elements are deleted only if `prune` is true.
     ///
     /// # Errors
     /// If nft cannot be run or rejects the change.
-    pub async fn sync(&self, wanted: &Elements) -> Result<bool, NftError> {
+    pub async fn sync(&self, wanted: &Elements, prune: bool) -> Result<bool, NftError> {
         let listing = match run(&["--numeric", "list", "table", "inet", self.name], None).await {
             Err(NftError::Failed(message)) if message.contains(NO_TABLE) => String::new(),
             listing => listing?,
         };
         let rules: usize = self.chains.iter().map(|chain| chain.rules.len()).sum();
         let script = if listing.matches(&self.version()).count() == rules {
-            self.changes(&parse(&listing), wanted)
+            let mut current = parse(&listing);
+            current.retain(|id, _| prune || wanted.contains_key(id));
+            self.changes(&current, wanted)
         } else {
             self.definition() + &self.changes(&Elements::new(), wanted)
         };
