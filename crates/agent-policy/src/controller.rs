@@ -47,6 +47,7 @@ pub(crate) struct Controller {
     requests: mpsc::UnboundedReceiver<Request>,
     inputs: Inputs,
     planner: Planner,
+    has_probe_sources: bool,
     tracker: Tracker,
     reporter: Reporter,
     /// Admissions that wait for their ports or for a transaction.
@@ -71,6 +72,7 @@ impl Controller {
             wake,
             requests,
             planner: Planner::default(),
+            has_probe_sources: false,
             tracker: Tracker::default(),
             pending: Vec::new(),
             committed: Vec::new(),
@@ -118,15 +120,16 @@ impl Controller {
 
     /// Passes the management port's addresses to the planner. Returns the input that has not been read yet, if any.
     fn load_missing(&mut self) -> Option<String> {
-        let Some(networks) = self.context.networks.borrow_and_update().clone() else {
-            return Some("the node's networks".to_owned());
-        };
-        let management = networks
-            .default_network()
-            .into_iter()
-            .flat_map(|network| &network.management);
-        self.planner
-            .set_probe_sources(management.map(|address| address.ip).collect());
+        let networks = self.context.networks.borrow_and_update().clone();
+        if let Some(network) = networks.as_ref().and_then(|all| all.default_network()) {
+            let addresses = network.management.iter().map(|address| address.ip);
+            self.planner.set_probe_sources(addresses.collect());
+            self.has_probe_sources = true;
+        }
+        // A plan without them would block the probes of running pods. Later, the last known addresses stay in place.
+        if !self.has_probe_sources {
+            return Some("the default network to be built".to_owned());
+        }
         self.inputs.missing()
     }
 
