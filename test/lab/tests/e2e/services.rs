@@ -256,7 +256,8 @@ impl Cluster {
             other_pod,
             ..
         } = self;
-        let vip = (pair(["10.254.0.200", "fd97:254::200"]), 80);
+        // The API server allocates the first 16 addresses of a range last.
+        let vip = (pair(["10.254.0.5", "fd97:254::5"]), 80);
         let node_port = (host.addresses, 30106);
         let all = |answer: [String; 2]| {
             let paths = [
@@ -279,7 +280,7 @@ impl Cluster {
             lab,
             "dns",
             30106,
-            &json!({"clusterIP": "10.254.0.200", "clusterIPs": vip.0}),
+            &json!({"clusterIP": "10.254.0.5", "clusterIPs": vip.0}),
         );
         steady_udp_clients_get(&all(pod.answers()));
         endpoints(lab, "dns", &[other_pod], &[]);
@@ -324,7 +325,8 @@ impl Cluster {
             run("ovs-ofctl --no-stats --sort dump-flows br-ex table=8"),
         ]
         .map(|text| {
-            let mut lines: Vec<&str> = text.lines().collect();
+            let parts = text.split(['\n', ',', '{', '}']);
+            let mut lines: Vec<&str> = parts.map(str::trim).collect();
             lines.sort_unstable();
             lines.join("\n")
         })
@@ -332,6 +334,11 @@ impl Cluster {
 
     fn restart_removes_only_deleted_services_and_edits_are_repaired(&self) {
         let Self { lab, host, pod, .. } = self;
+        let is_settled = || !self.state().concat().contains(" . 30100 : ");
+        assert!(
+            wait(CHANGE, is_settled),
+            "the deleted Service is still there"
+        );
         let before = self.state();
         service(lab, "brief", 30108, &json!({}));
         endpoints(lab, "brief", &[pod], &[]);
