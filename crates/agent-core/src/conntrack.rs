@@ -13,8 +13,8 @@ use tokio::net::UnixStream;
 use tokio::sync::Semaphore;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// ovs-vswitchd has a short listen queue, which its other clients need too.
-static CONNECTIONS: Semaphore = Semaphore::const_new(8);
+/// ovs-vswitchd scans the table in its main thread, and has a short listen queue that its other clients need too.
+static CONNECTIONS: Semaphore = Semaphore::const_new(2);
 
 // OpenFlow 1.5, which ovn-controller needs on the integration bridge.
 const VERSION: u8 = 6;
@@ -61,6 +61,9 @@ pub enum FlushError {
         /// The cause.
         source: io::Error,
     },
+    /// ovs-vswitchd has the request, and may still be working on it.
+    #[error("ovs-vswitchd did not finish the conntrack flush within {TIMEOUT:?}")]
+    Slow,
     /// ovs-vswitchd rejected a message.
     #[error("ovs-vswitchd rejected the conntrack flush, which needs Open vSwitch 3.1 or later")]
     Rejected,
@@ -68,7 +71,8 @@ pub enum FlushError {
 
 /// Deletes the entries that match any filter, and returns when they are gone. `socket` is a bridge's `.mgmt` socket.
 ///
-/// A filter without an address is ignored, because it would delete the connections of the whole node.
+/// A filter without an address is ignored, because it would delete the connections of the whole node. With the userspace
+/// datapath, a filter must not match ICMPv6: ovs-vswitchd 3.1.0 aborts when it deletes such an entry.
 ///
 /// # Errors
 /// If ovs-vswitchd does not answer, or rejects a message.
@@ -79,8 +83,9 @@ pub async fn flush(socket: &Path, filters: &[Filter]) -> Result<(), FlushError> 
     let mut request = message(HELLO, &[]);
     request.extend(filters.flat_map(flush_message));
     request.extend(message(BARRIER_REQUEST, &[]));
+    let _permit = CONNECTIONS.acquire().await;
     let accepted = tokio::time::timeout(TIMEOUT, exchange(socket, &request)).await;
-    match accepted.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+    match accepted.map_err(|_| FlushError::Slow)? {
         Ok(true) => Ok(()),
         Ok(false) => Err(FlushError::Rejected),
         Err(source) => {
@@ -92,7 +97,6 @@ pub async fn flush(socket: &Path, filters: &[Filter]) -> Result<(), FlushError> 
 
 /// Returns whether the barrier was answered before any error.
 async fn exchange(socket: &Path, request: &[u8]) -> io::Result<bool> {
-    let _permit = CONNECTIONS.acquire().await;
     let mut stream = UnixStream::connect(socket).await?;
     stream.write_all(request).await?;
     loop {

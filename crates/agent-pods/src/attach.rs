@@ -135,7 +135,10 @@ pub(crate) async fn restore(node: &Node, ports: &[Port]) -> Result<(), Failure> 
     node.north
         .apply(north::Change::Restore(ports.to_vec()))
         .await?;
-    attaching.admit().await?;
+    // Without policies, the repair does not depend on the API server.
+    if node.policies.is_some() {
+        attaching.admit().await?;
+    }
     attaching.plug().await
 }
 

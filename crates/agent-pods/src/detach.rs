@@ -1,6 +1,7 @@
 //! DEL and GC.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use agent_core::conntrack::{self, Filter, FlushError, Tuple};
 use cni_protocol::{Failure, Reply, Sandbox};
@@ -8,7 +9,11 @@ use telemetry::Chain;
 
 use crate::node::Node;
 use crate::port::Port;
-use crate::{north, switch};
+use crate::{layout, north, switch};
+
+const TCP: u8 = 6;
+const UDP: u8 = 17;
+const SCTP: u8 = 132;
 
 /// Serves a DEL. It never touches another sandbox of the same pod.
 pub(crate) async fn del(node: &Node, sandbox: &Sandbox) -> Result<(), Failure> {
@@ -59,28 +64,41 @@ pub(crate) async fn remove(node: &Node, sandbox: &Sandbox, ports: &[Port]) -> Re
 }
 
 /// Deletes the conntrack entries of connections from and to the ports' addresses, including translated ones.
+///
+/// A flush covers all zones, so it leaves out an address that another network also contains.
 async fn flush(node: &Node, ports: &[Port]) -> Result<(), Failure> {
-    let filters = ports.iter().flat_map(Port::ips).flat_map(|ip| {
-        let pod = Tuple {
-            source: Some(ip),
-            ..Tuple::default()
-        };
-        let any = Filter::default();
-        [
-            Filter {
-                original: pod,
-                ..any
-            },
-            Filter { reply: pod, ..any },
-        ]
-    });
-    match conntrack::flush(&node.openflow, &filters.collect::<Vec<_>>()).await {
+    let networks = node.networks()?;
+    let ips = ports.iter().flat_map(|p| layout::unambiguous(&networks, p));
+    let is_userspace = node.switch.now()?.bridge()?.is_userspace;
+    let filters: Vec<Filter> = ips.flat_map(|ip| filters(ip, is_userspace)).collect();
+    match conntrack::flush(&node.openflow, &filters).await {
         Ok(()) => Ok(()),
         // A retry would not help, and the address would never be freed.
-        Err(error @ FlushError::Rejected) => {
-            tracing::warn!(%error, "keeping the conntrack entries of a detached pod");
+        Err(error @ (FlushError::Rejected | FlushError::Slow)) => {
+            tracing::warn!(%error, "conntrack entries of a detached pod may remain");
             Ok(())
         }
         Err(error) => Err(Failure::try_again(Chain(&error).to_string())),
     }
+}
+
+fn filters(ip: IpAddr, is_userspace: bool) -> impl Iterator<Item = Filter> {
+    // Deleting an ICMPv6 entry of the userspace datapath aborts ovs-vswitchd 3.1.0. Those entries expire within a minute.
+    let protocols: &[Option<u8>] = if is_userspace && ip.is_ipv6() {
+        &[Some(TCP), Some(UDP), Some(SCTP)]
+    } else {
+        &[None]
+    };
+    let pod = Tuple {
+        source: Some(ip),
+        ..Tuple::default()
+    };
+    let directions = [(pod, Tuple::default()), (Tuple::default(), pod)];
+    protocols.iter().flat_map(move |&protocol| {
+        directions.map(|(original, reply)| Filter {
+            protocol,
+            original,
+            reply,
+        })
+    })
 }

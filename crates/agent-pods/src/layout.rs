@@ -30,6 +30,12 @@ pub(crate) fn roles(
         networks.primary_of(namespace),
     );
     if !primary.is_default() {
+        // Otherwise, permission to create a NetworkAttachmentDefinition would be enough to join any network.
+        if !is_labelled {
+            return Err(Failure::try_again(format!(
+                "namespace {namespace} has an attachment to the primary network {primary}, but not the label {PRIMARY_LABEL}"
+            )));
+        }
         if built(networks, &primary)?.network.topology == Topology::Layer2 {
             let message = format!(
                 "the primary network {primary} of namespace {namespace} has topology Layer2; allowed for pods: Layer3"
@@ -58,6 +64,19 @@ pub(crate) fn built<'a>(
             "the node-agent is not ready: network {name} is not built on node {node}; see `kubectl describe noderoutes {node}`"
         ))
     })
+}
+
+/// The addresses of a port that belong to no other network. User-defined networks may overlap.
+pub(crate) fn unambiguous(networks: &Networks, port: &Port) -> Vec<IpAddr> {
+    let is_shared = |ip: IpAddr| {
+        let others = networks
+            .built
+            .iter()
+            .filter(|(name, _)| **name != port.network);
+        let mut prefixes = others.flat_map(|(_, other)| other.network.prefixes());
+        prefixes.any(|prefix| prefix.contains_ip(ip))
+    };
+    port.ips().filter(|ip| !is_shared(*ip)).collect()
 }
 
 /// The interface of a port.

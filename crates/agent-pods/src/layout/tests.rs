@@ -72,6 +72,7 @@ fn a_namespace_that_needs_a_user_defined_network_never_gets_the_default_one_alon
         (red.clone(), Role::Primary),
     ];
     assert_eq!(roles(&networks, "shop", true), Ok(both));
+    assert!(roles(&networks, "shop", false).is_err());
 
     networks.built.get_mut(&red).unwrap().network.topology = Topology::Layer2;
     assert_eq!(code(&networks), Code::REFUSED);
@@ -84,4 +85,14 @@ fn an_address_outside_the_nodes_subnet_is_reported() {
     let port = port("default", Role::Primary, &["10.128.9.3/24"]);
     let failure = interface(&networks(), &port).unwrap_err();
     assert!(failure.msg.contains("10.128.9.3/24"), "{failure}");
+}
+
+#[test]
+fn an_address_that_two_networks_contain_is_ambiguous() {
+    let mut networks = networks();
+    let port = port("cluster_udn_red", Role::Primary, &["10.150.0.3/29"]);
+    assert_eq!(unambiguous(&networks, &port), [port.addresses[0].ip]);
+    let twin = networks.built[&port.network].clone();
+    networks.built.insert("cluster_udn_blue".into(), twin);
+    assert!(unambiguous(&networks, &port).is_empty());
 }

@@ -62,18 +62,21 @@ pub(crate) fn add_check_and_del(lab: &Standing) {
     assert!(pings(&lab.node(0), ips(&result).first().unwrap()));
     sandbox.call("ADD").unwrap();
     assert!(pings("web", &lab.host(100)));
+    // A datagram in each family. The ICMPv6 entries of the pings above must not crash ovs-vswitchd during the flush.
+    for peer in lab.pod_addresses(1) {
+        lab.exec("web", &["bash", "-c", &format!("echo >/dev/udp/{peer}/9")]);
+    }
     let tracked = || {
         let entries = on_node(lab, "ovs-appctl dpctl/dump-conntrack");
-        ips(&result)
-            .iter()
-            .any(|ip| entries.contains(&format!("src={ip},")))
+        let has = |ip: &&String| entries.contains(&format!("udp,orig=(src={ip},"));
+        ips(&result).iter().filter(has).count()
     };
-    assert!(tracked());
+    assert!(wait(DEADLINE, || tracked() == 2));
     for _ in 0..2 {
         sandbox.call("DEL").unwrap();
         assert_eq!(inventory(lab), before);
     }
-    assert!(!tracked());
+    assert_eq!(tracked(), 0);
     assert_ne!(ips(&sandbox.call("ADD").unwrap()), ips(&result));
     sandbox.call("DEL").unwrap();
 }

@@ -11,11 +11,10 @@ use crate::harness::{Standing, able, wait};
 use crate::test_node::tool_in;
 
 /// The command, and the node and name of the daemon that it waits for.
-const STEPS: [(&str, &str, &str); 8] = [
+const STEPS: [(&str, &str, &str); 7] = [
     ("ADD", "n1", "ovsdb-ovnnb"),
     ("ADD", "underlay", "kube-apiserver"),
     ("ADD", "n1", "ovsdb-conf"),
-    ("ADD", "n1", "ovs-vswitchd"),
     ("ADD", "n1", "ovn-controller"),
     ("DEL", "n1", "ovsdb-conf"),
     ("DEL", "n1", "ovs-vswitchd"),

@@ -17,6 +17,8 @@ silent() { pings "$@"; [ $? = 1 ]; }
 connects() { LAB exec $1 timeout 10 bash -c "exec 3<>/dev/tcp/$2/$3"; }
 eth0() { LAB exec $1 ip -4 -brief address show eth0 | awk '{ sub("/.*", "", $3); print $3 }'; }
 
+holds networks-and-node-ports sh -c 'LAB prove --only network-isolation >&2'
+
 a=$(LAB pod add n1 a -n red -l app=a) && b=$(LAB pod add n2 b -n red -l app=b) && c=$(LAB pod add n1 c -n red -l app=c) || exit 1
 LAB pod add n2 d -n blue || exit 1
 LAB exec red.a python3 -c 'import socket, time; s = socket.create_server(("", 8080)); time.sleep(2000)' >/dev/null 2>&1 &
