@@ -227,15 +227,16 @@ fn by_services(
     (inside, address): (IpAddr, IpAddr),
 ) -> Vec<Path> {
     let (by_ovn, family) = (is_by_row(lab), Family::of(inside));
+    let has_real_services = lab.ovn_kubernetes.is_some() || lab.outward.pod_network;
     // OVN-Kubernetes has the API server's Service by its own port alone, where nobody tells whom he sees.
-    let has_api = Family::of(lab.values.api_address()) == family && lab.ovn_kubernetes.is_none();
+    let has_api = Family::of(lab.values.api_address()) == family && !has_real_services;
     let Ok(dns) = services::address(lab, DNS, family) else {
         return Vec::new();
     };
-    let itself = match (&lab.ovn_kubernetes, family) {
-        (None, _) => dns,
-        (Some(_), Family::V4) => HAIRPIN.0.into(),
-        (Some(_), Family::V6) => HAIRPIN.1.into(),
+    let itself = match (has_real_services, family) {
+        (false, _) => dns,
+        (true, Family::V4) => HAIRPIN.0.into(),
+        (true, Family::V6) => HAIRPIN.1.into(),
     };
     let all = [
         (
