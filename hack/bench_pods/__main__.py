@@ -1,6 +1,8 @@
 """Parses the options, and measures each pod network in a lab of its own."""
 
 import argparse
+import dataclasses
+import resource
 import signal
 import sys
 from pathlib import Path
@@ -10,8 +12,8 @@ from .cases import Cases, Sizes
 from .report import Report
 from .system import BenchError
 
-FULL = Sizes(pods=110, services=(500, 5000), changes=100)
-QUICK = Sizes(pods=10, services=(20, 200), changes=10)
+FULL = Sizes(pods=110, services=(500, 5000), samples=100)
+QUICK = Sizes(pods=10, services=(20, 200), samples=10)
 
 
 def peer_directory(value: str) -> Path:
@@ -20,6 +22,12 @@ def peer_directory(value: str) -> Path:
         if not (directory / part).exists():
             raise argparse.ArgumentTypeError(f"{directory} does not contain {part}")
     return directory
+
+
+def sample_count(value: str) -> int:
+    if not value.isdecimal() or not 2 <= int(value) <= 200:
+        raise argparse.ArgumentTypeError(f"{value!r} is not a number from 2 to 200")
+    return int(value)
 
 
 def parse() -> argparse.Namespace:
@@ -32,6 +40,12 @@ def parse() -> argparse.Namespace:
     )
     parser.add_argument("--only", choices=["add", "services"], help="run only these cases")
     parser.add_argument("--quick", action="store_true", help="use 10 pods and 200 Services")
+    parser.add_argument(
+        "--samples",
+        type=sample_count,
+        metavar="N",
+        help="single pods and endpoint changes per case (default: 100)",
+    )
     parser.add_argument("--json", type=Path, metavar="FILE", help="also write JSON Lines to FILE")
     return parser.parse_args()
 
@@ -41,11 +55,16 @@ def main() -> None:
     # Remove the lab on SIGTERM too.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     directory: Path | None = options.ovn_kubernetes
+    # Each starting pod needs about ten descriptors.
+    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
+    sizes = QUICK if options.quick else FULL
+    sizes = dataclasses.replace(sizes, samples=options.samples or sizes.samples)
     report = Report()
     try:
         for peer in [None, directory] if directory else [None]:
             with cluster.running(peer, directory / "ovn" if directory else None) as running:
-                cases = Cases(running, QUICK if options.quick else FULL, report)
+                cases = Cases(running, sizes, report)
                 if options.only != "services":
                     cases.add()
                 if options.only != "add":

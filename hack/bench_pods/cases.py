@@ -16,7 +16,8 @@ ADD, DATAPATH, AGENT_CPU = "until the plugin exits", "until it accepts", "CPU of
 class Sizes:
     pods: int
     services: tuple[int, int]
-    changes: int
+    # How many pods start one at a time, and how many endpoint changes are timed.
+    samples: int
 
 
 class Cases:
@@ -35,10 +36,15 @@ class Cases:
             metric = AGENT_CPU if name == "agent" else f"CPU of {name}"
             self.report.put(self.side, case, metric, "ms", (after - before[name]) / count * 1000)
 
+    def count(self, together: int) -> int:
+        """How many pods a case starts."""
+        return self.sizes.samples if together == 1 else together
+
     def start_pods(self, case: str, together: int, create_first: bool, goal: str) -> list[pods.Pod]:
         started: list[pods.Pod] = []
-        with self.cpu(case, self.sizes.pods):
-            while len(started) < self.sizes.pods:
+        count = self.count(together)
+        with self.cpu(case, count):
+            while len(started) < count:
                 started += pods.start(self.cluster, together, create_first=create_first)
             attached = [pod.attached - pod.started for pod in started]
             self.report.put_times(self.side, case, ADD, attached, goal)
@@ -47,7 +53,7 @@ class Cases:
         return started
 
     def add(self) -> None:
-        """CNI ADD, until the node has `sizes.pods` pods."""
+        """CNI ADD. Each case starts on an empty node, and its pods stay until it ends."""
         pods.remove(self.cluster, pods.start(self.cluster, 1, create_first=False))
         for together in 1, self.sizes.pods:
             cases = {
@@ -59,7 +65,7 @@ class Cases:
                 pods.remove(self.cluster, started)
             if self.side == NOVERLAY:
                 with self.cluster.agent_frozen():
-                    floor = ports.measure(self.cluster, self.sizes.pods, together)
+                    floor = ports.measure(self.cluster, self.count(together), together)
                 for case in cases:
                     self.report.put_times(FLOOR, case, ADD, floor)
 
@@ -90,14 +96,14 @@ class Cases:
         case = f"Endpoint change, {count} Services"
         # These wait for OVN's backlog, and resolve both servers' MAC addresses.
         prober.through_api(2)
-        with self.cpu(case, self.sizes.changes):
-            changes = prober.through_api(self.sizes.changes)
+        with self.cpu(case, self.sizes.samples):
+            changes = prober.through_api(self.sizes.samples)
             self.report.put_times(self.side, case, DATAPATH, [c.datapath for c in changes], goal)
             written = [change.northbound for change in changes]
             self.report.put_times(self.side, case, "until the Northbound row", written)
         if self.side == NOVERLAY:
             # An even number of changes leaves the row as the agent wrote it.
             with self.cluster.agent_frozen():
-                changes = prober.through_northbound(self.sizes.changes // 2 * 2)
+                changes = prober.through_northbound(self.sizes.samples // 2 * 2)
             self.report.put_times(FLOOR, case, DATAPATH, [change.datapath for change in changes])
         return case

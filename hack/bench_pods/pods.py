@@ -132,13 +132,14 @@ def start(cluster: Cluster, count: int, *, create_first: bool) -> list[Pod]:
             pod.create(api)
         pod.attach()
 
-    with cluster.api() as api:
-        if create_first:
+    if create_first:
+        with cluster.api() as api:
             for pod in pods:
                 pod.create(api)
             if cluster.peer:
                 wait_for_annotation(api, pods)
-        at_once(cluster, pods, job)
+    at_once(cluster, pods, job)
+    with cluster.api() as api:
         for pod in pods:
             pod.report_running(api)
     return pods
