@@ -14,7 +14,9 @@ from .tiers import Group, Test
 
 # One feature set for every build, so that nothing is built twice.
 WORKSPACE = "--locked --workspace --features noverlay/cluster-tests,lab/shared-build"
-PROGRAMS = "-p lab -p cluster-manager -p node-agent -p frr-agent -p noverlay -p noverlay-cni -p xtask"
+PROGRAMS = (
+    "-p lab -p cluster-manager -p node-agent -p frr-agent -p noverlay -p noverlay-cni -p xtask"
+)
 
 
 @dataclass

@@ -1,7 +1,9 @@
 """An echo server and its client for the Service tests.
 
-serve NAME ADDRESS...: answers TCP connections and UDP packets on port 8080 with NAME and the client's address.
-ask PROTOCOL,ADDRESS,PORT,SOURCE_PORT...: prints one line per argument: the answer, "refused" or "timeout".
+serve NAME ADDRESS...: answers TCP connections and UDP packets on port 8080 with NAME and the
+    client's address.
+ask PROTOCOL,ADDRESS,PORT,SOURCE_PORT...: prints one line per argument: the answer, "refused"
+    or "timeout".
 """
 
 import selectors
