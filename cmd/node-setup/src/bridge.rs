@@ -102,6 +102,13 @@ pub(crate) fn create(options: &Options, datapath: Datapath) -> Result<Record> {
         "moving the addresses and routes of {uplink} to {bridge}"
     ));
     save(&options.directories, &record)?;
+    // Only now: this deletes the default routes that the kernel has learned from router advertisements.
+    if options.node_ips.iter().any(IpAddr::is_ipv6) {
+        run(
+            options,
+            &[Step::Sysctl("ipv6/conf/all/forwarding".to_owned(), "1")],
+        )?;
+    }
     run(options, &record.create())?;
     let check = || {
         routers

@@ -9,6 +9,7 @@ mod bridge;
 mod children;
 mod database;
 mod frr;
+mod host_ports;
 mod plugin;
 mod system;
 mod uplink;

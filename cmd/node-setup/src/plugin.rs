@@ -3,6 +3,7 @@
 //! Both files stay when the pod stops, so that the runtime can still delete pods.
 
 use std::io::Write;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -10,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use crate::children::{TICK, Termination};
-use crate::system;
+use crate::{host_ports, system};
 
 const PLUGIN: &str = "noverlay-cni";
 const CONFIGURATION: &str = "10-noverlay.conflist";
@@ -20,6 +21,9 @@ pub(crate) struct Options {
     /// noverlay's configuration file.
     #[arg(long)]
     config: PathBuf,
+    /// The Node's addresses, separated by commas.
+    #[arg(long, required = true, value_delimiter = ',')]
+    node_ips: Vec<IpAddr>,
     /// The plugin to install.
     #[arg(long, default_value = "/usr/bin/noverlay-cni")]
     plugin: PathBuf,
@@ -33,9 +37,10 @@ pub(crate) struct Options {
 
 pub(crate) fn install(options: &Options) -> Result<()> {
     let mut termination = Termination::watch()?;
-    let settings = settings::load(&options.config, settings::Daemon::NodeAgent)?.pod_network;
+    let settings = settings::load(&options.config, settings::Daemon::NodeAgent)?;
+    let socket = &settings.pod_network.cni_socket;
     ensure!(
-        settings.cni,
+        settings.pod_network.cni,
         "{}: [pod-network] cni is false; the plugin needs true",
         options.config.display()
     );
@@ -43,8 +48,17 @@ pub(crate) fn install(options: &Options) -> Result<()> {
         .with_context(|| format!("cannot read {}", options.plugin.display()))?;
     system::replace(&options.bin_dir.join(PLUGIN), &program, 0o755)?;
     drop(program);
+    let portmap = options.bin_dir.join("portmap").exists();
+    if portmap {
+        system::output(&mut system::command(&host_ports::command(
+            &settings,
+            &options.node_ips,
+        )))?;
+    } else {
+        system::log("the node has no portmap plugin, so hostPort will not work");
+    }
     let mut reported = String::new();
-    while let Err(error) = status(&options.plugin, &settings.cni_socket) {
+    while let Err(error) = status(&options.plugin, socket) {
         let message = format!("waiting for the node-agent: {error:#}");
         if message != reported {
             system::log(&message);
@@ -55,11 +69,7 @@ pub(crate) fn install(options: &Options) -> Result<()> {
         }
         std::thread::sleep(5 * TICK);
     }
-    let portmap = options.bin_dir.join("portmap").exists();
-    if !portmap {
-        system::log("the node has no portmap plugin, so hostPort will not work");
-    }
-    let list = serde_json::to_vec_pretty(&configuration(&settings.cni_socket, portmap))?;
+    let list = serde_json::to_vec_pretty(&configuration(socket, portmap))?;
     system::replace(&options.conf_dir.join(CONFIGURATION), &list, 0o644)?;
     system::log(&format!("installed {PLUGIN} and {CONFIGURATION}"));
     warn_if_shadowed(&options.conf_dir)?;
@@ -91,15 +101,14 @@ fn status(plugin: &Path, socket: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The runtime uses one CNI version for the whole list. containerd 1.6 and portmap before 1.6 do not support 1.1.0.
+/// The version is not 1.1.0. containerd 1.6 rejects it, and newer runtimes would poll STATUS and make the node NotReady
+/// whenever the node-agent restarts.
 fn configuration(socket: &Path, portmap: bool) -> Value {
-    let plugin = json!({"type": PLUGIN, "socket": socket});
+    let mut plugins = vec![json!({"type": PLUGIN, "socket": socket})];
     if portmap {
-        let portmap = json!({"type": "portmap", "capabilities": {"portMappings": true}});
-        json!({"cniVersion": "1.0.0", "name": "noverlay", "plugins": [plugin, portmap]})
-    } else {
-        json!({"cniVersion": "1.0.0", "cniVersions": ["1.0.0", "1.1.0"], "name": "noverlay", "plugins": [plugin]})
+        plugins.push(json!({"type": "portmap", "capabilities": {"portMappings": true}}));
     }
+    json!({"cniVersion": "1.0.0", "name": "noverlay", "plugins": plugins})
 }
 
 /// Runtimes use the first configuration by name.

@@ -63,7 +63,7 @@ pub(crate) struct Options {
     node: String,
     /// The Node's addresses, separated by commas. The interface that has the first one becomes the uplink.
     #[arg(long, required = true, value_delimiter = ',')]
-    node_ips: Vec<IpAddr>,
+    pub(crate) node_ips: Vec<IpAddr>,
     /// A kubeconfig with the API server's address.
     #[arg(long)]
     pub(crate) kubeconfig: PathBuf,

@@ -5,3 +5,7 @@
 - op: add
   path: /spec/template/spec/containers/0/volumeMounts/-
   value: {name: api-server, mountPath: /etc/noverlay-api, readOnly: true}
+# Without a tag, the default would be Always, and images that were loaded on the nodes would be ignored.
+- op: add
+  path: /spec/template/spec/containers/0/imagePullPolicy
+  value: IfNotPresent

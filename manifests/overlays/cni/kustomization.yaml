@@ -20,6 +20,10 @@ patches:
   target: {group: apps, name: cluster-manager|node-agent|frr-agent|openvswitch}
 - path: api-client.yaml
   target: {group: apps, name: cluster-manager|node-agent|frr-agent|openvswitch}
+# With the default of one second, the kubelet would restart the daemons of a node that is only busy.
+- patch: |
+    - {op: add, path: /spec/template/spec/containers/0/livenessProbe/timeoutSeconds, value: 10}
+  target: {group: apps, name: cluster-manager|node-agent|frr-agent}
 configMapGenerator:
 - name: noverlay-config
   namespace: noverlay-system

@@ -35,7 +35,10 @@ spec:
       - name: install-plugin
         image: noverlay/node-setup
         imagePullPolicy: IfNotPresent
-        command: [node-setup, install-plugin, --config, /etc/noverlay/noverlay.conf]
+        command: [node-setup, install-plugin, --config, /etc/noverlay/noverlay.conf, --node-ips, $(NODE_IPS)]
+        env:
+        - name: NODE_IPS
+          valueFrom: {fieldRef: {fieldPath: status.hostIPs}}
         terminationMessagePolicy: FallbackToLogsOnError
         resources:
           requests: {cpu: 1m, memory: 16Mi}
@@ -44,7 +47,8 @@ spec:
           readOnlyRootFilesystem: true
           runAsUser: 0
           # Some packages of the CNI plugins leave /opt/cni/bin with another owner than root.
-          capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}
+          # NET_ADMIN is for the SNAT rule of host ports.
+          capabilities: {drop: [ALL], add: [DAC_OVERRIDE, NET_ADMIN]}
         volumeMounts:
         - {name: config, mountPath: /etc/noverlay, readOnly: true}
         - {name: cni-socket, mountPath: /run/noverlay, readOnly: true}

@@ -90,9 +90,6 @@ fn choose_datapath(options: &Options) -> Datapath {
 fn sysctls(options: &Options) -> Vec<Step> {
     // The higher of `all` and the device's own value applies, and 2 is the loose filter.
     let mut settings = vec![("ipv4/ip_forward", "1"), ("ipv4/conf/all/rp_filter", "2")];
-    if options.node_ips.iter().any(std::net::IpAddr::is_ipv6) {
-        settings.push(("ipv6/conf/all/forwarding", "1"));
-    }
     // For user-defined networks. A kernel without VRFs does not have these.
     let vrf = ["ipv4/tcp_l3mdev_accept", "ipv4/udp_l3mdev_accept"].into_iter();
     settings.extend(

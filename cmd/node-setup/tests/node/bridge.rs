@@ -164,3 +164,33 @@ fn a_kill_after_any_step_of_creation_or_rollback_is_repaired_by_the_next_start()
         }
     });
 }
+
+/// Sends one router advertisement with a router lifetime of 1800 s.
+const ADVERTISE: &str = r#"ip address replace fe80::fe/64 dev router nodad
+python3 -c 'from socket import *
+s, device = socket(AF_INET6, SOCK_RAW, IPPROTO_ICMPV6), if_nametoindex("router")
+s.setsockopt(IPPROTO_IPV6, IPV6_MULTICAST_HOPS, 255)
+s.bind(("fe80::fe", 0, 0, device))
+s.sendto(bytes([134, 0, 0, 0, 64, 0, 7, 8]) + bytes(8), ("ff02::1", 0, 0, device))' || echo the link is not up yet"#;
+
+#[test]
+fn a_default_route_from_a_router_advertisement_survives_ipv6_forwarding() {
+    if netns_tests::absent(&["python3"]) || !std::path::Path::new("/proc/sys/net/ipv6").exists() {
+        return;
+    }
+    on_node(|node| {
+        let has_route = |device: &str| {
+            ip("-6 route show default").contains(&format!("via fe80::fe dev {device}"))
+        };
+        wait_until("the advertised route", || {
+            node.on_router(ADVERTISE);
+            has_route("eth0")
+        });
+        let mut pod = node.start("pod", "--node-ips fd00::1 --successor-timeout 0");
+        assert!(pod.becomes("active"));
+        assert_eq!(sh("cat /proc/sys/net/ipv6/conf/all/forwarding"), "1\n");
+        assert!(has_route("br-ex"));
+        assert!(pod.terminate().success());
+        assert!(has_route("eth0"));
+    });
+}

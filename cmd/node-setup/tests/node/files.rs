@@ -60,6 +60,9 @@ fn a_database_is_converted_and_is_kept_if_conversion_fails() {
 
 #[test]
 fn the_network_configuration_appears_only_when_the_plugin_reports_ready() {
+    if absent(&["nft", "unshare"]) {
+        return;
+    }
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);
     let plugin = "#!/bin/sh\ncat > request\n[ $CNI_COMMAND = STATUS ] && [ -e ready ] || { touch refused; exit 1; }\n";
@@ -69,8 +72,8 @@ fn the_network_configuration_appears_only_when_the_plugin_reports_ready() {
     let config = std::path::absolute("../../manifests/overlays/cni/noverlay.conf").unwrap();
     // `timeout` ends the installer if an assertion fails.
     let mut installer = Command::new("timeout")
-        .args(["120", PROGRAM])
-        .args("install-plugin --plugin ./plugin --bin-dir . --conf-dir . --config".split(' '))
+        .args(["120", "unshare", "--net", PROGRAM])
+        .args("install-plugin --node-ips 192.0.2.1 --plugin ./plugin --bin-dir . --conf-dir . --config".split(' '))
         .arg(config)
         .current_dir(directory.path())
         .stdout(Stdio::null())

@@ -9,7 +9,7 @@ use std::process::{Child, Command, ExitStatus};
 use std::time::{Duration, Instant};
 
 use netns_tests::{absent, in_namespace, ip, ip_batch};
-use nix::sched::{CloneFlags, unshare};
+use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::{Pid, gettid};
 use tempfile::TempDir;
@@ -48,7 +48,11 @@ pub(crate) fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-pub(crate) struct Node(TempDir);
+pub(crate) struct Node {
+    directory: TempDir,
+    /// The router's network namespace.
+    router: File,
+}
 
 pub(crate) fn on_node(test: fn(&Node)) {
     if absent(&["ip", "nft", "ethtool", "ovs-vswitchd", "ovsdb-server"]) {
@@ -63,11 +67,17 @@ pub(crate) fn on_node(test: fn(&Node)) {
             ));
             ip_batch(ROUTER);
             sh("ethtool -K router tx off");
-            TcpListener::bind(SERVER).unwrap()
+            (
+                TcpListener::bind(SERVER).unwrap(),
+                File::open("/proc/thread-self/ns/net").unwrap(),
+            )
         });
-        let listener = router.join().unwrap();
+        let (listener, router) = router.join().unwrap();
         std::thread::spawn(move || listener.incoming().for_each(drop));
-        let node = Node(tempfile::tempdir().unwrap());
+        let node = Node {
+            directory: tempfile::tempdir().unwrap(),
+            router,
+        };
         node.configure_nic();
         let kubeconfig = format!(
             "{{current-context: c, contexts: [{{name: c, context: {{cluster: c}}}}], \
@@ -80,7 +90,16 @@ pub(crate) fn on_node(test: fn(&Node)) {
 
 impl Node {
     pub(crate) fn path(&self, name: &str) -> PathBuf {
-        self.0.path().join(name)
+        self.directory.path().join(name)
+    }
+
+    pub(crate) fn on_router(&self, script: &str) {
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                setns(&self.router, CloneFlags::CLONE_NEWNET).unwrap();
+                sh(script)
+            });
+        });
     }
 
     /// What the host's network manager does at boot.

@@ -7,6 +7,7 @@ pub(super) const IMAGES: [Image; 4] = [
     Image {
         name: "node-setup",
         programs: &["node-setup", "noverlay-cni"],
+        tools: &["/usr/sbin/nft"],
         ..Image::EMPTY
     },
     Image {

@@ -49,6 +49,35 @@ fn restart_pod(name: &str, node: &str) {
     assert!(replaced, "{name} on {node} is not ready");
 }
 
+const HOST_PORT_POD: &str = "{apiVersion: v1, kind: Pod, metadata: {name: host-port, labels: {app: host-port}}, spec: {
+    nodeName: n1, terminationGracePeriodSeconds: 1, containers: [{name: web, image: lab/toolbox, imagePullPolicy: Never,
+    command: [httpd, -f, -p, '8080', -h, /etc], ports: [{containerPort: 8080, hostPort: 8081}]}]}}";
+const DENY: &str = "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: deny},
+    spec: {podSelector: {matchLabels: {app: host-port}}}}";
+
+/// A host port answers an external host and a pod on its node, and is no way around a NetworkPolicy.
+fn assert_host_port(lab: &Standing) {
+    let apply = |object: &str| {
+        let file = lab.dir("object.yaml");
+        std::fs::write(&file, format!("---\n{object}")).unwrap();
+        kubectl(&format!("apply --namespace=default -f {}", file.display()));
+    };
+    let address = kubectl("get node n1 -o jsonpath={.status.addresses[0].address}");
+    let connect = format!("exec 3<>/dev/tcp/{}/8081", address.trim());
+    let answers = |client: &str| {
+        lab.try_exec(client, &["timeout", "5", "bash", "-c", &connect])
+            .good
+    };
+    apply(HOST_PORT_POD);
+    for client in ["outside", "n1-pod"] {
+        assert!(wait(LIMIT, || answers(client)), "no answer to {client}");
+    }
+    apply(DENY);
+    assert!(wait(LIMIT, || !answers("outside")));
+    assert!(!answers("n1-pod"));
+    assert!(answers("n1"), "the node itself is always allowed");
+}
+
 #[test]
 fn the_overlay_installs_restarts_and_uninstalls_the_pod_network() {
     if !able() {
@@ -58,6 +87,7 @@ fn the_overlay_installs_restarts_and_uninstalls_the_pod_network() {
     let checks = lab.prove(&[]);
     checks.assert_all_hold();
     assert!(checks.passed("check").contains(&"workload"));
+    assert_host_port(&lab);
     let node = lab.node(0);
     let before = (bridge(&lab, &node), pod_addresses());
 

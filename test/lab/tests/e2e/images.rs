@@ -149,7 +149,7 @@ fn archive_is_folder(folder: &Path, manifest: &Value) {
     };
     assert_eq!(
         of_debian("nftables"),
-        ["node-agent", "openvswitch"].contains(&name)
+        ["node-agent", "node-setup", "openvswitch"].contains(&name)
     );
     assert_eq!(of_debian("frr"), name.starts_with("frr"));
 }

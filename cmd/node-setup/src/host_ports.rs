@@ -1,0 +1,32 @@
+//! The SNAT rule that `hostPort` needs in addition to the portmap plugin. No I/O.
+//!
+//! Connections that the host forwards to a pod's host port get the node's address as their source, for two reasons.
+//! With the shared gateway, a reply to any other address would bypass the host's conntrack. And portmap would give
+//! connections from local pods the management port's address, which NetworkPolicies always admit for kubelet probes.
+
+use std::net::IpAddr;
+
+use settings::Settings;
+
+const TABLE: &str = "inet noverlay-host-ports";
+
+/// An `nft` command that replaces the table atomically. Its chain runs before portmap's, which has priority 100.
+pub(crate) fn command(settings: &Settings, node_ips: &[IpAddr]) -> String {
+    let mut commands = vec![
+        format!("nft add table {TABLE}"),
+        format!("flush table {TABLE}"),
+        format!("add chain {TABLE} postrouting {{ type nat hook postrouting priority 99 ; }}"),
+    ];
+    for subnet in &settings.network.cluster_subnets {
+        let ipv4 = subnet.cidr.network().is_ipv4();
+        let family = if ipv4 { "ip" } else { "ip6" };
+        if let Some(node) = node_ips.iter().find(|ip| ip.is_ipv4() == ipv4) {
+            commands.push(format!(
+                "add rule {TABLE} postrouting oifname \"ovn-k8s-mp0\" ct status dnat {family} daddr {} \
+                 fib saddr type != local snat {family} to {node}",
+                subnet.cidr
+            ));
+        }
+    }
+    commands.join(" ; ")
+}
