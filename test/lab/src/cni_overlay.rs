@@ -65,6 +65,7 @@ pub(crate) fn up(lab: &Lab, steps: Steps) -> Result<()> {
 }
 
 fn start_node(lab: &Lab, node: &Node, archive: &Path) -> Result<()> {
+    std::fs::create_dir_all(lab.ovs_dir(&node.name))?;
     connect(lab, node)?;
     kubelets::start_node(lab, node)?;
     let directory = node_path(lab, &node.name, "/etc/kubernetes")?;
@@ -118,7 +119,6 @@ fn connect(lab: &Lab, node: &Node) -> Result<()> {
 /// Lets the checks find the sockets of the overlay's daemons where other labs have theirs.
 fn link_sockets(lab: &Lab, node: &str) -> Result<()> {
     let directory = lab.ovs_dir(node);
-    std::fs::create_dir_all(&directory)?;
     for (parent, socket) in [
         ("openvswitch", "db.sock"),
         ("openvswitch", "br-ex.mgmt"),
