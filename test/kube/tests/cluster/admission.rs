@@ -13,6 +13,7 @@ use model::node::annotation;
 use crate::harness::{Manager, condition, served};
 
 mod control_characters;
+mod pods;
 
 const SYSTEM: &str = "noverlay-system";
 
@@ -24,7 +25,7 @@ fn with_admission(api: &ApiServer) -> PathBuf {
     let manifests = format!("{up}{}", top().join("manifests").display());
     let manifests = manifests.replace("//", "/");
     let text = format!(
-        "resources: [{manifests}/overlays/standalone]\ncomponents: [{manifests}/components/admission]\n"
+        "resources: [{manifests}/overlays/standalone]\ncomponents: [{manifests}/components/admission, {manifests}/components/pod-network]\n"
     );
     std::fs::write(folder.join("kustomization.yaml"), text).unwrap();
     folder
@@ -91,7 +92,7 @@ fn tenant<'a>(api: &'a ApiServer, name: &str, more: [&str; 2]) -> Account<'a> {
 
 /// kubectl reads what it changes, which the agents do not.
 const READS: &str = "apiVersion: rbac.authorization.k8s.io/v1\nkind: ClusterRole\nmetadata: {name: reads}\nrules:\n\
-    - {apiGroups: ['', noverlay.io, frrk8s.metallb.io], resources: [nodes, noderoutes, frrnodestates, bgpsessionstates], verbs: [get]}\n---\n\
+    - {apiGroups: ['', noverlay.io, frrk8s.metallb.io], resources: [nodes, pods/status, noderoutes, frrnodestates, bgpsessionstates], verbs: [get]}\n---\n\
     apiVersion: rbac.authorization.k8s.io/v1\nkind: ClusterRoleBinding\nmetadata: {name: reads}\n\
     roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: reads}\n\
     subjects: [{apiGroup: rbac.authorization.k8s.io, kind: Group, name: 'system:serviceaccounts:noverlay-system'}]\n";
@@ -431,6 +432,7 @@ fn what_rbac_cannot_keep_apart_admission_does() {
     agents_leave_allocations_and_administrators_annotations_alone(&api);
     and_the_reports_that_are_their_nodes(&api);
     and_the_states_of_their_nodes_frr(&api);
+    pods::agents_annotate_only_their_own_pods(&api);
     tenants_neither_advertise_nor_write_frrs_language(&api);
     the_manager_does_its_work(&api);
     control_characters::need_the_verb_raw(&api);

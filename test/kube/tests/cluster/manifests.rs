@@ -372,3 +372,47 @@ fn the_dashboard_shows_metrics_that_exist() {
         .collect();
     assert_eq!(nowhere, ["noverlay_mass_withdrawal_suppressions_total"]);
 }
+
+#[test]
+fn the_overlay_cni_has_no_privileged_container_and_hides_the_kubelet_credentials() {
+    let Some(tools) = tools() else { return };
+    let objects = rendered(&tools, "cni");
+    let capabilities = |name: &str| {
+        let container = &workload(&objects, name)["template"]["spec"]["containers"][0];
+        container["securityContext"]["capabilities"]["add"].clone()
+    };
+    assert_eq!(capabilities("node-agent"), json!(["NET_ADMIN", "NET_RAW"]));
+    for name in [
+        "cluster-manager",
+        "node-agent",
+        "frr-agent",
+        "openvswitch",
+        "ovn",
+        "frr",
+    ] {
+        let pod = &workload(&objects, name)["template"]["spec"];
+        assert_eq!(pod["hostNetwork"], true, "{name}");
+        let lists = [&pod["initContainers"], &pod["containers"]];
+        for container in lists.into_iter().filter_map(Value::as_array).flatten() {
+            assert_eq!(container["imagePullPolicy"], "IfNotPresent", "{container}");
+            let context = &container["securityContext"];
+            assert_eq!(
+                context["capabilities"]["drop"],
+                json!(["ALL"]),
+                "{container}"
+            );
+            assert_eq!(context["allowPrivilegeEscalation"], false, "{container}");
+            assert!(
+                container["resources"]["requests"]["memory"].is_string(),
+                "{container}"
+            );
+            let reads_credentials =
+                texts(&container["volumeMounts"], "name").contains(&"kubelet-config");
+            assert_eq!(
+                reads_credentials,
+                container["command"][1] == "kubeconfig",
+                "{container}"
+            );
+        }
+    }
+}
