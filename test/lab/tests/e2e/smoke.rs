@@ -1,4 +1,4 @@
-//! The two labs of the gate: one for each mode, dual-stack, with the shared gateway.
+//! The labs of the gate: one for each mode and one for the pod network, dual-stack, with the shared gateway.
 //!
 //! They judge state and order, never loss or speed. The shards repeat these scenarios with their limits.
 
@@ -26,15 +26,8 @@ fn build_mode_routes_pods_and_repairs_its_state() {
     if !able() {
         return;
     }
-    let lab = Standing::up(&[
-        "--pod-network",
-        "--families",
-        "dual",
-        "--seed",
-        &seed().to_string(),
-    ]);
+    let lab = Standing::up(&["--families", "dual", "--seed", &seed().to_string()]);
     let steady_state = run_checks(&lab);
-    crate::cni::add_check_and_del(&lab);
     repairs::rows::broken_by_hand(&lab, DEADLINE);
     repairs::kernel_broken_by_hand(&lab, DEADLINE);
     unsupported_bridge::is_refused_and_keeps_its_flows(&lab, DEADLINE);
@@ -43,6 +36,17 @@ fn build_mode_routes_pods_and_repairs_its_state() {
     sabotage::route_deleted(&lab);
     sabotage::host_rule_removed(&lab);
     steady_state.assert_all_hold();
+}
+
+#[test]
+fn build_mode_attaches_pods_through_the_plugin() {
+    if !able() {
+        return;
+    }
+    let lab = Standing::up(&["--pod-network", "--nodes", "2", "--families", "dual"]);
+    lab.prove(&["--only", "pod-to-pod,source-addresses"])
+        .assert_all_hold();
+    crate::cni::add_check_and_del(&lab);
 }
 
 #[test]
