@@ -61,7 +61,11 @@ pub(crate) fn decode(replica: &Replica) -> Result<Option<Group>, AccessError> {
 }
 
 /// Whether the group closes these ports.
-pub(crate) fn holds(group: Option<&Group>, locked: &BTreeSet<Uuid>, network: &NodeNetwork) -> bool {
+pub(crate) fn is_applied(
+    group: Option<&Group>,
+    locked: &BTreeSet<Uuid>,
+    network: &NodeNetwork,
+) -> bool {
     locked.is_empty()
         || group.is_some_and(|group| locked.is_subset(&group.ports) && group.acls == acls(network))
 }
@@ -73,7 +77,7 @@ pub(crate) fn ensure(
     locked: &BTreeSet<Uuid>,
     network: &NodeNetwork,
 ) -> Transaction {
-    if holds(group, locked, network) {
+    if is_applied(group, locked, network) {
         return transaction;
     }
     let uuid = group.map_or_else(random_uuid, |group| group.uuid);

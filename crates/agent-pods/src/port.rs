@@ -118,7 +118,7 @@ impl Port {
         ])
     }
 
-    /// Reads a record. A row without a complete one belongs to somebody else.
+    /// Reads a record. A row without a complete one belongs to another controller.
     pub(crate) fn from_external_ids(ids: &BTreeMap<&str, &str>) -> Option<Self> {
         let get = |key: &str| ids.get(key).copied();
         get(COMPONENT).filter(|component| *component == PODS)?;

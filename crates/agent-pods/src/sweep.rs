@@ -133,7 +133,7 @@ async fn isolate(node: &Node, networks: &Networks, records: &Records) -> Pass {
         records.north.locked().collect(),
     );
     let network = networks.default_network();
-    if network.is_some_and(|network| !isolation::holds(group, &locked, network))
+    if network.is_some_and(|network| !isolation::is_applied(group, &locked, network))
         && let Err(error) = node.north.apply(north::Change::Isolate).await
     {
         tracing::warn!(%error, "cannot restore the ACLs of locked ports, retrying");

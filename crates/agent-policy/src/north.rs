@@ -160,7 +160,7 @@ impl Tracker {
         Ok(())
     }
 
-    /// Whether the planner has been told about all of these ports.
+    /// Whether the planner knows all of these ports.
     pub(crate) fn has_ports(&self, ports: &[Uuid]) -> bool {
         ports.iter().all(|port| self.ports.contains_key(port))
     }

@@ -1,6 +1,6 @@
 //! Writes the bridge flows and nftables elements of external frontends.
 //!
-//! It runs beside the controller, so that a slow `nft` or `ovs-ofctl` never delays an endpoint change.
+//! It runs concurrently with the controller, so that a slow `nft` or `ovs-ofctl` never delays an endpoint change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -22,9 +22,9 @@ pub(crate) const LOAD_BALANCER: &str = "Load_Balancer";
 const MARKER: (&str, &str) = (COMPONENT, "services");
 
 pub(crate) fn monitor() -> Vec<MonitorTable> {
-    let ours = Condition::includes("external_ids", Datum::map([MARKER]));
+    let managed = Condition::includes("external_ids", Datum::map([MARKER]));
     let columns = ["vips", "protocol", "selection_fields", "options"];
-    let balancers = MonitorTable::new(LOAD_BALANCER, &columns).or(ours);
+    let balancers = MonitorTable::new(LOAD_BALANCER, &columns).or(managed);
     let counters = MonitorTable::new("NB_Global", &["nb_cfg", "hv_cfg"]);
     let tables = [balancers, counters].into_iter();
     tables.chain(groups::monitor()).collect()

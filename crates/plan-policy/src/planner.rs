@@ -43,7 +43,7 @@ pub struct Changes {
     pub policies: BTreeSet<ObjectKey>,
 }
 
-/// The key of an implicit policy. Without a port's Pod, nobody can tell which policies select it, so it is isolated if its
+/// The key of an implicit policy. Without a port's Pod, it is unknown which policies select it, so it is isolated if its
 /// namespace has any.
 fn unknown_pods(namespace: &str) -> ObjectKey {
     ObjectKey::new(namespace, "")
