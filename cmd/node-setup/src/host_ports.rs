@@ -1,8 +1,9 @@
-//! The SNAT rule that `hostPort` needs in addition to the portmap plugin. No I/O.
+//! The SNAT rules that `hostPort` needs in addition to the portmap plugin. No I/O.
 //!
 //! Connections that the host forwards to a pod's host port get the node's address as their source, for two reasons.
 //! With the shared gateway, a reply to any other address would bypass the host's conntrack. And portmap would give
 //! connections from local pods the management port's address, which NetworkPolicies always admit for kubelet probes.
+//! The node's own connections do get that address, because Kubernetes always lets a node reach its pods.
 
 use std::net::IpAddr;
 
@@ -21,11 +22,14 @@ pub(crate) fn command(settings: &Settings, node_ips: &[IpAddr]) -> String {
         let ipv4 = subnet.cidr.network().is_ipv4();
         let family = if ipv4 { "ip" } else { "ip6" };
         if let Some(node) = node_ips.iter().find(|ip| ip.is_ipv4() == ipv4) {
-            commands.push(format!(
-                "add rule {TABLE} postrouting oifname \"ovn-k8s-mp0\" ct status dnat {family} daddr {} \
-                 fib saddr type != local snat {family} to {node}",
+            let rule = format!(
+                "add rule {TABLE} postrouting oifname \"ovn-k8s-mp0\" ct status dnat {family} daddr {}",
                 subnet.cidr
+            );
+            commands.push(format!(
+                "{rule} fib saddr type != local snat {family} to {node}"
             ));
+            commands.push(format!("{rule} fib saddr type local masquerade"));
         }
     }
     commands.join(" ; ")
