@@ -45,12 +45,16 @@ pub(crate) fn apply(lab: &Lab, objects: &[Value]) -> Result<()> {
 /// The spec of a pod that runs a command in the image `lab/toolbox`.
 pub(crate) fn toolbox(node: Option<&str>, command: &str) -> Value {
     let command: Vec<&str> = command.split(' ').collect();
-    json!({
-        "nodeName": node,
+    let mut spec = json!({
         "automountServiceAccountToken": false,
         "terminationGracePeriodSeconds": 1,
         "containers": [{"name": "toolbox", "image": "lab/toolbox", "imagePullPolicy": "Never", "command": command}],
-    })
+    });
+    // A null would try to clear the scheduler's choice when the pod is applied again.
+    if let (Some(node), Some(spec)) = (node, spec.as_object_mut()) {
+        spec.insert("nodeName".to_owned(), node.into());
+    }
+    spec
 }
 
 /// Creates the CoreDNS Deployment and its Service, and does not wait for them.
