@@ -40,12 +40,14 @@ impl Unseen {
         let optional = sections
             .find(|text| text.starts_with("## Pod network"))
             .unwrap();
-        let names = documented().into_keys();
+        let (absent, metrics): (Vec<_>, Vec<_>) = documented()
+            .into_keys()
+            .partition(|name| optional.contains(&format!("| `{name}` |")));
         Self {
-            metrics: names
-                .filter(|name| !optional.contains(&format!("| `{name}` |")))
+            metrics: metrics.into_iter().collect(),
+            queries: queries
+                .filter(|query| !absent.iter().any(|name| query.contains(name)))
                 .collect(),
-            queries: queries.collect(),
         }
     }
 
