@@ -55,7 +55,7 @@ const PAM: (&str, &str) = (
     "auth sufficient pam_permit.so\naccount sufficient pam_permit.so\n",
 );
 
-/// The images of the daemons. `noverlay` itself is where somebody who looks for what is wrong runs it: beside an agent.
+/// The images of the daemons. The `noverlay` command is included next to an agent, for troubleshooting.
 const IMAGES: [Image; 3] = [
     Image {
         name: "cluster-manager",

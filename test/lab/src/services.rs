@@ -83,7 +83,7 @@ pub(crate) fn address(lab: &Lab, number: u32, family: Family) -> Result<IpAddr> 
     Ok(nth(range(family)?, number))
 }
 
-/// `[kubernetes] service-cidrs` of the daemons' configuration, in a lab with networks of users or `--pod-network`.
+/// `[kubernetes] service-cidrs` of the daemons' configuration, in a lab with user-defined networks or `--pod-network`.
 pub(crate) fn section(lab: &Lab) -> Result<String> {
     if lab.networks.is_empty() && !lab.outward.pod_network {
         return Ok(String::new());

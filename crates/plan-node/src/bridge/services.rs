@@ -1,6 +1,7 @@
 //! Flows by which the host, networks of users and the default network's gateway router meet for Services.
-//! In: what the other flows are made of. Out: flows of tables 0 and 2 to 5. Invariant: nothing while the node has no network of
-//! users and `[pod-network] services` is off; a network of users reaches only Services that it may use, and nothing of the range leaves by the uplink.
+//! In: what the other flows are made of. Out: flows of tables 0 and 2 to 5. Invariant: there are no flows unless the node has
+//! a user-defined network or `[pod-network] services` is on; a user-defined network reaches only its allowed Services, and traffic
+//! for the Service CIDR never leaves through the uplink.
 //! Not here: which Services a load balancer knows.
 //!
 //! ```text

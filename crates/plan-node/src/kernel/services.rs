@@ -1,6 +1,7 @@
 //! What the kernel holds so that networks of users reach Services of the default network, and the host answers OVN.
-//! In: a snapshot, or a network's share of it. Out: addresses, neighbors, routes and rules. Invariant: nothing while the node has
-//! no network of users and `[pod-network] services` is off; what has no way back by the physical network is sent to OVN from a masquerade address.
+//! In: a snapshot, or a network's share of it. Out: addresses, neighbors, routes and rules. Invariant: there are no entries unless
+//! the node has a user-defined network or `[pod-network] services` is on; traffic without a return path on the physical network is
+//! sent to OVN from a masquerade address.
 //! Not here: flows that carry it between host and gateway routers (`bridge::services`), marks and translation of Services (whoever runs them).
 //!
 //! ```text
