@@ -1,5 +1,6 @@
 //! What the node-agent shares with its pod, Service and network policy components.
 
+pub mod attached;
 pub mod conntrack;
 pub mod transact;
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use agent_core::attached;
 use cni_protocol::{Code, Failure};
 use k8s_openapi::api::core::v1::{Namespace, Pod, PodSpec};
 use kube::api::{Patch, PatchParams};
@@ -90,7 +91,7 @@ impl ApiServer {
         let patch = |uid: &str| {
             json!({
                 "metadata": {"uid": uid, "annotations": {ANNOTATION: publication.annotation}},
-                "status": {"conditions": [agent_policy::attached_condition(&port.network, &ips)]},
+                "status": {"conditions": [attached::condition(&port.network, &ips)]},
             })
         };
         if !is_static(id)
@@ -108,7 +109,6 @@ impl ApiServer {
     /// Removes the annotation and the condition, unless they describe other addresses by now.
     pub(crate) async fn withdraw(&self, publication: &Publication<'_>) -> Result<(), Failure> {
         let port = publication.primary;
-        let condition = agent_policy::attached_condition(&port.network, &[]).type_;
         let mut result = Ok(());
         // The kubelet may update the status between the read and the patch.
         for _ in 0..3 {
@@ -120,7 +120,7 @@ impl ApiServer {
             };
             let patch = json!({
                 "metadata": {"resourceVersion": pod.resource_version(), "annotations": {ANNOTATION: null}},
-                "status": {"conditions": [{"type": condition, "$patch": "delete"}]},
+                "status": {"conditions": [{"type": attached::TYPE, "$patch": "delete"}]},
             });
             result = self.patch(&port.pod.key, patch).await?.map(drop);
             if result.is_ok() {

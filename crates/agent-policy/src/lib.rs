@@ -14,7 +14,6 @@ mod report;
 use agent_core::Context;
 
 pub use admission::{AdmitError, Policies};
-pub use decode::pod::attached_condition;
 
 /// Starts the watches. Returns the handle for admitting pods, and the loop, which the caller must run and which never ends.
 ///

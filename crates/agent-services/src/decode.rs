@@ -2,19 +2,18 @@
 
 use std::net::IpAddr;
 
+use agent_core::attached;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::discovery::v1 as discovery;
 use model::address::Prefix;
 use plan_services::{
     DEFAULT_AFFINITY, Endpoint, Port, Protocol, Service, Slice, SlicePort, TrafficPolicy,
 };
-use serde_json::Value;
 
 use crate::object::ServiceObject;
 
 /// The label that ties an EndpointSlice to its Service.
 pub(crate) const SERVICE_NAME: &str = "kubernetes.io/service-name";
-const POD_NETWORKS: &str = "k8s.ovn.org/pod-networks";
 
 /// Collects messages about invalid values.
 #[derive(Default)]
@@ -186,18 +185,16 @@ fn endpoint(decoder: &mut Decoder, entry: &discovery::Endpoint, node: &str) -> O
     })
 }
 
-/// A pod's addresses on its primary user-defined network. It has none until its annotation is written.
+/// A pod's addresses on its primary user-defined network. It has none until its node has attached it.
 pub(crate) fn pod_addresses(pod: &core::Pod) -> Box<[IpAddr]> {
-    let annotations = pod.metadata.annotations.as_ref();
-    let text = annotations.and_then(|annotations| annotations.get(POD_NETWORKS));
-    let networks: Option<Value> = text.and_then(|text| serde_json::from_str(text).ok());
-    let networks = networks.iter().filter_map(Value::as_object).flatten();
-    let primary = networks.filter(|(name, entry)| {
-        *name != "default" && entry.get("role").and_then(Value::as_str) == Some("primary")
-    });
-    let addresses = primary.filter_map(|(_, entry)| entry.get("ip_addresses")?.as_array());
-    let parse = |address: &Value| address.as_str()?.split('/').next()?.parse().ok();
-    addresses.flatten().filter_map(parse).collect()
+    let conditions = pod.status.as_ref().and_then(|s| s.conditions.as_deref());
+    match conditions
+        .and_then(attached::find)
+        .and_then(attached::parse)
+    {
+        Some((network, addresses)) if !network.is_default() => addresses,
+        _ => Box::default(),
+    }
 }
 
 #[cfg(test)]

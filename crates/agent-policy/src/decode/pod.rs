@@ -4,37 +4,16 @@
 //! thereby add any address to the peers of a policy.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 
+use agent_core::attached;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{ContainerPort, Pod, PodCondition, PodIP};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use model::{NetworkName, ObjectKey};
 use plan_policy::{Labels, NamedPort};
 use serde::{Deserialize, Deserializer};
-
-/// The type of the pod condition that records the primary network and the addresses on it.
-const ATTACHED: &str = "noverlay.io/Attached";
-
-/// The condition that tells all nodes a pod's addresses on its primary network, before the kubelet reports them.
-#[must_use]
-pub fn attached_condition(network: &NetworkName, addresses: &[IpAddr]) -> PodCondition {
-    let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
-    PodCondition {
-        type_: ATTACHED.to_owned(),
-        status: "True".to_owned(),
-        reason: Some("AddressesAssigned".to_owned()),
-        message: Some(format!(
-            "network={network} addresses={}",
-            addresses.join(",")
-        )),
-        last_transition_time: Some(Time(Timestamp::now())),
-        ..PodCondition::default()
-    }
-}
 
 /// A Pod without the fields that policies do not use. Skipping them saves most of the time and memory of a list.
 #[derive(Debug, Clone, Deserialize)]
@@ -126,8 +105,8 @@ pub(crate) fn decode(pod: &SlimPod) -> Option<Arc<plan_policy::Pod>> {
     if pod.spec.host_network || matches!(pod.status.phase.as_str(), "Succeeded" | "Failed") {
         return None;
     }
-    let attached = pod.status.conditions.iter().find(|c| c.type_ == ATTACHED);
-    let recorded = attached.and_then(|condition| parse_attached(condition.message.as_deref()?));
+    let attached = attached::find(&pod.status.conditions);
+    let recorded = attached.and_then(attached::parse);
     let (network, addresses) = recorded.unwrap_or_else(|| {
         let addresses = pod
             .status
@@ -148,18 +127,6 @@ pub(crate) fn decode(pod: &SlimPod) -> Option<Arc<plan_policy::Pod>> {
     }))
 }
 
-fn parse_attached(message: &str) -> Option<(NetworkName, Box<[IpAddr]>)> {
-    let field = |prefix| {
-        message
-            .split(' ')
-            .find_map(|field| field.strip_prefix(prefix))
-    };
-    let addresses = field("addresses=")?
-        .split(',')
-        .filter_map(|a| a.parse().ok());
-    Some((field("network=")?.into(), addresses.collect()))
-}
-
 /// The named ports of the containers and sidecars.
 fn named_ports(spec: &Spec) -> Box<[NamedPort]> {
     let sidecars = (spec.init_containers.iter())
@@ -177,6 +144,8 @@ fn named_ports(spec: &Spec) -> Box<[NamedPort]> {
 
 #[cfg(test)]
 mod tests {
+    use std::net::IpAddr;
+
     use serde_json::{Value, json};
 
     use super::*;
@@ -201,7 +170,7 @@ mod tests {
         assert!(reported.network.is_default());
         assert_eq!(*reported.addresses, [IpAddr::from([10, 244, 0, 5])]);
 
-        status["conditions"] = json!([attached_condition(&"red".into(), &addresses)]);
+        status["conditions"] = json!([attached::condition(&"red".into(), &addresses)]);
         let attached = pod(&json!({}), &status).unwrap();
         assert_eq!(attached.network.as_str(), "red");
         assert_eq!(*attached.addresses, addresses);

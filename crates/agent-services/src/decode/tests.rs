@@ -1,6 +1,6 @@
 //! Decoding of objects as the API server sends them.
 
-use serde_json::{from_value, json};
+use serde_json::{Value, from_value, json};
 
 use super::*;
 
@@ -82,19 +82,16 @@ fn slice_keeps_ready_and_serving_terminating_endpoints() {
 }
 
 #[test]
-fn pod_has_only_its_primary_user_defined_addresses() {
-    let addresses = |text: String| {
-        let pod = json!({"metadata": {"annotations": {POD_NETWORKS: text}}});
+fn pod_has_only_the_user_defined_addresses_of_its_status() {
+    let forged = json!({"tenant/red": {"ip_addresses": ["192.0.2.1/24"], "role": "primary"}});
+    let metadata = json!({"annotations": {"k8s.ovn.org/pod-networks": forged.to_string()}});
+    let ip = IpAddr::from([10, 20, 1, 3]);
+    let addresses = |network: Option<&str>| {
+        let condition = network.map(|network| attached::condition(&network.into(), &[ip]));
+        let pod = json!({"metadata": metadata, "status": {"conditions": condition.as_slice()}});
         pod_addresses(&from_value(pod).unwrap())
     };
-    let networks = json!({
-        "default": {"ip_addresses": ["10.128.1.3/24"], "role": "primary"},
-        "tenant/other": {"ip_addresses": ["10.30.0.3/24"], "role": "secondary"},
-        "tenant/red": {"ip_addresses": ["10.20.1.3/24"], "role": "primary"},
-    });
-    assert_eq!(
-        *addresses(networks.to_string()),
-        [IpAddr::from([10, 20, 1, 3])]
-    );
-    assert!(addresses("{".to_owned()).is_empty());
+    assert_eq!(*addresses(Some("red")), [ip]);
+    assert!(addresses(Some("default")).is_empty());
+    assert!(addresses(None).is_empty());
 }

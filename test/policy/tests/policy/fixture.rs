@@ -4,8 +4,8 @@ use std::net::IpAddr;
 use std::process::Command;
 use std::sync::Arc;
 
-use agent_core::Context;
-use agent_policy::{Policies, attached_condition};
+use agent_core::{Context, attached};
+use agent_policy::Policies;
 use k8s_openapi::api::core::v1::{Namespace, Pod, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::api::{Api, Patch, PatchParams};
@@ -191,7 +191,7 @@ impl Fixture {
             &name,
             json!({"metadata": {"labels": {"app": app}}, "spec": spec}),
         );
-        let condition = attached_condition(&network_of(namespace).into(), &addresses(number));
+        let condition = attached::condition(&network_of(namespace).into(), &addresses(number));
         let patch = Patch::Strategic(json!({"status": {"conditions": [condition]}}));
         self.runtime
             .block_on(api.patch_status(&name, &PatchParams::default(), &patch))

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use agent_core::Context;
+use agent_core::{Context, attached};
 use agent_services::Options;
 use kube_tests::{ApiServer, tools, until};
 use model::gateway::GatewayMode;
@@ -181,12 +181,17 @@ impl Fixture {
 
     /// Creates or updates the pod `server`, with its address on the user-defined network.
     pub(crate) fn pod(&self, namespace: &str, address: Option<&str>) {
-        let networks = json!({"red/red": {"role": "primary", "ip_addresses": address.as_slice()}});
-        let annotations = json!({"k8s.ovn.org/pod-networks": networks.to_string()});
         self.apply(&json!({
-            "apiVersion": "v1", "kind": "Pod", "metadata": {"namespace": namespace, "name": "server", "annotations": annotations},
+            "apiVersion": "v1", "kind": "Pod", "metadata": {"namespace": namespace, "name": "server"},
             "spec": {"automountServiceAccountToken": false, "containers": [{"name": "c", "image": "none"}]},
         }));
+        if let Some(address) = address {
+            let condition = attached::condition(&"red".into(), &[address.parse().unwrap()]);
+            let patch = json!({"status": {"conditions": [condition]}}).to_string();
+            let command = format!("patch pod server -n {namespace} --subresource=status -p");
+            let arguments: Vec<&str> = command.split(' ').chain([patch.as_str()]).collect();
+            self.api.kubectl(&arguments);
+        }
     }
 
     /// Waits until a datapath's logical flows for 10.96.0.`number` contain `action`, or until it has none.

@@ -19,7 +19,7 @@ fn service_on_a_user_defined_network_follows_its_pods_and_its_network() {
     fixture.endpoint("default", "web", "10.128.1.4");
     let component = fixture.component(&networks());
     fixture.eventually("red", 10, Some("reject"));
-    fixture.pod("red", Some("10.20.1.7/24"));
+    fixture.pod("red", Some("10.20.1.7"));
     fixture.eventually("red", 10, Some("backends=10.20.1.7:8080"));
     fixture.eventually("GR_red", 10, Some("backends=10.20.1.7:8080"));
     fixture.eventually("default", 11, Some("backends=10.128.1.4:8080"));

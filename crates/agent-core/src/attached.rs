@@ -1,0 +1,51 @@
+//! The pod condition that publishes a pod's primary network and its addresses there.
+//!
+//! Nodes read it instead of the pod's annotation, which anyone who can edit the pod can change.
+
+use std::net::IpAddr;
+
+use k8s_openapi::api::core::v1::PodCondition;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
+use model::NetworkName;
+
+/// The condition's type.
+pub const TYPE: &str = "noverlay.io/Attached";
+
+/// The condition for a pod that gets these addresses now.
+#[must_use]
+pub fn condition(network: &NetworkName, addresses: &[IpAddr]) -> PodCondition {
+    let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
+    PodCondition {
+        type_: TYPE.to_owned(),
+        status: "True".to_owned(),
+        reason: Some("AddressesAssigned".to_owned()),
+        message: Some(format!(
+            "network={network} addresses={}",
+            addresses.join(",")
+        )),
+        last_transition_time: Some(Time(Timestamp::now())),
+        ..PodCondition::default()
+    }
+}
+
+/// Finds the condition among those of a pod.
+#[must_use]
+pub fn find(conditions: &[PodCondition]) -> Option<&PodCondition> {
+    conditions.iter().find(|c| c.type_ == TYPE)
+}
+
+/// The network and the addresses that the condition records.
+#[must_use]
+pub fn parse(condition: &PodCondition) -> Option<(NetworkName, Box<[IpAddr]>)> {
+    let message = condition.message.as_deref()?;
+    let field = |prefix| {
+        message
+            .split(' ')
+            .find_map(|field| field.strip_prefix(prefix))
+    };
+    let addresses = field("addresses=")?
+        .split(',')
+        .filter_map(|a| a.parse().ok());
+    Some((field("network=")?.into(), addresses.collect()))
+}
