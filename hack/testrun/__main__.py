@@ -96,6 +96,8 @@ def test_environment(build: Path) -> dict[str, str]:
         # Keeps the labs of simultaneous runs apart.
         "NOVERLAY_E2E_NAME": f"t{os.getpid() % 0x1000:03x}",
         "PYTHONDONTWRITEBYTECODE": "1",
+        # kube-apiserver and kubectl need a quarter less CPU time, for a third more memory.
+        "GOGC": "400",
     }
 
 

@@ -11,6 +11,7 @@
 )]
 
 mod crds;
+mod read;
 
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -163,13 +164,19 @@ impl ApiServer {
         std::fs::write(self.path("audit.yaml"), audit).unwrap();
         let key = self.path("sa.key");
         let made = Command::new("openssl")
-            .args(["genrsa", "-out"])
+            .args([
+                "ecparam",
+                "-genkey",
+                "-name",
+                "prime256v1",
+                "-noout",
+                "-out",
+            ])
             .arg(&key)
-            .arg("2048")
             .stderr(Stdio::null())
             .status()
             .unwrap();
-        assert!(made.success(), "openssl genrsa");
+        assert!(made.success(), "openssl ecparam");
     }
 
     fn spawn(&mut self, program: &str, arguments: &[String]) {
@@ -252,8 +259,7 @@ impl ApiServer {
         let until = Instant::now() + Duration::from_secs(60);
         while Instant::now() < until {
             let asked = Instant::now();
-            let listens = std::net::TcpStream::connect(("127.0.0.1", self.port)).is_ok();
-            if listens && self.try_kubectl(&["get", "--raw", "/readyz"]).is_ok() {
+            if self.get("/readyz").is_ok() {
                 return;
             }
             pause_after(asked);
@@ -332,7 +338,8 @@ impl ApiServer {
     /// Items of a list as JSON.
     #[must_use]
     pub fn items(&self, kind: &str) -> Vec<Value> {
-        self.listed(&["get", kind, "-A", "-o", "json"])
+        self.list_directly(kind)
+            .unwrap_or_else(|| self.listed(&["get", kind, "-A", "-o", "json"]))
     }
 
     /// The same with who wrote which field (`metadata.managedFields`).

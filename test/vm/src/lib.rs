@@ -103,6 +103,7 @@ pub fn in_lab(limit: u32, script: &str) -> Option<String> {
         .args(["--timeout", &limit.to_string(), "--memory", LAB_MEMORY])
         .arg(format!("NOVERLAY_TOOLS_DIR={tools}"))
         .arg(format!("NOVERLAY_MANIFESTS={}", manifests.display()))
+        .args(std::env::var("GOGC").map(|percent| format!("GOGC={percent}")))
         .args(std::env::var("NOVERLAY_SEED").map(|seed| format!("NOVERLAY_SEED={seed}")))
         .args(["bash", "-c", &script])
         .output()
