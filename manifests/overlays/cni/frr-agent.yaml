@@ -9,6 +9,9 @@ spec:
     spec:
       containers:
       - name: frr-agent
+        # A reload needs over a second of CPU time. With 10m, it would time out on a busy node.
+        resources:
+          requests: {cpu: 100m}
         # FRR runs as root here, so root owns its files and sockets.
         securityContext:
           capabilities: {add: []}

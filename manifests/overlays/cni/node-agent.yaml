@@ -29,6 +29,9 @@ spec:
         - {name: ovs, mountPath: /var/run/openvswitch, readOnly: true}
       containers:
       - name: node-agent
+        # On a busy node, this is all the CPU time that attaches new pods.
+        resources:
+          requests: {cpu: 100m}
         volumeMounts:
         - {name: node-config, mountPath: /etc/noverlay, readOnly: true}
       # Not an init container: the network configuration makes the node Ready, so it must wait for the node-agent.

@@ -66,7 +66,7 @@ spec:
           timeoutSeconds: 25
         terminationMessagePolicy: FallbackToLogsOnError
         resources:
-          requests: {cpu: 10m, memory: 64Mi}
+          requests: {cpu: 20m, memory: 64Mi}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
@@ -100,7 +100,7 @@ spec:
           timeoutSeconds: 25
         terminationMessagePolicy: FallbackToLogsOnError
         resources:
-          requests: {cpu: 10m, memory: 64Mi}
+          requests: {cpu: 20m, memory: 64Mi}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
@@ -132,7 +132,7 @@ spec:
           timeoutSeconds: 25
         terminationMessagePolicy: FallbackToLogsOnError
         resources:
-          requests: {cpu: 10m, memory: 64Mi}
+          requests: {cpu: 50m, memory: 64Mi}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
@@ -161,7 +161,7 @@ spec:
           timeoutSeconds: 25
         terminationMessagePolicy: FallbackToLogsOnError
         resources:
-          requests: {cpu: 10m, memory: 64Mi}
+          requests: {cpu: 100m, memory: 64Mi}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
