@@ -108,7 +108,10 @@ fn the_overlay_installs_restarts_and_uninstalls_the_pod_network() {
     lab.prove(&["--only", "workload"]).assert_all_hold();
 
     let cluster = lab.dir("cluster");
-    kubectl(&format!("delete --timeout=300s -k {}", cluster.display()));
+    // Without --namespace: the overlay has objects in several.
+    let cluster = cluster.to_str().unwrap();
+    let deleted = call(&["kubectl", "delete", "--timeout=300s", "-k", cluster]);
+    assert!(deleted.good, "{}", deleted.text);
     for node in (0..3).map(|index| lab.node(index)) {
         assert!(!shell(&lab, &node, "ip link").contains("br-ex"), "{node}");
         shell(
