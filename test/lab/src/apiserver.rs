@@ -210,6 +210,8 @@ pub(crate) fn kubeconfig(lab: &Lab, name: &str, login: &Login) -> Result<PathBuf
 }
 
 /// kubectl as the admin, inside the underlay.
+///
+/// Pass `--validate=false` with generated objects. To validate a List, kubectl downloads and parses the whole OpenAPI document.
 pub(crate) fn kubectl(lab: &Lab) -> crate::run::Tool {
     let dir = lab.node_dir("underlay");
     tool(&text(&lab.places.tools.join("kubectl")))
@@ -278,7 +280,7 @@ pub(crate) fn get(lab: &Lab, path: &str) -> Result<serde_json::Value> {
 /// Applies objects as the cluster's admin, or deletes them.
 pub(crate) fn set_objects(lab: &Lab, objects: &[serde_json::Value], exist: bool) -> Result<()> {
     let verb = if exist {
-        "apply"
+        "apply --validate=false"
     } else {
         "delete --ignore-not-found"
     };

@@ -319,7 +319,7 @@ fn annotate(lab: &Lab) -> Result<()> {
         let theirs: Map<String, Value> = theirs.collect();
         let object = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "annotations": theirs}});
         kubectl(lab)
-            .words("apply --server-side --force-conflicts --field-manager=ovnkube -f -")
+            .words("apply --server-side --validate=false --force-conflicts --field-manager=ovnkube -f -")
             .input(object.to_string())
             .run()?;
         let none = json!({"metadata": {"annotations": {(HOST_MTU): null}}}).to_string();

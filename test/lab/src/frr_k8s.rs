@@ -56,7 +56,7 @@ pub(crate) fn install(lab: &Lab) -> Result<()> {
         ]},
     });
     kubectl(lab)
-        .args(["apply", "--server-side", "-f", "-"])
+        .words("apply --server-side --validate=false -f -")
         .input(definition.to_string())
         .run()
         .map(drop)

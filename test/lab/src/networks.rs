@@ -326,7 +326,7 @@ pub(crate) fn create(lab: &Lab) -> Result<()> {
             vrf::connect(lab, network).with_context(|| format!("links of {}", network.name))?;
         }
         kubectl(lab)
-            .args(["apply", "--server-side", "-f", "-"])
+            .words("apply --server-side --validate=false -f -")
             .input(network.objects(lab)?.to_string())
             .run()
             .with_context(|| format!("network {}", network.name))?;

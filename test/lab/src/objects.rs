@@ -145,7 +145,7 @@ pub(crate) fn create_nodes(lab: &Lab, nodes: &[Node]) -> Result<()> {
     let items: Vec<Value> = nodes.iter().map(|node| object(lab, node)).collect();
     let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
     kubectl(lab)
-        .args(["create", "-f", "-"])
+        .words("create --validate=false -f -")
         .input(list.to_string())
         .run()?;
     Ok(())

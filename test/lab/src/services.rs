@@ -133,7 +133,7 @@ pub(crate) fn create(lab: &Lab) -> Result<()> {
             ]},
         });
         kubectl(lab)
-            .args(["apply", "--server-side", "-f", "-"])
+            .words("apply --server-side --validate=false -f -")
             .input(object.to_string())
             .run()
             .with_context(|| format!("Service {namespace}/{name}"))?;
@@ -270,7 +270,7 @@ fn endpoints(lab: &Lab, namespace: &str, service: &str, pods: &str) -> Result<()
                 {"name": "udp", "protocol": "UDP", "port": echo::PORT}],
         });
         kubectl(lab)
-            .args(["apply", "--server-side", "--force-conflicts", "-f", "-"])
+            .words("apply --server-side --validate=false --force-conflicts -f -")
             .input(object.to_string())
             .run()
             .with_context(|| format!("endpoints of {namespace}/{service}"))?;

@@ -31,7 +31,7 @@ pub(crate) fn apply(lab: &Lab) -> Result<()> {
             Duration::from_secs(20),
             Duration::from_millis(300),
             || match kubectl(lab)
-                .args(["apply", "--server-side", "-f", "-"])
+                .words("apply --server-side --validate=false -f -")
                 .input(object.to_string())
                 .run()
             {

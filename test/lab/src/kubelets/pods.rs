@@ -38,7 +38,7 @@ pub(super) fn dns_address(lab: &Lab) -> Result<IpAddr> {
 /// Creates or updates objects as the cluster administrator.
 pub(crate) fn apply(lab: &Lab, objects: &[Value]) -> Result<()> {
     let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
-    let command = kubectl(lab).words("apply --server-side --force-conflicts -f -");
+    let command = kubectl(lab).words("apply --server-side --validate=false --force-conflicts -f -");
     command.input(list.to_string()).run().map(drop)
 }
 

@@ -174,7 +174,7 @@ fn create(lab: &Lab, spec: &Spec) -> Result<Value> {
                   "containers": [{"name": "lab", "image": "none", "ports": spec.ports}]}},
     ]});
     kubectl(lab)
-        .words("apply --server-side --field-manager=lab-pods -f -")
+        .words("apply --server-side --validate=false --field-manager=lab-pods -f -")
         .input(items.to_string())
         .run()?;
     get(lab, &format!("/api/v1/namespaces/{namespace}/pods/{name}"))

@@ -9,7 +9,7 @@ const LIMIT: u32 = 2000;
 
 /// `holds NAME COMMAND...` prints whether the command succeeds, and `soon` waits for it first.
 const SCRIPT: &str = r#"
-LAB up --nodes 2 --no-prove --wait 400 --pod-network --datapath kernel --network red=10.150.0.0/16/24,blue=10.151.0.0/16/24
+LAB up --nodes 2 --no-prove --wait 400 --pod-network --datapath kernel --network red=10.150.0.0/16/24,blue=10.151.0.0/16/24 || exit 1
 holds() { name=$1; shift; if "$@" >/dev/null; then echo "holds $name"; else echo "fails $name"; fi; }
 soon() { end=$((SECONDS + 120)); until "${@:2}" >/dev/null || [ $SECONDS -gt $end ]; do sleep 1; done; holds "$@"; }
 pings() { LAB exec $1 ping -n -q -c 2 -W 3 $2; }
@@ -37,7 +37,7 @@ holds locked-for-remote-pods silent n2-pod $(eth0 red.a)
 holds locked-for-other-hosts silent n2 $(eth0 red.a)
 holds locked-outbound silent red.a $(eth0 n1-pod)
 
-LAB kubectl apply -f - <<EOF || exit 1
+LAB kubectl create --validate=false -f - <<EOF || exit 1
 {"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "red", "name": "a"},
  "spec": {"ports": [{"name": "http", "port": 80, "targetPort": 8080}]}}
 {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
@@ -48,7 +48,7 @@ EOF
 service=$(LAB kubectl get service -n red a -o 'jsonpath={.spec.clusterIP}')
 soon service connects red.b $service 80
 
-LAB kubectl apply -f - <<EOF || exit 1
+LAB kubectl create --validate=false -f - <<EOF || exit 1
 {"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"namespace": "red", "name": "a"},
  "spec": {"podSelector": {"matchLabels": {"app": "a"}}, "ingress": [{"from": [{"podSelector": {"matchLabels": {"app": "b"}}}]}]}}
 EOF
