@@ -1,4 +1,4 @@
-//! The three `Load_Balancer_Group` rows of each network, and their attachment to its node switch and gateway router.
+//! The `Load_Balancer_Group` rows of each network, and their attachment to its node switch and gateway router.
 //!
 //! Groups have no `external_ids`, so their name prefix marks them as noverlay's.
 
@@ -21,6 +21,8 @@ pub(crate) const ROUTER: &str = "Logical_Router";
 const ATTACHED: &str = "load_balancer_group";
 const PREFIX: &str = "noverlay_services_";
 const PLACEMENTS: [Placement; 3] = [Placement::Both, Placement::Switch, Placement::Router];
+/// The number of groups for each placement. If one load balancer changes, ovn-northd revisits every member of its group.
+const SHARDS: u8 = 16;
 
 pub(crate) fn monitor() -> [MonitorTable; 3] {
     [
@@ -30,17 +32,30 @@ pub(crate) fn monitor() -> [MonitorTable; 3] {
     ]
 }
 
-fn name(network: &NetworkName, placement: Placement) -> String {
-    let suffix = match placement {
+fn name(network: &NetworkName, placement: Placement, shard: u8) -> String {
+    let scope = match placement {
         Placement::Both => "cluster",
         Placement::Switch => "switch",
         Placement::Router => "router",
     };
-    format!("{PREFIX}{network}_{suffix}")
+    format!("{PREFIX}{network}_{scope}_{shard:x}")
 }
 
-pub(crate) fn uuid(network: &NetworkName, placement: Placement) -> Uuid {
-    hashed_uuid(&name(network, placement))
+/// The names and UUIDs of a network's groups with these placements.
+fn all(network: &NetworkName, placements: &[Placement]) -> impl Iterator<Item = (String, Uuid)> {
+    let names = placements
+        .iter()
+        .flat_map(move |placement| (0..SHARDS).map(move |shard| name(network, *placement, shard)));
+    names.map(|name| {
+        let id = hashed_uuid(&name);
+        (name, id)
+    })
+}
+
+/// The group of a load balancer. The first byte of its UUID is a hash of its Service's name.
+pub(crate) fn of_row(network: &NetworkName, placement: Placement, row: Uuid) -> Uuid {
+    let [first, ..] = row.to_bytes();
+    hashed_uuid(&name(network, placement, first % SHARDS))
 }
 
 fn has_member(group: &Record, row: Uuid) -> bool {
@@ -73,17 +88,17 @@ pub(crate) fn attach(replica: &Replica, networks: &Networks) -> Result<Attachmen
     let groups = replica.table(GROUP)?;
     let mut wanted: BTreeMap<(&str, &str), BTreeSet<Uuid>> = BTreeMap::new();
     for (network, built) in &networks.built {
-        let [both, switch, router] = PLACEMENTS.map(|placement| uuid(network, placement));
-        wanted.insert((SWITCH, &built.switch), [both, switch].into());
-        wanted.insert(
-            (ROUTER, built.gateway_router.as_str()),
-            [both, router].into(),
-        );
-        for (placement, id) in PLACEMENTS.into_iter().zip([both, switch, router]) {
-            if !groups.contains_key(&id) {
-                let row = Row::new().with("name", name(network, placement));
-                transaction = transaction.insert(GROUP, id, row);
-            }
+        for (datapath, placement) in [
+            ((SWITCH, built.switch.as_str()), Placement::Switch),
+            ((ROUTER, built.gateway_router.as_str()), Placement::Router),
+        ] {
+            let ids = all(network, &[Placement::Both, placement])
+                .map(|(_, id)| id)
+                .collect();
+            wanted.insert(datapath, ids);
+        }
+        for (name, id) in all(network, &PLACEMENTS).filter(|(_, id)| !groups.contains_key(id)) {
+            transaction = transaction.insert(GROUP, id, Row::new().with("name", name));
         }
     }
     let obsolete = obsolete(groups, networks)?;
@@ -129,8 +144,8 @@ fn obsolete(
         .collect();
     let kept = declared
         .into_iter()
-        .flat_map(|network| PLACEMENTS.map(|placement| uuid(network, placement)));
-    let kept: BTreeSet<Uuid> = kept.collect();
+        .flat_map(|network| all(network, &PLACEMENTS));
+    let kept: BTreeSet<Uuid> = kept.map(|(_, id)| id).collect();
     let mut obsolete = BTreeSet::new();
     for (id, group) in groups {
         if group.get::<&str>("name")?.starts_with(PREFIX) && !kept.contains(id) {

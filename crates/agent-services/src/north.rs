@@ -90,7 +90,7 @@ impl Batch {
                 let record = existing.remove(&uuid);
                 self.note_new_udp(balancer, record)?;
                 self.write(uuid, key, balancer, record);
-                let group = groups::uuid(&network.name, balancer.role.placement());
+                let group = groups::of_row(&network.name, balancer.role.placement(), uuid);
                 if !groups::contains(replica, group, uuid)? {
                     self.members.entry(group).or_default().insert(uuid);
                     self.touched.insert(group);

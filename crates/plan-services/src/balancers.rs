@@ -12,7 +12,7 @@ use crate::input::{DEFAULT_AFFINITY, Protocol, Service};
 /// The offset in the masquerade subnet of the source address of a pod that reaches itself.
 const HAIRPIN: u128 = 5;
 
-/// The datapaths of a network that a row applies to. Each has one `Load_Balancer_Group`.
+/// The datapaths of a network that a row applies to. Each has its own load balancer groups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Placement {
     /// The node switch and the gateway router.
