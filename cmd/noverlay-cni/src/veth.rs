@@ -127,7 +127,8 @@ fn create_pair(host: &Netlink, interface: &Interface, netns: &File) -> io::Resul
         LinkAttribute::NetNsFd(netns.as_raw_fd()),
     ]);
     let mut link = end(&interface.device);
-    link.header.flags = LinkFlags::Up | LinkFlags::Noarp;
+    // Open vSwitch would set promiscuous mode itself, and then reconfigure all ports because a link has changed.
+    link.header.flags = LinkFlags::Up | LinkFlags::Noarp | LinkFlags::Promisc;
     link.header.change_mask = link.header.flags;
     link.attributes.push(LinkAttribute::LinkInfo(vec![
         LinkInfo::Kind(InfoKind::Veth),

@@ -12,6 +12,7 @@ use kube_edge::Cache;
 use model::{NodeName, ObjectKey};
 use serde_json::{Value, json};
 use telemetry::Chain;
+use tokio::sync::Semaphore;
 
 use crate::layout::PRIMARY_LABEL;
 use crate::port::{PodId, Port};
@@ -20,12 +21,15 @@ const ANNOTATION: &str = "k8s.ovn.org/pod-networks";
 /// On a mirror pod: the UID of its static pod.
 const MIRROR: &str = "kubernetes.io/config.mirror";
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// Each concurrent patch needs a connection of its own, and a TLS handshake costs the API server more than waiting does.
+const CONCURRENT_PATCHES: usize = 16;
 
 pub(crate) struct ApiServer {
     client: Client,
     node: NodeName,
     /// Whether each namespace has [`PRIMARY_LABEL`].
     namespaces: Cache<bool>,
+    patches: Semaphore,
 }
 
 /// What is published about a pod.
@@ -42,6 +46,7 @@ impl ApiServer {
             client,
             node,
             namespaces,
+            patches: Semaphore::new(CONCURRENT_PATCHES),
         }
     }
 
@@ -161,6 +166,7 @@ impl ApiServer {
         };
         let (api, patch) = (self.pods(key), Patch::Strategic(patch));
         let request = async {
+            let _permit = self.patches.acquire().await;
             match api.patch_status(&key.name, &parameters, &patch).await {
                 Err(kube::Error::Api(status)) if [404, 409, 422].contains(&status.code) => {
                     Ok(Err(failed(&action, &status.message)))

@@ -166,11 +166,14 @@ impl<'a> Attaching<'a> {
 
     /// Each branch runs to its end even if the other fails, so that no write is in flight during the rollback.
     async fn connect(&self, plugin: &mut Plugin) -> Result<(), Failure> {
-        let (admitted, connected) = if self.node.policies.is_some() {
+        let namespace = &self.publication.primary.pod.key.namespace;
+        let policies = self.node.policies.as_ref();
+        let (admitted, connected) = if policies.is_some_and(|p| p.may_exist_in(namespace)) {
             let (admitted, created) = tokio::join!(self.admit(), plugin.create(&self.attachment));
             admitted.and(created)?;
             (Ok(()), self.activate(plugin).await)
         } else {
+            // No policy can select the pod, so its port need not wait for the API server.
             let connect = async {
                 plugin.create(&self.attachment).await?;
                 self.activate(plugin).await

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
+use kube_edge::Cache;
 use model::ObjectKey;
 use ovsdb::Uuid;
 use tokio::sync::{mpsc, watch};
@@ -19,7 +20,10 @@ pub(crate) const ANSWER: &str = "the Northbound database to answer";
 
 /// Admits pods. It is cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Policies(mpsc::UnboundedSender<Request>);
+pub struct Policies {
+    pub(crate) requests: mpsc::UnboundedSender<Request>,
+    pub(crate) cache: Cache<Arc<plan_policy::Policy>>,
+}
 
 /// A pod's policies could not be applied in time.
 #[derive(Debug, thiserror::Error)]
@@ -63,12 +67,14 @@ impl Request {
     }
 }
 
-pub(crate) fn channel() -> (Policies, mpsc::UnboundedReceiver<Request>) {
-    let (sender, receiver) = mpsc::unbounded_channel();
-    (Policies(sender), receiver)
-}
-
 impl Policies {
+    /// Whether a namespace has a policy, or the policies have not been listed yet.
+    #[must_use]
+    pub fn may_exist_in(&self, namespace: &str) -> bool {
+        let is_in = |key: &ObjectKey| key.namespace == namespace;
+        !self.cache.ready() || self.cache.with(|all| all.keys().any(is_in))
+    }
+
     /// Returns when the policies that select `pod` apply to its switch `ports`, which must be committed.
     ///
     /// If a policy selects the pod, its ACLs are then in the Southbound database. Otherwise this makes no request to any server.
@@ -81,7 +87,7 @@ impl Policies {
         let initial = Progress::Waiting(ANSWER.to_owned());
         let (progress, mut state) = watch::channel(initial);
         // If the loop has ended, the request is dropped, and that ends the wait below.
-        drop(self.0.send(Request {
+        drop(self.requests.send(Request {
             key: key.clone(),
             pod: decode::pod::admitted(pod),
             version: decode::version(pod.metadata.resource_version.as_deref()),

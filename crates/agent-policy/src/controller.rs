@@ -45,7 +45,7 @@ pub(crate) struct Controller {
     client: Client,
     wake: Arc<Notify>,
     requests: mpsc::UnboundedReceiver<Request>,
-    inputs: Inputs,
+    pub(crate) inputs: Inputs,
     planner: Planner,
     has_probe_sources: bool,
     tracker: Tracker,

@@ -99,6 +99,10 @@ impl Inputs {
             .or_else(|| self.namespaces.missing("namespaces"))
     }
 
+    pub(crate) fn policies(&self) -> Cache<Arc<Policy>> {
+        self.policies.cache.clone()
+    }
+
     pub(crate) fn policy_uid(&self, key: &ObjectKey) -> Option<String> {
         self.policies.cache.get(key).map(|entry| entry.uid)
     }

@@ -22,7 +22,8 @@ pub use admission::{AdmitError, Policies};
 pub fn start(
     context: &Context,
 ) -> Result<(Policies, impl Future<Output = ()> + Send + use<>), prometheus::Error> {
-    let (policies, requests) = admission::channel();
-    let controller = controller::Controller::new(context, requests)?;
-    Ok((policies, controller.run()))
+    let (requests, receiver) = tokio::sync::mpsc::unbounded_channel();
+    let controller = controller::Controller::new(context, receiver)?;
+    let cache = controller.inputs.policies();
+    Ok((Policies { requests, cache }, controller.run()))
 }

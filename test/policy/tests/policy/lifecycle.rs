@@ -56,6 +56,8 @@ fn pods_stay_protected_through_admission_damage_and_restarts() {
 
 /// The second round recreates the port.
 fn admission_waits_for_northd(fixture: &Fixture, component: &Component) {
+    assert!(component.policies.may_exist_in("shop"));
+    assert!(!component.policies.may_exist_in("kube-public"));
     let pod = fixture.pod("shop", 10, "web");
     for _ in 0..2 {
         fixture.northd.signal("STOP");
