@@ -164,6 +164,8 @@ fn object(lab: &Lab, node: &Node) -> Value {
         }},
         "status": {
             "addresses": addresses,
+            // A real kubelet rejects pods that arrive before its first status update, unless the Node has room for them.
+            "capacity": {"pods": "110"},
             "conditions": [{"type": "Ready", "status": "True", "reason": "KubeletReady",
                 "message": "the lab plays the kubelet"}],
         },
