@@ -161,5 +161,7 @@ def wait_for_annotation(api: Api, pods: list[Pod]) -> None:
 
 
 def remove(cluster: Cluster, pods: list[Pod]) -> None:
-    at_once(cluster, pods, Pod.remove)
+    # With more at once, ovnkube's calls of ovs-vsctl overflow the database's listen queue.
+    for first in range(0, len(pods), 16):
+        at_once(cluster, pods[first : first + 16], Pod.remove)
     cluster.wait_for_switch()
