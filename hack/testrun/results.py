@@ -8,9 +8,11 @@ from xml.etree import ElementTree
 from .tiers import Known, Test
 
 # Open vSwitch 3.1 can abort in the connection tracker of its userspace datapath.
-_OVS_ASSERTION = re.compile(
+OVS_ASSERTION = re.compile(
     r"lib/conntrack\.c:\d+: assertion conn->conn_type == CT_CONN_TYPE_DEFAULT failed"
 )
+# The exit status with which a shard's command reports that assertion.
+OVS_ABORTED = 75
 # The lab restarts an ovn-controller that exits during startup (docs/decisions/0003).
 _RESTARTED = "exited right after starting and was restarted"
 _SKIPPED = re.compile(r"^(?:test \S+ \.\.\. )?skipped: (.*)", re.MULTILINE)
@@ -23,7 +25,7 @@ class Result:
     output: str
 
     def hit_ovs_assertion(self) -> bool:
-        return not self.passed and _OVS_ASSERTION.search(self.output) is not None
+        return not self.passed and OVS_ASSERTION.search(self.output) is not None
 
     def failure_text(self) -> str:
         """The output from the first panic on, or all of it after a timeout."""

@@ -32,11 +32,15 @@ class Runner:
     def step(self, text: str) -> None:
         print(f"==> test: [{time.monotonic() - self.started:4.0f} s] {text}", flush=True)
 
-    def command(self, line: str, output: Path | None = None) -> bool:
+    def command(self, line: str, output: Path | None = None, *, may_retry: bool = False) -> bool:
         """Runs a shell command. Its failure counts as a failed test."""
         self.step(line)
         redirect = f" >{shlex.quote(str(output))}" if output else ""
-        status = self._run(["bash", "-o", "pipefail", "-c", line + redirect])
+        arguments = ["bash", "-o", "pipefail", "-c", line + redirect]
+        status = self._run(arguments)
+        if status == results.OVS_ABORTED and may_retry:
+            self.tally.retried.append(f"{line}: ovs-vswitchd aborted")
+            status = self._run(arguments)
         if status != 0:
             self.tally.failed.append(f"{line}: exit status {status}")
         return status == 0
@@ -77,7 +81,7 @@ class Runner:
                 outcome += self._tests(group, again, f"{group.name}-again")
             self.tally.add(tests, outcome, group.known)
         for line in group.commands:
-            self.tally.passed += self.command(line)
+            self.tally.passed += self.command(line, may_retry=may_retry)
         return len(self.tally.failed) == failures
 
     def _tests(self, group: Group, tests: Sequence[Test], report_name: str) -> list[Result]:
