@@ -338,8 +338,7 @@ impl ApiServer {
     /// Items of a list as JSON.
     #[must_use]
     pub fn items(&self, kind: &str) -> Vec<Value> {
-        self.list_directly(kind)
-            .unwrap_or_else(|| self.listed(&["get", kind, "-A", "-o", "json"]))
+        self.listed(&["get", kind, "-A", "-o", "json"])
     }
 
     /// The same with who wrote which field (`metadata.managedFields`).

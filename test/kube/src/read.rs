@@ -1,4 +1,4 @@
-//! Reads that tests poll. They bypass kubectl, whose start costs about 100 ms of CPU time.
+//! A GET without kubectl, whose start costs about 100 ms of CPU time. The fixture polls `/readyz` with it.
 
 use std::error::Error;
 use std::io::{Read, Write};
@@ -6,7 +6,6 @@ use std::net::{Ipv4Addr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::Value;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -15,18 +14,6 @@ use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, Stream
 use crate::ApiServer;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// The collection of a frequently polled resource.
-fn collection(resource: &str) -> Option<String> {
-    let version = match resource {
-        "frrconfigurations" | "frrnodestates" | "bgpsessionstates" => "frrk8s.metallb.io/v1beta1",
-        "routeadvertisements" | "clusteruserdefinednetworks" => "k8s.ovn.org/v1",
-        "network-attachment-definitions" => "k8s.cni.cncf.io/v1",
-        "events.events.k8s.io" => return Some("/apis/events.k8s.io/v1/events".to_owned()),
-        _ => return None,
-    };
-    Some(format!("/apis/{version}/{resource}"))
-}
 
 impl ApiServer {
     /// The body of the admin's GET. Any status but 200 is an error.
@@ -53,16 +40,5 @@ impl ApiServer {
             Some((head, body)) if head.starts_with("HTTP/1.0 200 ") => Ok(body.to_owned()),
             _ => Err(response.into()),
         }
-    }
-
-    /// The items as kubectl prints them. `None` leaves the request to kubectl, which knows every resource and reports errors.
-    pub(crate) fn list_directly(&self, resource: &str) -> Option<Vec<Value>> {
-        let mut list: Value = serde_json::from_str(&self.get(&collection(resource)?).ok()?).ok()?;
-        let mut items = std::mem::take(list.get_mut("items")?.as_array_mut()?);
-        for item in &mut items {
-            let metadata = item.get_mut("metadata")?.as_object_mut()?;
-            metadata.remove("managedFields");
-        }
-        Some(items)
     }
 }

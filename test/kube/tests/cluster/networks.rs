@@ -540,7 +540,7 @@ fn a_network_whose_packets_a_node_does_not_carry_has_no_object_until_it_does() {
         "False MTUTooLarge: spec.network mtu 9000",
     );
     says(&api, "amber", "NetworkCreated", "n2");
-    assert_eq!(attachments(&api), ["ovn-kubernetes/default"]);
+    has(&api, &["ovn-kubernetes/default"]);
     api.kubectl(&[
         "annotate",
         "--overwrite",
