@@ -9,7 +9,7 @@ from pathlib import Path
 LABS = Path("/run/noverlay-lab")
 NAMESPACES = Path("/run/netns")
 # The fixtures name their namespaces after the test's process ID.
-_FIXTURE = re.compile(r"nvl-(?:frr|ns)-(\d+)-\d+")
+_FIXTURE = re.compile(r"nvl-(?:frr|ns|mid|far|pods|wire)-(\d+)-\d+")
 
 
 def is_orphan(namespace: str) -> bool:
