@@ -97,6 +97,9 @@ fn the_overlay_installs_restarts_and_uninstalls_the_pod_network() {
     }
     kubectl("rollout restart daemonset/openvswitch");
     kubectl("rollout status daemonset/openvswitch --timeout=300s");
+    // A rollout is complete while old pods are still terminating.
+    let pods = "get pods --selector=app.kubernetes.io/name=openvswitch -o name";
+    assert!(wait(LIMIT, || kubectl(pods).lines().count() == 3));
     let logs = kubectl(
         "logs --selector=app.kubernetes.io/name=openvswitch --container=openvswitch --tail=-1",
     );
