@@ -13,21 +13,17 @@
 //!                                       plan() --> Plan --- check::plan
 //! ```
 
+pub mod adopt;
 pub mod annotations;
-pub mod beside;
-pub mod bridge;
+pub mod build;
 pub mod check;
 pub mod claims;
 pub mod declared;
 pub mod facts;
-pub mod kernel;
 pub mod learn;
 pub mod mtu;
-pub mod nft;
-pub mod north;
 pub mod paths;
 pub mod snapshot;
-pub mod south;
 mod unknown;
 pub mod vrf;
 
@@ -42,7 +38,10 @@ use model::sb::RemoteChassisByName;
 
 use crate::check::{Severity, Violation};
 
+/// The earlier name of [`adopt`].
+pub use adopt as beside;
 pub use bridge::FlowTable;
+pub use build::{bridge, kernel, nft, north, south};
 pub use declared::{Declared, declare};
 pub use facts::{Facts, Memory, NodeConfig, NotYet, ServiceAddresses, Undeclared};
 pub use learn::Inputs;
@@ -79,7 +78,7 @@ pub struct Plan {
     /// Rules and routes beside OVN-Kubernetes.
     pub steering: model::steering::Entries,
     /// Beside OVN-Kubernetes: how far networks are led past the tunnels.
-    pub steps: beside::Steps,
+    pub steps: adopt::Steps,
 }
 
 impl Plan {
@@ -144,7 +143,7 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
         learn: learn::plan(snapshot),
         annotations: annotations::plan(&snapshot.machine),
         steering: model::steering::Entries::default(),
-        steps: beside::Steps::new(),
+        steps: adopt::Steps::new(),
     };
     if let FlowTable::Full { complete, .. } = &mut plan.flows {
         *complete &= !snapshot.unlisted;

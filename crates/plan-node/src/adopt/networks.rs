@@ -11,8 +11,8 @@ use model::network::{Network, Topology, Transport};
 use model::problem::Problem;
 use model::user_network::UserTransport;
 
-use crate::beside::Overlays;
-use crate::beside::steps::Step;
+use crate::adopt::Overlays;
+use crate::adopt::steps::Step;
 use crate::{Declared, NetworkView, Snapshot, Undeclared};
 
 /// What the annotation of a ClusterUserDefinedNetwork asks for.

@@ -10,9 +10,9 @@ use model::names::{NetworkName, NodeName, management_device};
 use model::nb::{ByGateway, Columns, CtInvMatch, Owner};
 use model::node::annotation;
 
-use crate::beside::external::{self, External};
-use crate::beside::steps::Step;
-use crate::beside::{Overlay, host, north};
+use crate::adopt::external::{self, External};
+use crate::adopt::steps::Step;
+use crate::adopt::{Overlay, host, north};
 use crate::bridge::FlowTable;
 use crate::learn::{self, Inputs};
 use crate::snapshot::{NetworkView, Snapshot};

@@ -1,0 +1,9 @@
+//! What a node holds in build mode, in which noverlay creates the OVN topology itself.
+//! In: a snapshot. Out: Northbound and Southbound rows, bridge flows, kernel entries and nftables rules.
+//! Invariant: every function is pure. Not here: adopt mode (`adopt`), and what both modes import (`learn`).
+
+pub mod bridge;
+pub mod kernel;
+pub mod nft;
+pub mod north;
+pub mod south;
