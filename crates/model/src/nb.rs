@@ -28,6 +28,8 @@ pub mod priority {
     pub const ACL: i64 = 1200;
     /// The policy for pods of other nodes: above those of egress (95 to 103); OVN-Kubernetes' others are 501, 1002 to 1005, and 9001.
     pub const PODS: i64 = 1010;
+    /// The policies for probes and their replies, which take their path whether or not pods do.
+    pub const PROBES: i64 = 1012;
     /// The policy for the outside: below those of EgressIP and EgressService (95 to 103), which keep their ways.
     pub const TO_HOST: i64 = 90;
     /// Its exceptions.

@@ -19,6 +19,7 @@ use std::time::Duration;
 use model::address::ClusterSubnet;
 use model::gateway::{BgpDefault, GatewayMode};
 use model::network::{self, Transport};
+use model::path::PathPreference;
 use model::{Asn, LabelSelector, Network, NetworkName, ObjectKey, Prefix};
 
 pub use in_force::Kept;
@@ -212,6 +213,15 @@ impl PodNetwork {
     }
 }
 
+/// The paths of pod traffic, for all networks. Source: `[no-overlay]`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Paths {
+    /// `path`, default `auto`. Always `host` if probes are disabled.
+    pub preference: PathPreference,
+    /// `probe-interval`, 100 to 60000 ms, default 500 ms. `None` if it is 0, which disables probes.
+    pub probe_interval: Option<Duration>,
+}
+
 /// `[limits]`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
@@ -323,6 +333,8 @@ pub struct Settings {
     /// `[no-overlay] allow-unencrypted`, default false: in adopt mode, pod traffic may leave the tunnels that IPsec encrypts. It
     /// applies to all networks, whatever the default network's transport is.
     pub allow_unencrypted: bool,
+    /// `[no-overlay] path` and `probe-interval`.
+    pub paths: Paths,
     /// `[ovnkubernetesfeature]`.
     pub features: Features,
     /// `[openshift] operator-file`, default /etc/noverlay-operator/operator.toml, where `[openshift] enable` is true: what the

@@ -5,6 +5,7 @@
 mod gateway;
 mod managed;
 mod ovn;
+mod paths;
 mod pod_network;
 mod services;
 
@@ -165,6 +166,7 @@ impl Keys<'_> {
                 nad,
             },
             allow_unencrypted: r.word("no-overlay", "allow-unencrypted", BOOL)? == Some(true),
+            paths: paths::read(r)?,
             features,
             openshift,
             managed,
@@ -326,6 +328,7 @@ impl Keys<'_> {
         if !without_overlay {
             // `allow-unencrypted` also applies to user-defined networks.
             let applies = self.0.word(SECTION, "allow-unencrypted", BOOL)?.is_some();
+            let applies = applies || paths::is_given(&mut self.0)?;
             let given =
                 snat.is_some() || routing.is_some() || missing.is_some() || (given && !applies);
             let text = "[no-overlay] configuration specified but transport is \"geneve\"; configuration will be ignored";

@@ -412,6 +412,35 @@ fn ways_are_probed_each_minute_or_as_is_said_or_never() {
 }
 
 #[test]
+fn path_keys_apply_with_either_transport() {
+    use model::path::PathPreference::{Auto, Direct, Host};
+    for (keys, preference, millis) in [
+        ("path = \"auto\"", Auto, Some(500)),
+        ("path = \"direct\"\nprobe-interval = 100", Direct, Some(100)),
+        ("probe-interval = 0", Host, None),
+    ] {
+        let settings = toml(&format!("[no-overlay]\n{keys}\n")).unwrap();
+        let interval = settings.paths.probe_interval;
+        assert_eq!(settings.paths.preference, preference, "{keys}");
+        assert_eq!(interval.map(|interval| interval.as_millis()), millis);
+        assert!(settings.warnings.is_empty(), "{:?}", settings.warnings);
+    }
+}
+
+#[test]
+fn invalid_path_keys_name_the_allowed_values() {
+    for (keys, expected) in [
+        ("path = \"tunnel\"", "direct"),
+        ("probe-interval = 99", "milliseconds from 100 to 60000"),
+        ("probe-interval = \"1s\"", "milliseconds from 100 to 60000"),
+        ("path = \"direct\"\nprobe-interval = 0", "requires probes"),
+    ] {
+        let error = toml(&format!("[no-overlay]\n{keys}\n")).unwrap_err();
+        assert!(error.to_string().contains(expected), "{error}");
+    }
+}
+
+#[test]
 fn pod_network_components_are_off_by_default_and_require_build_mode() {
     assert!(!toml("").unwrap().pod_network.is_enabled());
     for key in ["cni", "services", "network-policy"] {

@@ -1,0 +1,44 @@
+//! `[no-overlay] path` and `probe-interval`, which apply to all networks.
+//! In: a table. Out: [`Paths`]. Invariant: the direct path is never selected without probes.
+//! Not here: the default network's keys in the same section.
+
+use std::time::Duration;
+
+use model::path::PathPreference;
+
+use crate::reader::Reader;
+use crate::{Paths, SettingsError};
+
+const SECTION: &str = "no-overlay";
+const INTERVAL: &str = "probe-interval";
+const PREFERENCES: &[(&str, PathPreference)] = &[
+    ("auto", PathPreference::Auto),
+    ("direct", PathPreference::Direct),
+    ("host", PathPreference::Host),
+];
+
+/// Whether the file sets either key.
+pub(super) fn is_given(r: &mut Reader<'_>) -> Result<bool, SettingsError> {
+    Ok(r.text(SECTION, "path")?.is_some() || r.text(SECTION, INTERVAL)?.is_some())
+}
+
+pub(super) fn read(r: &mut Reader<'_>) -> Result<Paths, SettingsError> {
+    let allowed = "0, or a whole number of milliseconds from 100 to 60000";
+    let millis: u64 = r.value(SECTION, INTERVAL, allowed)?.unwrap_or(500);
+    if millis != 0 && !(100..=60_000).contains(&millis) {
+        let why = format!("out of range; allowed: {allowed}");
+        return Err(r.wrong(SECTION, INTERVAL, &millis.to_string(), &why));
+    }
+    let preference = match (r.word(SECTION, "path", PREFERENCES)?, millis) {
+        (Some(PathPreference::Direct), 0) => {
+            let why = "the direct path requires probes, but probe-interval is 0; allowed without probes: \"auto\" or \"host\"";
+            return Err(r.wrong(SECTION, "path", "direct", why));
+        }
+        (_, 0) => PathPreference::Host,
+        (given, _) => given.unwrap_or_default(),
+    };
+    Ok(Paths {
+        preference,
+        probe_interval: (millis != 0).then(|| Duration::from_millis(millis)),
+    })
+}
