@@ -44,6 +44,9 @@ pub const BUILT: &str = "Built";
 /// A condition's type: False while packets as large as pods may send do not pass to other nodes.
 pub const PATHS_CARRY_MTU: &str = "PathsCarryMtu";
 
+/// A condition's type: False while probes from the pod subnet to another node fail.
+pub const PATHS_VERIFIED: &str = "PathsVerified";
+
 /// One network on one node.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
@@ -71,10 +74,14 @@ pub struct NetworkRoutes {
     /// Destinations inside the network that are not imported, counted by reason. Other destinations appear only in metrics.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped: Vec<SkippedRoutes>,
+    /// The paths to other nodes' pods. Absent if probes are disabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paths: Option<Paths>,
     /// `WithinLimits` is False while the network exceeds its route limit. `WithdrawalsProcessed` is False while routes are
     /// retained after a mass withdrawal. `Built` is False while the network is not built on this node as declared.
     /// `PathsCarryMtu` is False while the path MTU to another node is too small, and Unknown if it cannot be probed. A condition
-    /// is absent until it first becomes False or Unknown.
+    /// is absent until it first becomes False or Unknown, except `PathsVerified`, which is False while probes from the pod
+    /// subnet to another node fail.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -99,4 +106,35 @@ pub struct SkippedRoutes {
     /// The first three skipped destinations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub examples: Vec<String>,
+}
+
+/// The paths to other nodes' pods.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct Paths {
+    /// Number of subnets reached through a gateway router.
+    pub direct: i32,
+    /// Number of subnets reached through the host's routing table.
+    pub host: i32,
+    /// Number of subnets reached through the tunnel.
+    pub tunnel: i32,
+    /// Number of failed paths. A subnet can have two.
+    pub failed: i32,
+    /// The first ten failed paths.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failures: Vec<PathFailure>,
+}
+
+/// A path that failed its probes.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct PathFailure {
+    /// Name of the other node.
+    pub node: String,
+    /// Pod subnet of the other node.
+    pub subnet: String,
+    /// The path, direct or host.
+    pub path: String,
+    /// The most likely cause.
+    pub cause: String,
 }

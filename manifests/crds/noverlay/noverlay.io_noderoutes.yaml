@@ -43,7 +43,8 @@ spec:
                         `WithinLimits` is False while the network exceeds its route limit. `WithdrawalsProcessed` is False while routes are
                         retained after a mass withdrawal. `Built` is False while the network is not built on this node as declared.
                         `PathsCarryMtu` is False while the path MTU to another node is too small, and Unknown if it cannot be probed. A condition
-                        is absent until it first becomes False or Unknown.
+                        is absent until it first becomes False or Unknown, except `PathsVerified`, which is False while probes from the pod
+                        subnet to another node fail.
                       items:
                         description: >-
                           Condition contains details for one aspect of the current state of this API
@@ -122,6 +123,55 @@ spec:
                     name:
                       description: Name of the network.
                       type: string
+                    paths:
+                      description: The paths to other nodes' pods. Absent if probes are disabled.
+                      properties:
+                        direct:
+                          description: Number of subnets reached through a gateway router.
+                          format: int32
+                          type: integer
+                        failed:
+                          description: Number of failed paths. A subnet can have two.
+                          format: int32
+                          type: integer
+                        failures:
+                          description: The first ten failed paths.
+                          items:
+                            description: A path that failed its probes.
+                            properties:
+                              cause:
+                                description: The most likely cause.
+                                type: string
+                              node:
+                                description: Name of the other node.
+                                type: string
+                              path:
+                                description: The path, direct or host.
+                                type: string
+                              subnet:
+                                description: Pod subnet of the other node.
+                                type: string
+                            required:
+                            - cause
+                            - node
+                            - path
+                            - subnet
+                            type: object
+                          type: array
+                        host:
+                          description: Number of subnets reached through the host's routing table.
+                          format: int32
+                          type: integer
+                        tunnel:
+                          description: Number of subnets reached through the tunnel.
+                          format: int32
+                          type: integer
+                      required:
+                      - direct
+                      - failed
+                      - host
+                      - tunnel
+                      type: object
                     retained:
                       description: |-
                         Number of destinations inside the network that are retained after the kernel lost them, because FRR is down or restarting

@@ -132,6 +132,7 @@ fn routes(
         digest: coverage.digest,
         missing: coverage.missing,
         skipped: skipped.collect(),
+        paths: None,
         conditions: Vec::new(),
     }
 }
