@@ -372,7 +372,9 @@ pub(crate) fn run() -> Result<bool> {
                 wait,
             };
             let mut lab = up(&wanted, steps)?;
-            let healthy = if no_prove {
+            let healthy = if lab.outward.native_no_overlay {
+                crate::reach::all_reachable(&lab)
+            } else if no_prove {
                 status::settle(&lab, wait);
                 status::print(&lab)?
             } else {

@@ -106,6 +106,11 @@ pub(crate) struct Outward {
     #[arg(long, value_name = "DIR", value_parser = crate::ovn_kubernetes::ovn_directory, conflicts_with_all = ["ovn_kubernetes", "overlay"])]
     #[serde(default)]
     pub(crate) ovn: Option<PathBuf>,
+    /// Run OVN-Kubernetes in its own no-overlay mode, for comparison. Of noverlay, only frr-agent runs, and the only check is that
+    /// the pods reach each other. The pod MTU is the same as in adopt mode.
+    #[arg(long, requires = "ovn_kubernetes", conflicts_with_all = ["network", "routing", "outbound_snat"])]
+    #[serde(default)]
+    pub(crate) native_no_overlay: bool,
 }
 
 /// Who routes where nothing else is said.
@@ -186,6 +191,7 @@ impl Outward {
             kubelets,
             overlay,
             ovn: _,
+            native_no_overlay: _,
         } = self;
         let overlay = overlay
             .as_ref()
@@ -224,7 +230,8 @@ pub(crate) fn check(lab: &Lab) -> Result<()> {
 /// Is this program part of the lab, or was it left out?
 fn runs(lab: &Lab, program: &str) -> bool {
     let replaced = program == "frr-agent" && lab.frr_k8s.is_some();
-    lab.without.as_deref() != Some(program) && !replaced
+    let is_unused = program != "frr-agent" && lab.outward.native_no_overlay;
+    lab.without.as_deref() != Some(program) && !replaced && !is_unused
 }
 
 /// Starts both managers.

@@ -166,9 +166,29 @@ fn config_file(lab: &Lab) -> PathBuf {
     lab.node_dir("underlay").join("ovnkube.conf")
 }
 
-/// Its configuration: tunnels, and no route advertisements of its own.
+/// The end of `[default]` and the sections that turn on OVN-Kubernetes' own no-overlay mode, if the lab uses it.
+fn native_sections(lab: &Lab) -> String {
+    if !lab.outward.native_no_overlay {
+        return String::new();
+    }
+    format!(
+        "transport=no-overlay
+[no-overlay]
+outbound-snat=enabled
+routing=managed
+[bgp-managed]
+topology=full-mesh
+as-number={}
+frr-namespace=frr-k8s-system
+",
+        lab.values.as_number
+    )
+}
+
+/// Its configuration: Geneve without route advertisements, unless the lab uses its own no-overlay mode.
 fn config(lab: &Lab) -> Result<String> {
     let network = lab.values.default_network()?;
+    let (native, advertises) = (native_sections(lab), lab.outward.native_no_overlay);
     let next_hops = lab.values.outside_addresses();
     let next_hops: Vec<String> = next_hops.iter().map(ToString::to_string).collect();
     Ok(format!(
@@ -176,7 +196,7 @@ fn config(lab: &Lab) -> Result<String> {
 mtu={}
 cluster-subnets={}
 encap-port=6081
-[kubernetes]
+{native}[kubernetes]
 service-cidrs={}
 ovn-config-namespace={NAMESPACE}
 host-network-namespace=ovn-host-network
@@ -188,7 +208,7 @@ enable-egress-service=true
 enable-egress-qos=true
 enable-multi-network=true
 enable-network-segmentation=true
-enable-route-advertisements=false
+enable-route-advertisements={advertises}
 [gateway]
 mode={}
 interface=br-ex

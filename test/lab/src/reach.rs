@@ -38,6 +38,12 @@ pub(crate) fn unreached(lab: &Lab, pods: &[Attached], deadline: Instant) -> Vec<
     found.into_iter().flatten().collect()
 }
 
+/// Whether every node has a pod, and the pods reach each other now.
+pub(crate) fn all_reachable(lab: &Lab) -> bool {
+    let pods = attached(lab);
+    pods.len() == lab.nodes.len() && unreached(lab, &pods, now()).is_empty()
+}
+
 fn answers(namespace: &str, pod: &Pod) -> bool {
     pod.addresses.iter().all(|to| {
         let ping = tool("ping").words(&format!("-n -q -c 1 -W 0.5 {}", to.address));

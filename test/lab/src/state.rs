@@ -168,6 +168,7 @@ impl Lab {
     /// A phrase that names whom our daemons run beside, or are to.
     pub(crate) fn beside_note(&self) -> &'static str {
         match self.ovn_kubernetes {
+            Some(_) if self.outward.native_no_overlay => ", OVN-Kubernetes' own no-overlay mode",
             Some(_) => ", adopt mode with OVN-Kubernetes",
             None if self.outward.adopt => ", adopt mode with the OVN-Kubernetes simulator",
             None => "",

@@ -133,7 +133,7 @@ pub(crate) fn up(wanted: &Wanted, steps: Steps) -> Result<Lab> {
     attach(&lab, &lab.nodes, wanted.wait, steps)?;
     networks::attach(&lab, wanted.wait, steps)?;
     services::balance(&lab)?;
-    if lab.outward.adopt {
+    if lab.outward.adopt && !lab.outward.native_no_overlay {
         beside::adopt(&mut lab, wanted.wait, steps)?;
     }
     lab.complete = true;
@@ -165,6 +165,9 @@ fn start_cluster(lab: &Lab, steps: Steps) -> Result<()> {
 fn start_daemons(lab: &Lab, steps: Steps) -> Result<()> {
     if let Some(folder) = &lab.ovn_kubernetes {
         ovn_kubernetes::start(lab, folder)?;
+        if lab.outward.native_no_overlay {
+            daemons::start_all(lab)?;
+        }
         steps.say(
             "daemons",
             "created the Node objects and started OVN-Kubernetes",
