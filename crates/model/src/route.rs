@@ -3,6 +3,7 @@
 //! Invariant: one value per kernel route; ECMP paths are sorted.
 //! Not here: which of them are imported.
 
+use std::fmt;
 use std::net::IpAddr;
 
 use crate::address::Prefix;
@@ -14,6 +15,8 @@ pub type TableId = u32;
 pub const MAIN_TABLE: TableId = 254;
 /// `RTPROT_BGP` of rtnetlink: what FRR's zebra gives to routes of bgpd.
 pub const PROTOCOL_BGP: u8 = 186;
+/// `RTPROT_KERNEL` of rtnetlink: the routes that come with an address.
+pub const PROTOCOL_KERNEL: u8 = 2;
 
 /// One path of a route.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -48,6 +51,39 @@ pub struct KernelRoute {
     pub kind: RouteKind,
     /// Legs, sorted; empty where only a nexthop id was given and it is unknown.
     pub paths: Vec<RoutePath>,
+}
+
+/// A kernel route that BGP did not install.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ForeignRoute {
+    /// The route.
+    pub route: KernelRoute,
+    /// rtm_protocol.
+    pub protocol: u8,
+}
+
+impl fmt::Display for ForeignRoute {
+    /// In the terms of `ip route`, so that an operator can find it.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let route = &self.route;
+        if route.kind == RouteKind::Other {
+            f.write_str("non-forwarding ")?;
+        }
+        write!(f, "route {}", route.prefix)?;
+        if let Some(gateway) = route.paths.iter().find_map(|path| path.gateway) {
+            write!(f, " via {gateway}")?;
+        }
+        if route.table != MAIN_TABLE {
+            write!(f, " table {}", route.table)?;
+        }
+        match self.protocol {
+            PROTOCOL_KERNEL => f.write_str(" proto kernel")?,
+            3 => f.write_str(" proto boot")?,
+            4 => f.write_str(" proto static")?,
+            number => write!(f, " proto {number}")?,
+        }
+        write!(f, " metric {}", route.metric)
+    }
 }
 
 /// What an event says of a route.

@@ -4,8 +4,9 @@
 
 use std::collections::BTreeMap;
 
+use model::Prefix;
 use model::kernel::LinkFact;
-use model::route::{KernelRoute, MAIN_TABLE, RouteKind, TableId};
+use model::route::{ForeignRoute, KernelRoute, MAIN_TABLE, PROTOCOL_BGP, RouteKind, TableId};
 use netlink_packet_core::{
     NLM_F_DUMP, NLM_F_REQUEST, NetlinkHeader, NetlinkMessage, NetlinkPayload,
 };
@@ -21,8 +22,8 @@ use nix::sys::time::{TimeVal, TimeValLike};
 
 use crate::facts::{self, Address, FoundRule, Neighbor, Rule, TableRoute};
 use crate::message::{
-    self, AF_INET, AF_INET6, DONE, ERROR, INTERRUPTED, NEW_ADDRESS, NEW_LINK, NEW_NEIGHBOR,
-    NEW_NEXTHOP, NEW_ROUTE, NEW_RULE, Nexthop,
+    self, AF_INET, AF_INET6, DONE, Decoded, ERROR, INTERRUPTED, NEW_ADDRESS, NEW_LINK,
+    NEW_NEIGHBOR, NEW_NEXTHOP, NEW_ROUTE, NEW_RULE, Nexthop,
 };
 
 /// Why a dump gave nothing.
@@ -189,40 +190,68 @@ fn framed(kind: u16, flags: u16, payload: &[u8]) -> Vec<u8> {
 /// When the kernel did not give the whole list. A table that does not exist has no routes, but main always exists.
 pub fn routes(table: Option<TableId>, protocol: u8) -> Result<Vec<KernelRoute>, DumpError> {
     for _ in 0..TRIES {
-        if let Some(found) = routes_once(table, protocol)? {
+        let mut found = Vec::new();
+        if routes_once(table, protocol, |_| true, |one| found.push(one.route))? {
             return Ok(found);
         }
     }
     Err(DumpError::Interrupted { what: "routes" })
 }
 
-/// `None` where a route names a nexthop object that is not there any more: what took the object away took the route along
+/// The BGP routes of a table, and its other routes whose destinations are inside `subnets`. One dump reads both.
+///
+/// # Errors
+/// As [`routes`].
+pub fn bgp_and_foreign_routes(
+    table: TableId,
+    subnets: &[Prefix],
+) -> Result<(Vec<KernelRoute>, Vec<ForeignRoute>), DumpError> {
+    const ANY_PROTOCOL: u8 = 0;
+    let is_wanted = |one: &Decoded| {
+        one.protocol == PROTOCOL_BGP || subnets.iter().any(|net| net.contains(&one.route.prefix))
+    };
+    for _ in 0..TRIES {
+        let (mut bgp, mut foreign) = (Vec::new(), Vec::new());
+        let collect = |one: Decoded| match (one.protocol, one.route) {
+            (PROTOCOL_BGP, route) => bgp.push(route),
+            (protocol, route) => foreign.push(ForeignRoute { route, protocol }),
+        };
+        if routes_once(Some(table), ANY_PROTOCOL, is_wanted, collect)? {
+            return Ok((bgp, foreign));
+        }
+    }
+    Err(DumpError::Interrupted { what: "routes" })
+}
+
+/// False where a route names a nexthop object that is not there any more: what took the object away took the route along
 /// or gave it another one, so the routes are of another moment than the objects.
 fn routes_once(
     table: Option<TableId>,
     protocol: u8,
-) -> Result<Option<Vec<KernelRoute>>, DumpError> {
-    let mut out = Vec::new();
+    is_wanted: impl Fn(&Decoded) -> bool,
+    mut collect: impl FnMut(Decoded),
+) -> Result<bool, DumpError> {
     for family in [AF_INET, AF_INET6] {
-        let decoded = dump_routes(family, table, protocol, message::decode_route)?;
+        let decoded = dump_routes(family, table, protocol, |payload| {
+            Ok(message::decode_route(payload)?.filter(&is_wanted))
+        })?;
         let by_id = decoded.iter().any(|one| one.nexthop_id.is_some());
         // Behind the routes of each family: an object that came between would not be known yet.
         let objects = if by_id { nexthops()? } else { BTreeMap::new() };
-        out.reserve(decoded.len());
         for mut one in decoded {
             if let Some(id) = one.nexthop_id {
                 let Some((paths, encapsulated)) = message::resolve(id, &objects) else {
-                    return Ok(None);
+                    return Ok(false);
                 };
                 one.route.paths = paths;
                 if encapsulated && one.route.kind == RouteKind::Unicast {
                     one.route.kind = RouteKind::Encapsulated;
                 }
             }
-            out.push(one.route);
+            collect(one);
         }
     }
-    Ok(Some(out))
+    Ok(true)
 }
 
 /// The routes of a table that we write to, of one family and protocol.

@@ -7,7 +7,8 @@ use netlink_sys::protocols::NETLINK_ROUTE;
 use netlink_sys::{AsyncSocket, AsyncSocketExt, Socket, SocketAddr, TokioSocket};
 use nix::sys::socket::{setsockopt, sockopt};
 
-use model::route::{Hints, PROTOCOL_BGP, RouteChange, RouteEvent};
+use model::Prefix;
+use model::route::{Hints, PROTOCOL_BGP, RouteChange, RouteEvent, TableId};
 
 use crate::message::{self, DEL_ROUTE, NEW_ROUTE};
 
@@ -47,6 +48,8 @@ pub struct Change {
     pub routes: bool,
     /// Routes of another protocol than BGP, or all routes after something was lost.
     pub other_routes: bool,
+    /// Tables and destinations of those routes. After a loss, `hints` asks for a dump instead.
+    pub other_destinations: Vec<(TableId, Prefix)>,
     /// What happened to routes of BGP.
     pub hints: Hints,
     /// Links.
@@ -218,7 +221,11 @@ fn note_route(change: &mut Change, kind: u16, flags: u16, payload: &[u8]) {
         (_, true) => RouteChange::Replaced,
         (_, false) => RouteChange::Added,
     };
-    change.other_routes |= decoded.protocol != PROTOCOL_BGP;
+    if decoded.protocol != PROTOCOL_BGP {
+        change.other_routes = true;
+        let destination = (decoded.route.table, decoded.route.prefix);
+        change.other_destinations.push(destination);
+    }
     // Another protocol's route matters only where it takes the place of one of ours.
     if decoded.protocol != PROTOCOL_BGP && what != RouteChange::Replaced {
         return;
