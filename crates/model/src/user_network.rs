@@ -20,6 +20,9 @@ pub const CUDN_PREFIX: &str = "cluster_udn_";
 /// Annotation of a ClusterUserDefinedNetwork beside OVN-Kubernetes: the network, which that builds with tunnels, is led past them. JSON
 /// with the fields of `spec.network.noOverlay`, such as `{"outboundSNAT":"Enabled","routing":"Managed"}`; written by the admin.
 pub const NO_OVERLAY: &str = "noverlay.io/no-overlay";
+/// Annotation of a no-overlay ClusterUserDefinedNetwork in adopt mode: `enabled` lets external hosts connect to its pods. It is not a
+/// field of [`NO_OVERLAY`], because earlier releases reject unknown fields there and would roll the network back.
+pub const EXTERNAL_ACCESS: &str = "noverlay.io/external-access";
 /// Join subnets of networks of users that say none, one of each family (OVN-Kubernetes' defaults).
 pub const JOIN_SUBNETS: [&str; 2] = ["100.65.0.0/16", "fd99::/64"];
 
@@ -77,6 +80,21 @@ impl ClusterUserDefinedNetwork {
             };
         }
         self
+    }
+
+    /// Whether the annotation [`EXTERNAL_ACCESS`] lets external hosts connect to its pods.
+    ///
+    /// # Errors
+    /// If the value is invalid, which leaves external access disabled.
+    pub fn external_access(&self) -> Result<bool, String> {
+        match self.annotations.get(EXTERNAL_ACCESS).map(String::as_str) {
+            Some("enabled") => Ok(true),
+            Some("disabled") | None => Ok(false),
+            Some(value) => Err(format!(
+                "annotation {EXTERNAL_ACCESS} of ClusterUserDefinedNetwork {} is {value:?}, so external access stays disabled; allowed: enabled, disabled",
+                self.name
+            )),
+        }
     }
 
     /// Whether it selects a namespace; one whose selector cannot be read selects none anew.
