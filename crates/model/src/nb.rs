@@ -30,6 +30,8 @@ pub mod priority {
     pub const PODS: i64 = 1010;
     /// The policies for probes and their replies, which take their path whether or not pods do.
     pub const PROBES: i64 = 1012;
+    /// The policy for pod addresses that have their own route on the cluster router, such as migrated virtual machines.
+    pub const MIGRATED: i64 = 1013;
     /// The policy for the outside: below those of EgressIP and EgressService (95 to 103), which keep their ways.
     pub const TO_HOST: i64 = 90;
     /// Its exceptions.

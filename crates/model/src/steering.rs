@@ -21,6 +21,8 @@ pub const TABLE: TableId = 2_900_000_000;
 /// Preferences of the rules: behind those that OVN-Kubernetes has for Services (30, 31) and VRFs (1000, 2000), before those that it has
 /// for egress (5000, 5999, 6000).
 pub mod preference {
+    /// From the host to migrated virtual machines: through OVN. Others may share it, so it is not in [`ALL`].
+    pub const MIGRATED: u32 = 2897;
     /// Between pods: the routes of main that are more specific than the network.
     pub const PODS: u32 = 2898;
     /// From the host to pods: the same.

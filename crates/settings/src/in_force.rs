@@ -40,6 +40,7 @@ impl Settings {
             Daemon::NodeAgent => {
                 taken.network.transport = new.network.transport;
                 taken.allow_unencrypted = new.allow_unencrypted;
+                taken.external_access = new.external_access;
                 taken.paths = new.paths;
                 taken.limits = new.limits;
             }

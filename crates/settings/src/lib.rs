@@ -333,6 +333,8 @@ pub struct Settings {
     /// `[no-overlay] allow-unencrypted`, default false: in adopt mode, pod traffic may leave the tunnels that IPsec encrypts. It
     /// applies to all networks, whatever the default network's transport is.
     pub allow_unencrypted: bool,
+    /// `[no-overlay] external-access`, default disabled: in adopt mode, external hosts may connect to the default network's pods.
+    pub external_access: bool,
     /// `[no-overlay] path` and `probe-interval`.
     pub paths: Paths,
     /// `[ovnkubernetesfeature]`.

@@ -166,6 +166,7 @@ impl Keys<'_> {
                 nad,
             },
             allow_unencrypted: r.word("no-overlay", "allow-unencrypted", BOOL)? == Some(true),
+            external_access: r.word("no-overlay", "external-access", SWITCH)? == Some(true),
             paths: paths::read(r)?,
             features,
             openshift,

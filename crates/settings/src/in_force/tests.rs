@@ -18,6 +18,16 @@ fn allow_unencrypted_is_reloaded_and_also_applies_with_geneve() {
 }
 
 #[test]
+fn external_access_is_disabled_by_default_and_reloaded() {
+    let running = read(RUNNING);
+    assert!(!running.external_access);
+    let file = read(&RUNNING.replace("routing", "external-access = \"enabled\"\nrouting"));
+    assert_eq!(file.warnings, Vec::<String>::new());
+    let kept = file.replacing(&running, Daemon::NodeAgent);
+    assert!(kept.settings.external_access && kept.refused.is_empty());
+}
+
+#[test]
 fn what_may_change_at_run_time_is_taken_over_and_nothing_is_said() {
     let running = read(RUNNING);
     let file = RUNNING
