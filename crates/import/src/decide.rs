@@ -34,7 +34,7 @@ pub const PREFIX_TAKEN: &str = "prefix_taken";
 pub const OTHER_LINK: &str = "other_link";
 /// Skipped path: without a gateway.
 pub const NO_GATEWAY: &str = "no_gateway";
-/// Skipped path: prefix and next hop of different families (RFC 8950).
+/// Skipped path: prefix and next hop of different families (RFC 8950), in build mode.
 pub const FAMILY_MISMATCH: &str = "family_mismatch";
 /// Skipped path: the next hop is an address of this node.
 pub const SELF_NEXT_HOP: &str = "self_next_hop";
@@ -60,16 +60,30 @@ pub struct Decision {
     pub reasons: Vec<&'static str>,
 }
 
+/// What forwards packets along the learned routes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Forwarder {
+    /// The gateway router (build mode), which needs a next hop of the destination's family.
+    GatewayRouter,
+    /// The kernel (adopt mode), which also accepts the IPv6 next hops of unnumbered BGP.
+    Kernel,
+}
+
 /// Decides over the best route of a destination in the network's table (`rib::Rib::best_of`).
 #[must_use]
 pub fn decide(route: &KernelRoute, scope: &Scope) -> Decision {
+    decide_for(Forwarder::GatewayRouter, route, scope)
+}
+
+/// As [`decide`], for either forwarder.
+pub(crate) fn decide_for(forwarder: Forwarder, route: &KernelRoute, scope: &Scope) -> Decision {
     let mut decision = Decision::default();
     if let Some(reason) = refuse(route, scope) {
         decision.reasons.push(reason);
         return decision;
     }
     for path in &route.paths {
-        match next_hop(route.prefix, path, scope) {
+        match next_hop(forwarder, route.prefix, path, scope) {
             Ok(hop) => decision.hops.push(hop),
             Err(reason) => decision.reasons.push(reason),
         }
@@ -109,12 +123,17 @@ fn refuse(route: &KernelRoute, scope: &Scope) -> Option<&'static str> {
 }
 
 /// The next hop of a path, or why it cannot be used.
-fn next_hop(prefix: Prefix, path: &RoutePath, scope: &Scope) -> Result<IpAddr, &'static str> {
+fn next_hop(
+    forwarder: Forwarder,
+    prefix: Prefix,
+    path: &RoutePath,
+    scope: &Scope,
+) -> Result<IpAddr, &'static str> {
     if scope.gateway_link != Some(path.oif) {
         return Err(OTHER_LINK);
     }
     let gateway = path.gateway.ok_or(NO_GATEWAY)?;
-    if Family::of(gateway) != prefix.family() {
+    if forwarder == Forwarder::GatewayRouter && Family::of(gateway) != prefix.family() {
         return Err(FAMILY_MISMATCH);
     }
     if scope.own_addresses.contains(&gateway) {

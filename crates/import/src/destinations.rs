@@ -9,7 +9,7 @@ use model::route::RouteKind;
 
 use crate::Importer;
 use crate::budget::{Budget, OVER_LIMIT, Rank};
-use crate::decide::Decision;
+use crate::decide::{Decision, decide_for};
 use crate::place::Place;
 use crate::step::Difference;
 
@@ -40,7 +40,7 @@ impl<R: Copy + Ord> Importer<R> {
         };
         let mut places = Vec::new();
         for route in self.rib.view(table) {
-            let Decision { hops, reasons } = crate::decide::decide(&route, scope);
+            let Decision { hops, reasons } = decide_for(self.forwarder, &route, scope);
             for reason in &reasons {
                 let of_reason = self.skipped.entry(reason).or_default();
                 of_reason.insert(route.prefix);
@@ -94,7 +94,7 @@ impl<R: Copy + Ord> Importer<R> {
         let route = self.table.and_then(|table| self.rib.best_of(table, prefix));
         let kernel = route.as_ref().map(|r| r.kind == RouteKind::Unicast);
         let Decision { hops, reasons } = route
-            .map(|route| crate::decide::decide(&route, scope))
+            .map(|route| decide_for(self.forwarder, &route, scope))
             .unwrap_or_default();
         let place = self.places.entry(prefix).or_default();
         place.kernel = kernel;

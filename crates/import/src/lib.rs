@@ -18,6 +18,7 @@ pub mod decide;
 mod destinations;
 mod forwarding;
 mod losses;
+mod overrides;
 mod place;
 pub mod retention;
 mod rows;
@@ -27,7 +28,7 @@ pub mod suppression;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::address::Prefix;
-use model::route::{KernelRoute, RouteEvent, TableId};
+use model::route::{ForeignRoute, KernelRoute, RouteEvent, TableId};
 use rib::Rib;
 
 pub use self::counts::Pods;
@@ -36,6 +37,7 @@ use self::place::Place;
 pub use self::place::Retained;
 pub use self::step::Step;
 use crate::budget::{Budget, Rank};
+use crate::decide::Forwarder;
 use crate::suppression::Went;
 use model::Scope;
 use model::subnets::{Owners, Subnets};
@@ -53,6 +55,9 @@ pub struct Importer<R> {
     /// `None`: the network has no table, and so no routes.
     table: Option<TableId>,
     rib: Rib,
+    /// The table's non-BGP routes inside the network, sorted by prefix and metric.
+    foreign: Vec<ForeignRoute>,
+    forwarder: Forwarder,
     scope: Option<Scope>,
     owners: Subnets<Owners>,
     places: BTreeMap<Prefix, Place<R>>,
@@ -88,6 +93,8 @@ impl<R: Copy + Ord> Importer<R> {
         Self {
             table: None,
             rib: Rib::default(),
+            foreign: Vec::new(),
+            forwarder: Forwarder::GatewayRouter,
             scope: None,
             owners: Subnets::default(),
             places: BTreeMap::new(),
@@ -117,12 +124,20 @@ impl<R: Copy + Ord> Importer<R> {
         }
     }
 
+    /// Sets what forwards packets, which decides which next hops are usable.
+    pub fn set_forwarder(&mut self, forwarder: Forwarder) {
+        if std::mem::replace(&mut self.forwarder, forwarder) != forwarder {
+            self.decide_all();
+        }
+    }
+
     /// Takes the network's routing table. Routes of another one before it are forgotten: a dump has to follow.
     pub fn set_table(&mut self, table: Option<TableId>) {
         if self.table == table {
             return;
         }
         self.dump(Vec::new());
+        self.foreign.clear();
         self.table = table;
     }
 

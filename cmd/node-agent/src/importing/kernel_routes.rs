@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use import::Importer;
+use import::decide::Forwarder;
 use model::Prefix;
-use model::route::{Hints, PROTOCOL_BGP, RouteEvent, TableId};
+use model::route::{ForeignRoute, Hints, KernelRoute, PROTOCOL_BGP, RouteEvent, TableId};
 use netlink::dump;
 use ovsdb::Uuid;
 use plan_node::Inputs;
@@ -63,6 +64,8 @@ pub(super) struct KernelRoutes {
     /// The inputs of the last pass: a pass with the same ones need not look at them.
     inputs: Option<Arc<Inputs>>,
     table: Option<Option<TableId>>,
+    /// In adopt mode, the table and subnets whose non-BGP routes are read too.
+    watched: Option<(TableId, Vec<Prefix>)>,
     /// The last read failed: events since then are not enough.
     unread: bool,
     verify: Option<Instant>,
@@ -86,6 +89,7 @@ impl KernelRoutes {
             resyncs,
             inputs: None,
             table: None,
+            watched: None,
             unread: true,
             verify: None,
             dumped: None,
@@ -124,6 +128,7 @@ impl KernelRoutes {
             self.importer.set_table(inputs.table);
             (self.table, self.unread) = (Some(inputs.table), true);
         }
+        self.watch_foreign_routes(inputs);
         // Routes before owners: what the kernel has lost must keep the owner that it had. Nothing is lost the first time, and
         // routes are decided once.
         if self.inputs.is_none() {
@@ -144,8 +149,22 @@ impl KernelRoutes {
         self.read(&mut pending).await.map(drop)
     }
 
+    /// In adopt mode the kernel forwards pod traffic, so its other routes matter too.
+    fn watch_foreign_routes(&mut self, inputs: &Inputs) {
+        let table = inputs.table.filter(|_| inputs.sets.is_some());
+        let watched = table.map(|table| (table, inputs.scope.cluster_subnets.clone()));
+        if self.watched != watched {
+            self.event_buffer.watch_foreign_routes(watched.clone());
+            (self.watched, self.unread) = (watched, true);
+        }
+    }
+
     fn take_inputs(&mut self, inputs: &Arc<Inputs>) {
         self.touched = Touched::Everything;
+        self.importer.set_forwarder(match inputs.sets {
+            Some(_) => Forwarder::Kernel,
+            None => Forwarder::GatewayRouter,
+        });
         self.importer.set_scope(inputs.scope.clone());
         self.importer.set_owners(inputs.owners.clone());
         self.inputs = Some(Arc::clone(inputs));
@@ -186,16 +205,13 @@ impl KernelRoutes {
         // Until it is read whole, no event helps; when that is tried again after a failure is the loop's to say.
         self.unread = true;
         self.verify = None;
-        let (table, began) = (self.table.flatten(), now());
+        let (table, watched, began) = (self.table.flatten(), self.watched.clone(), now());
         let read = tokio::task::spawn_blocking(move || -> Result<_, dump::DumpError> {
             let up = if links { Some(dump::links()?) } else { None };
-            let routes = match table {
-                Some(table) => dump::routes(Some(table), PROTOCOL_BGP)?,
-                None => Vec::new(),
-            };
-            Ok((up, routes))
+            Ok((up, dump_routes(table, watched)?))
         });
-        let (links, routes) = read.await.map_err(|_| ImportError::Thread)??;
+        let (links, (routes, foreign)) = read.await.map_err(|_| ImportError::Thread)??;
+        self.importer.set_foreign_routes(foreign);
         if let Some(links) = links {
             self.importer
                 .set_links(links.iter().map(|l| (l.index, l.up)).collect());
@@ -213,6 +229,17 @@ impl KernelRoutes {
         self.dumped = Some(now());
         self.dump_cost = began.elapsed();
         Ok(true)
+    }
+}
+
+fn dump_routes(
+    table: Option<TableId>,
+    watched: Option<(TableId, Vec<Prefix>)>,
+) -> Result<(Vec<KernelRoute>, Vec<ForeignRoute>), dump::DumpError> {
+    match (watched, table) {
+        (Some((table, subnets)), _) => dump::bgp_and_foreign_routes(table, &subnets),
+        (None, Some(table)) => Ok((dump::routes(Some(table), PROTOCOL_BGP)?, Vec::new())),
+        (None, None) => Ok((Vec::new(), Vec::new())),
     }
 }
 
