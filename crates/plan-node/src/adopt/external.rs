@@ -221,7 +221,7 @@ fn policies(
 }
 
 /// The fewest prefixes that cover what of `whole` is in none of `holes`.
-fn complement(whole: Prefix, holes: &[Prefix]) -> Vec<Prefix> {
+pub(super) fn complement(whole: Prefix, holes: &[Prefix]) -> Vec<Prefix> {
     let holes: Vec<Prefix> = holes
         .iter()
         .filter(|hole| hole.overlaps(&whole))
