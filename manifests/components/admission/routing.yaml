@@ -30,6 +30,43 @@ spec:
   policyName: noverlay-advertise
   validationActions: [Deny]
 ---
+# Opening a user-defined network to external hosts needs the same verb as advertising it. Closing it does not.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: noverlay-external-access
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [k8s.ovn.org]
+      apiVersions: ["*"]
+      operations: [CREATE, UPDATE]
+      resources: [clusteruserdefinednetworks]
+  variables:
+  - name: value
+    expression: "object.metadata.?annotations[?'noverlay.io/external-access'].orValue('disabled')"
+  - name: unchanged
+    expression: >-
+      oldObject != null && variables.value == oldObject.metadata.?annotations[?'noverlay.io/external-access'].orValue('disabled')
+  validations:
+  - expression: "variables.unchanged || variables.value in ['enabled', 'disabled']"
+    message: "annotation noverlay.io/external-access has an invalid value; allowed: enabled, disabled"
+    reason: Invalid
+  - expression: >-
+      variables.unchanged || variables.value != 'enabled' ||
+      authorizer.group('k8s.ovn.org').resource('routeadvertisements').check('advertise').allowed()
+    messageExpression: "request.userInfo.username + ' may not open networks to external hosts; grant the verb advertise on routeadvertisements'"
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: noverlay-external-access
+spec:
+  policyName: noverlay-external-access
+  validationActions: [Deny]
+---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
