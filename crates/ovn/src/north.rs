@@ -9,6 +9,7 @@ mod bindings;
 mod features;
 mod foreign;
 mod imports;
+mod pod_routes;
 mod prerequisites;
 mod quiet;
 mod signs;
@@ -24,6 +25,7 @@ pub use self::beside::{by_gateway, conditions_beside, monitor_beside, translatio
 pub use self::features::{Features, features};
 pub use self::foreign::{Named, OTHER_NODE, bound_elsewhere};
 pub use self::imports::{Imports, RouteChange, RouteFollower, decode_imports, imported_among};
+pub use self::pod_routes::pod_routes;
 pub use self::prerequisites::occupied;
 pub use self::quiet::Quiet;
 pub use self::signs::{Scene, Signs, signs};

@@ -66,7 +66,7 @@ pub fn keys(network: &NetworkName, node: &NodeName) -> Vec<RowKey> {
 
 /// A network's name where OVN's expressions take an identifier. Names of networks have no underscore but in the prefix
 /// that all of users have, so that no two become one.
-fn identifier(network: &NetworkName) -> String {
+pub(super) fn identifier(network: &NetworkName) -> String {
     network.as_str().replace('-', "_")
 }
 

@@ -13,6 +13,7 @@ use model::node::annotation;
 use crate::harness::{Manager, condition, served};
 
 mod control_characters;
+mod external_access;
 mod pods;
 
 const SYSTEM: &str = "noverlay-system";
@@ -436,5 +437,6 @@ fn what_rbac_cannot_keep_apart_admission_does() {
     tenants_neither_advertise_nor_write_frrs_language(&api);
     the_manager_does_its_work(&api);
     control_characters::need_the_verb_raw(&api);
+    external_access::opening_needs_the_verb_advertise(&api);
     gateway_annotations_are_allowed_only_in_build_mode(&api);
 }

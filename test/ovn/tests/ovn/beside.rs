@@ -56,7 +56,7 @@ fn packet(to: &str, from: &str) -> String {
 }
 
 /// By which port a packet of the pod leaves, as `ovn-trace` says it.
-fn leaves_by(northd: &Northd, to: &str, from: &str) -> String {
+pub(crate) fn leaves_by(northd: &Northd, to: &str, from: &str) -> String {
     let said = northd.trace("n1", &packet(to, from));
     let outputs = said
         .lines()
@@ -80,7 +80,7 @@ const BY_TUNNEL: [&str; 2] = ["tstor-n2", "tstor-n2"];
 const BY_HOST: [&str; 2] = ["k8s-n1", "k8s-n1"];
 
 /// The topology of somebody else, with northd; `None` where tools are absent.
-async fn mk_fixture() -> Option<(Fixture, Northd)> {
+pub(crate) async fn mk_fixture() -> Option<(Fixture, Northd)> {
     if absent(NORTHD_TOOLS) {
         return None;
     }
@@ -112,7 +112,7 @@ async fn route(fixture: &Fixture, view: &View, family: Family, subnets: &[&str])
 }
 
 /// Another node's subnets have a usable route, in both families.
-async fn route_both(fixture: &Fixture, view: &View) {
+pub(crate) async fn route_both(fixture: &Fixture, view: &View) {
     for (family, subnet) in [
         (Family::V4, "10.128.2.0/24"),
         (Family::V6, "fd01:0:0:2::/64"),

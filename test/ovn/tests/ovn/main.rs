@@ -9,6 +9,7 @@ mod following;
 mod global;
 mod imports;
 mod layer2;
+mod migrated;
 mod northd;
 mod repair;
 mod services;
