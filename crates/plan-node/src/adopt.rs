@@ -15,6 +15,7 @@
 
 pub mod external;
 pub mod host;
+pub mod migrated;
 mod networks;
 pub mod north;
 mod overlays;
