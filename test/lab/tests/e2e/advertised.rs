@@ -82,7 +82,7 @@ fn settled(node: &TestNode<'_>) -> [String; 5] {
 }
 
 /// Which source and destination an echo request has where it arrives, sent to this address; `None` where it does not.
-fn seen((from, bind): (&str, Option<&str>), to: &str, at: &str) -> Option<String> {
+pub(crate) fn seen((from, bind): (&str, Option<&str>), to: &str, at: &str) -> Option<String> {
     let filter = "icmp[icmptype] == icmp-echo";
     let words = [
         "timeout", "4", "tcpdump", "-n", "-l", "-Q", "in", "-c", "1", "-i", "any", filter,
@@ -110,7 +110,7 @@ fn seen((from, bind): (&str, Option<&str>), to: &str, at: &str) -> Option<String
 }
 
 /// Waits until an echo request is seen so, and answered.
-fn is_seen(from: (&str, Option<&str>), to: &str, at: &str, source: &str) {
+pub(crate) fn is_seen(from: (&str, Option<&str>), to: &str, at: &str, source: &str) {
     let wanted = format!("{source} > {to}");
     let mut last = None;
     let right = wait(CHANGE, || {

@@ -24,6 +24,7 @@ mod cni_failures;
 mod cni_overlay;
 mod cni_runtime;
 mod egress_ip;
+mod external_access;
 mod failover;
 mod failures;
 mod families;
