@@ -193,6 +193,34 @@ fn the_set_holds_what_the_kernel_forwards_whatever_changes() {
 }
 
 #[test]
+fn a_static_route_removes_a_subnet_that_unnumbered_bgp_added() {
+    if absent() {
+        return;
+    }
+    in_namespace(|| async {
+        let testbed = Testbed::build().await;
+        make_set(&testbed, &[]).await;
+        ip(&format!(
+            "route add {STEADY} via inet6 fe80::9 dev {LINK} proto bgp metric 20"
+        ));
+        let onlooker = Onlooker::new(&testbed).await;
+        let _agent = agent(&testbed, 20_000);
+        onlooker.until_right("at the start").await;
+        assert!(onlooker.held().contains(STEADY));
+        for route in [
+            "10.128.200.130/32 via 172.30.9.1",
+            "blackhole 10.128.200.0/24",
+        ] {
+            ip(&format!("route add {route} proto static"));
+            onlooker.until_right(route).await;
+            assert!(onlooker.held().is_empty());
+            ip(&format!("route del {route} proto static"));
+            onlooker.until_right("after its removal").await;
+        }
+    });
+}
+
+#[test]
 fn over_the_limit_other_subnets_take_the_place_of_those_that_went() {
     if absent() {
         return;

@@ -5,6 +5,7 @@ mod dump;
 mod events;
 mod filter;
 mod flows;
+mod foreign_routes;
 mod forwarding;
 mod paths;
 mod routes;
