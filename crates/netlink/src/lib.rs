@@ -9,6 +9,7 @@ mod facts;
 pub mod filter;
 mod kernel;
 mod message;
+pub mod neighbor;
 mod pod_links;
 pub mod probe;
 pub mod steering;
