@@ -87,6 +87,7 @@ pub fn decode_node(object: &KubeNode) -> Node {
         ovn_route_advertisements: annotations
             .get(annotation::OVN_ROUTE_ADVERTISEMENTS)
             .and_then(|text| OvnRouteAdvertisements::parse(text)),
+        discovered: crate::discovered::parameters(&annotations),
         cordoned: object.spec.as_ref().and_then(|s| s.unschedulable) == Some(true),
     }
 }

@@ -15,6 +15,7 @@ mod decode_network;
 mod decode_node;
 mod decode_ra;
 mod decode_secret;
+mod discovered;
 pub mod duration;
 pub mod egress_ip;
 mod encode_frr;

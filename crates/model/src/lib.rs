@@ -6,6 +6,7 @@
 pub mod address;
 pub mod asn;
 pub mod diff;
+pub mod discovery;
 pub mod frr;
 pub mod gateway;
 pub mod hash;

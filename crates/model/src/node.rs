@@ -36,6 +36,10 @@ pub mod annotation {
     pub const UNDERLAY_READY: &str = "noverlay.io/underlay-ready";
     /// See [`super::OvnRouteAdvertisements`]; written by the node-agent in adopt mode.
     pub const OVN_ROUTE_ADVERTISEMENTS: &str = "noverlay.io/ovn-route-advertisements";
+    /// JSON of the masquerade subnets by family; written by OVN-Kubernetes.
+    pub const MASQUERADE_SUBNET: &str = "k8s.ovn.org/node-masquerade-subnet";
+    /// JSON of the cluster subnets, join subnets and MTU that OVN-Kubernetes uses on the node; written by the node-agent in adopt mode.
+    pub const DISCOVERED: &str = "noverlay.io/discovered";
     /// Any text; written by the admin before maintenance. A Node that has it and is cordoned has its pods' packets beside
     /// OVN-Kubernetes taken back to the tunnels.
     pub const DRAIN: &str = "noverlay.io/drain";
@@ -219,6 +223,8 @@ pub struct Node {
     pub takeover: bool,
     /// `noverlay.io/ovn-route-advertisements`; `None` if it is absent or has an unknown value.
     pub ovn_route_advertisements: Option<OvnRouteAdvertisements>,
+    /// OVN-Kubernetes' settings on this node, from its own annotations and `noverlay.io/discovered`.
+    pub discovered: crate::discovery::Parameters,
 }
 
 impl Node {
@@ -291,6 +297,7 @@ mod tests {
             drain: false,
             takeover: false,
             ovn_route_advertisements: None,
+            discovered: crate::discovery::Parameters::default(),
             advertised_overlays: Vec::new(),
         };
         for (internal, primary, wanted) in [

@@ -6,6 +6,7 @@
 mod addresses;
 mod beside;
 mod bindings;
+mod discovery;
 mod features;
 mod foreign;
 mod imports;
@@ -22,6 +23,7 @@ use ovsdb::{AccessError, Atom, Datum, MonitorTable, Record, Replica, Schema, Uui
 
 pub use self::addresses::{Changes, addresses, changes};
 pub use self::beside::{by_gateway, conditions_beside, monitor_beside, translations};
+pub use self::discovery::discover;
 pub use self::features::{Features, features};
 pub use self::foreign::{Named, OTHER_NODE, bound_elsewhere};
 pub use self::imports::{Imports, RouteChange, RouteFollower, decode_imports, imported_among};

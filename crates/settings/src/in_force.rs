@@ -132,6 +132,12 @@ impl Settings {
         use Daemon::{ClusterManager, FrrAgent, NodeAgent};
         const PLANNERS: &[Daemon] = &[ClusterManager, NodeAgent];
         let namespace = |s: &Self| s.managed.frr_namespace.clone();
+        // In adopt mode, removing a key matters even if it had the default value.
+        let gateway = |s: &Self| {
+            let set = &s.explicit;
+            let subnets = (set.join_subnets.clone(), set.masquerade_subnets.clone());
+            (s.gateway.clone(), set.mode, subnets)
+        };
         let mut differs: Vec<(&'static str, &[Daemon])> = Vec::new();
         macro_rules! compare {
             ($($what:literal, $who:expr, $of:expr;)*) => {
@@ -139,14 +145,14 @@ impl Settings {
             };
         }
         compare! {
-            "[default] cluster-subnets", PLANNERS, |s: &Self| s.network.cluster_subnets.clone();
+            "[default] cluster-subnets", PLANNERS, |s: &Self| s.explicit.cluster_subnets.clone();
             "[default] mtu", PLANNERS, |s: &Self| s.network.mtu;
             "[default] mtu-probe-interval", &[NodeAgent], |s: &Self| s.mtu_probe_interval;
             "[default] cluster-default-nad", PLANNERS, |s: &Self| s.network.nad.clone();
             "[ovnkubernetesfeature]", PLANNERS, |s: &Self| s.features;
             "[bgp-managed] frr-namespace", &[FrrAgent], namespace;
             "[openshift]", &Daemon::ALL, |s: &Self| s.openshift.clone();
-            "[gateway]", PLANNERS, |s: &Self| s.gateway.clone();
+            "[gateway]", PLANNERS, gateway;
             "[ovn]", PLANNERS, |s: &Self| s.ovn;
             "[pod-network]", &[NodeAgent], |s: &Self| s.pod_network.clone();
             "[ovnnorth]", &[NodeAgent], |s: &Self| s.ovn_north.clone();

@@ -342,6 +342,8 @@ pub struct Settings {
     /// `[openshift] operator-file`, default /etc/noverlay-operator/operator.toml, where `[openshift] enable` is true: what the
     /// cluster-manager makes of OpenShift's operator object, read by the other daemons over this file.
     pub openshift: Option<PathBuf>,
+    /// The keys that the file sets, of those that adopt mode can read from OVN-Kubernetes.
+    pub explicit: model::discovery::Parameters,
     /// `[bgp-managed]`.
     pub managed: Managed,
     /// `[gateway]`.

@@ -2,6 +2,7 @@
 //! In: text of a file and its name. Out: [`Settings`]. Invariant: the design documents' own configurations run as they stand.
 //! Not here: how a value is read (`reader`), the gcfg grammar (`gcfg`).
 
+mod explicit;
 mod gateway;
 mod managed;
 mod ovn;
@@ -136,12 +137,7 @@ impl Keys<'_> {
         let r = &mut self.0;
         let transports = [("geneve", false), ("no-overlay", true)];
         let without_overlay = r.word("default", "transport", &transports)? == Some(true);
-        let subnets = "cluster subnets such as 10.128.0.0/14/23, separated by commas";
-        let cluster_subnets =
-            match r.list::<ClusterSubnet>("default", "cluster-subnets", subnets)? {
-                Some(list) => list,
-                None => self.fixed("10.128.0.0/14/23")?,
-            };
+        let cluster_subnets = self.cluster_subnets()?;
         let mtu = self.mtu()?;
         let mtu_probe_interval = self.mtu_probe_interval()?;
         let nad = self.default_nad()?;
@@ -156,6 +152,7 @@ impl Keys<'_> {
         let (ovn_south, transit_subnets, unused) = self.overlay(transport)?;
         let overlap = self.no_overlaps(&cluster_subnets, &gateway, &transit_subnets, transport)?;
         let (service_cidrs, allowed_services) = self.services()?;
+        let explicit = self.explicit(&cluster_subnets, mtu, &gateway);
         let r = &mut self.0;
         let rundir = r.text("ovs", "rundir")?;
         let mut settings = Settings {
@@ -170,6 +167,7 @@ impl Keys<'_> {
             paths: paths::read(r)?,
             features,
             openshift,
+            explicit,
             managed,
             gateway,
             ovn,
@@ -200,6 +198,14 @@ impl Keys<'_> {
         let path = self.0.text("openshift", "operator-file")?;
         let path = path.unwrap_or_else(|| "/etc/noverlay-operator/operator.toml".to_owned());
         Ok(enabled.then(|| path.into()))
+    }
+
+    fn cluster_subnets(&mut self) -> Result<Vec<ClusterSubnet>, SettingsError> {
+        let allowed = "cluster subnets such as 10.128.0.0/14/23, separated by commas";
+        match self.0.list("default", "cluster-subnets", allowed)? {
+            Some(list) => Ok(list),
+            None => self.fixed("10.128.0.0/14/23"),
+        }
     }
 
     fn fixed(&self, subnet: &str) -> Result<Vec<ClusterSubnet>, SettingsError> {

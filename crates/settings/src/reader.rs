@@ -55,6 +55,15 @@ impl<'a> Reader<'a> {
             .is_some_and(|t| !t.is_empty())
     }
 
+    /// Whether a key has a value that is not empty. Of several assignments in a gcfg file, any counts.
+    pub(crate) fn is_set(&self, section: &str, key: &str) -> bool {
+        let has_text = |value: &Value| plain(value).is_some_and(|text| !text.trim().is_empty());
+        match self.table.get(section).and_then(|keys| keys.get(key)) {
+            Some(Value::Array(items)) => items.iter().any(has_text),
+            value => value.is_some_and(has_text),
+        }
+    }
+
     /// The values of a key: the items of a TOML array, or each assignment of a gcfg file.
     fn items(&mut self, section: &'static str, key: &'static str) -> &'a [Value] {
         self.seen.insert((section, key));

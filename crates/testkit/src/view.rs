@@ -307,6 +307,7 @@ pub fn mk_node(name: &str, subnets: &[(&str, &[&str])]) -> Node {
         drain: false,
         takeover: false,
         ovn_route_advertisements: None,
+        discovered: model::discovery::Parameters::default(),
         advertised_overlays: Vec::new(),
     }
 }

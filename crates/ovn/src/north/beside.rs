@@ -116,7 +116,11 @@ fn conditions(table: Table, keys: &[RowKey]) -> Vec<Condition> {
         // Few, and none of a pod.
         Table::Router | Table::Switch | Table::StaticRoute | Table::StaticMacBinding => Vec::new(),
         Table::SwitchPort => named().collect(),
-        Table::PortGroup | Table::RouterPort => named().chain(ours()).collect(),
+        Table::PortGroup => named().chain(ours()).collect(),
+        Table::RouterPort => {
+            let join = Condition::equal("name", super::discovery::join_port().as_str());
+            named().chain(ours()).chain([join]).collect()
+        }
         Table::AddressSet => {
             let of_others = has(signs::OWNER_TYPE, signs::ADVERTISED);
             named().chain(ours()).chain([of_others]).collect()
