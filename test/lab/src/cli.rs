@@ -61,6 +61,7 @@ enum Cmd {
   hack/lab up --kubelets
   hack/lab up --kubelets --overlay cni
   hack/lab up --adopt
+  hack/lab up --adopt --path host
   hack/lab up --nodes 5 --topology route-reflector
   hack/lab up --network blue=layer2:10.160.0.0/16")]
     Up {

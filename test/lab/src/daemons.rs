@@ -111,6 +111,18 @@ pub(crate) struct Outward {
     #[arg(long, requires = "ovn_kubernetes", conflicts_with_all = ["network", "routing", "outbound_snat"])]
     #[serde(default)]
     pub(crate) native_no_overlay: bool,
+    /// Sets `[no-overlay] path` (adopt mode).
+    #[arg(long, value_parser = ["auto", "direct", "host"], conflicts_with_all = ["example", "overlay"])]
+    #[serde(default)]
+    pub(crate) path: Option<String>,
+    /// Sets `[no-overlay] probe-interval`; 0 turns probes off. Use 2000 on a busy machine, so that probes do not time out.
+    #[arg(long, value_name = "MS", conflicts_with_all = ["example", "overlay"])]
+    #[serde(default)]
+    pub(crate) probe_interval: Option<u32>,
+    /// Run OVN-Kubernetes or its simulator with this option, as OpenShift does (needs --adopt or --ovn-kubernetes).
+    #[arg(long)]
+    #[serde(default)]
+    pub(crate) disable_snat_multiple_gws: bool,
 }
 
 /// Who routes where nothing else is said.
@@ -145,6 +157,14 @@ impl Outward {
         } else {
             ""
         }
+    }
+
+    /// The `[no-overlay]` keys for paths. Keys that were not given are left out, because older daemons do not know them.
+    fn path_keys(&self) -> String {
+        let path = self.path.as_ref().map(|path| format!("path = {path}\n"));
+        let interval = self.probe_interval;
+        let interval = interval.map(|ms| format!("probe-interval = {ms}\n"));
+        path.unwrap_or_default() + &interval.unwrap_or_default()
     }
 
     /// Pods of the default network reach each other over tunnels.
@@ -192,7 +212,13 @@ impl Outward {
             overlay,
             ovn: _,
             native_no_overlay: _,
+            path: _,
+            probe_interval: _,
+            disable_snat_multiple_gws,
         } = self;
+        let mut more: Vec<String> = self.path_keys().lines().map(str::to_owned).collect();
+        more.extend(disable_snat_multiple_gws.then(|| "disable-snat-multiple-gws".to_owned()));
+        let more: String = more.iter().flat_map(|text| [", ", text.as_str()]).collect();
         let overlay = overlay
             .as_ref()
             .map(|name| format!(", overlay {name}"))
@@ -201,7 +227,7 @@ impl Outward {
         let pod_network = if *pod_network { ", pod network" } else { "" };
         let transport = if *adopt { "no-overlay" } else { transport };
         format!(
-            "transport {transport}, gateway mode {gateway_mode}, outbound SNAT {outbound_snat}, {routing} routing, {isolation} isolation, {datapath} datapath, MTU {underlay_mtu}{pod_network}{kubelets}{overlay}"
+            "transport {transport}, gateway mode {gateway_mode}, outbound SNAT {outbound_snat}, {routing} routing, {isolation} isolation, {datapath} datapath, MTU {underlay_mtu}{pod_network}{kubelets}{overlay}{more}"
         )
     }
 }
@@ -443,13 +469,7 @@ fn cluster_sections(lab: &Lab) -> Result<String> {
         Some(transport) => (transport, "topology = adopt\nnetworks = observe"),
         None => (&lab.outward.transport, "topology = build\nnetworks = own"),
     };
-    let without_overlay = if *transport == "geneve" {
-        String::new()
-    } else {
-        let snat = &lab.outward.outbound_snat;
-        let routing = &lab.outward.routing;
-        format!("[no-overlay]\noutbound-snat = {snat}\nrouting = {routing}\n\n")
-    };
+    let without_overlay = no_overlay_section(&lab.outward, transport);
     let fabric = fabric_section(lab);
     let isolation = lab.outward.isolation_section();
     let services = services::section(lab)?;
@@ -479,6 +499,19 @@ next-hop = {}
         SNAT_PORTS.start(),
         SNAT_PORTS.end(),
     ))
+}
+
+/// The `[no-overlay]` section. With Geneve only the keys for paths remain, which also apply to user-defined networks.
+fn no_overlay_section(outward: &Outward, transport: &str) -> String {
+    let mut keys = outward.path_keys();
+    if transport != "geneve" {
+        let (snat, routing) = (&outward.outbound_snat, &outward.routing);
+        keys = format!("outbound-snat = {snat}\nrouting = {routing}\n{keys}");
+    }
+    if keys.is_empty() {
+        return keys;
+    }
+    format!("[no-overlay]\n{keys}\n")
 }
 
 /// What the cluster-manager makes sessions between nodes of; nothing where an administrator does for the only network.

@@ -214,6 +214,7 @@ mode={}
 interface=br-ex
 next-hop={}
 nodeport=true
+disable-snat-multiple-gws={}
 {}v4-masquerade-subnet=169.254.0.0/17
 v6-masquerade-subnet=fd69::/112
 [logging]
@@ -224,6 +225,7 @@ loglevel=4
         services::ranges(lab)?,
         lab.outward.gateway_mode,
         next_hops.join(","),
+        lab.outward.disable_snat_multiple_gws,
         network.join_keys().replace(" = ", "="),
     ))
 }

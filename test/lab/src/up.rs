@@ -196,6 +196,9 @@ fn check(wanted: &Wanted) -> Result<()> {
     if wanted.values.has(Family::V6) && !Path::new("/proc/net/if_inet6").exists() {
         bail!("--families: this machine's kernel has no IPv6");
     }
+    if wanted.outward.disable_snat_multiple_gws && !wanted.outward.adopt {
+        bail!("--disable-snat-multiple-gws: needs --adopt or --ovn-kubernetes");
+    }
     if let Some(binary) = &wanted.frr_k8s {
         frr_k8s::check(binary)?;
     }

@@ -6,6 +6,7 @@
 //! Invariant: it does to foreign rows, rules and routes what was recorded of OVN-Kubernetes (commit 8871cd9), as far as `survival`
 //! compares it. Not here: making the topology, importing routes, and following what is declared; it is not the real thing.
 
+mod gateway;
 mod host;
 mod north;
 
@@ -57,7 +58,12 @@ pub(super) fn remember(lab: &Lab, node: &Node) -> Result<()> {
     let flows = br_ex(lab, &node.name, "dump-flows")
         .args(["--no-stats"])
         .run()?;
+    let flows = flows + &gateway::flows(lab, node)?;
     write_whole(&flows_file(lab, &node.name), &flows)?;
+    replace_flows(lab, &node.name)?;
+    if lab.outward.disable_snat_multiple_gws {
+        gateway::snat_per_pod(lab, node)?;
+    }
     host::make_ways(lab, &node.name)?;
     host::make_chains(lab, &node.name)?;
     let found = Found {

@@ -231,6 +231,16 @@ pub(crate) fn br_ex(lab: &Lab, node: &str, command: &str) -> Tool {
     ])
 }
 
+/// The OpenFlow port numbers on br-ex of the uplink and of the patch port to the default network's gateway router.
+pub(crate) fn gateway_ports(lab: &Lab, node: &str) -> Result<(u32, u32)> {
+    let number = |port: &str| -> Result<u32> {
+        let get = vsctl(lab, node).args(["get", "interface", port, "ofport"]);
+        Ok(get.run()?.trim().parse()?)
+    };
+    let patch = format!("patch-br-ex_{node}-to-br-int");
+    Ok((number(UPLINK)?, number(&patch)?))
+}
+
 /// Waits until OVS gave an interface its number.
 pub(crate) fn wait_port(lab: &Lab, node: &str, interface: &str) -> bool {
     let wait = Duration::from_millis(20);

@@ -16,8 +16,8 @@ use crate::apiserver::{kubectl, set_objects};
 use crate::beside::player;
 use crate::family::Family;
 use crate::look::{members, rows};
-use crate::node::link::{UPLINK, batch};
-use crate::node::ovs::{nbctl, vsctl};
+use crate::node::link::batch;
+use crate::node::ovs::{gateway_ports, nbctl};
 use crate::state::Lab;
 use crate::{echo, pods, services};
 
@@ -216,16 +216,7 @@ fn by_gateway_router(
     [comes, leaves]: &[String; 2],
     exist: bool,
 ) -> Result<()> {
-    let number_of = |port: &str| {
-        vsctl(lab, node)
-            .args(["get", "interface", port, "ofport"])
-            .run()
-    };
-    let (uplink, patch) = (
-        number_of(UPLINK)?,
-        number_of(&format!("patch-br-ex_{node}-to-br-int"))?,
-    );
-    let (uplink, patch) = (uplink.trim(), patch.trim());
+    let (uplink, patch) = gateway_ports(lab, node)?;
     let flows = format!(
         "\npriority=110,in_port={uplink},{comes} actions=output:{patch}\npriority=110,in_port={patch},{leaves} actions=output:{uplink}\n"
     );
