@@ -7,12 +7,14 @@
 //!  Objects --world--> World --plan--> Plans --write--> Objects   (until nothing changes)
 //! ```
 
+mod discovery;
 mod in_force;
 mod objects;
 mod passes;
 mod state;
 mod worlds;
 
+pub use discovery::discover;
 pub use in_force::in_force;
 pub use objects::Objects;
 pub use passes::{Plans, settle, settle_refusing, write};

@@ -77,8 +77,10 @@ impl Plans {
         let hold = others::hold(world, &fabric, nad, configured.network_stays, None);
         // Nodes in a file need not have a node-agent yet, and these passes annotate NetworkAttachmentDefinitions themselves.
         let hold = hold.filter(|hold| matches!(hold.cause, others::Cause::Reported(_)));
+        let mut networks = networks::plan(world);
+        networks.problems.extend(world.mismatches.iter().cloned());
         Self {
-            networks: networks::plan(world),
+            networks,
             fabric,
             hold: hold.map(|hold| hold.problem),
             state: transport::default_network(&complete, &advertisements),

@@ -50,7 +50,7 @@ pub fn empty_world(settings: &Settings) -> World {
 }
 
 /// Ranges of the settings that no network of users may overlap.
-fn reserved(settings: &Settings) -> Vec<(String, Prefix)> {
+pub(crate) fn reserved(settings: &Settings) -> Vec<(String, Prefix)> {
     let gateway = &settings.gateway;
     let of = |what: &str, list: &[Prefix]| -> Vec<(String, Prefix)> {
         list.iter()
@@ -114,6 +114,7 @@ pub fn world(settings: &Settings, objects: &Objects) -> World {
         world.attachments.insert(object_key(object), attachment);
     }
     world.remove_nodes_without_ovn();
+    crate::discover(&mut world, settings);
     user_networks::keep_led(&mut world);
     let networks = user_networks::networks(&world);
     world.networks.extend(networks);

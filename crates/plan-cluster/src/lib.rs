@@ -6,6 +6,7 @@
 pub mod advertise;
 pub mod attachments;
 pub mod check;
+pub mod discovery;
 pub mod fabric;
 pub mod generated;
 pub mod networks;

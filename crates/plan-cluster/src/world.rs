@@ -121,6 +121,8 @@ pub struct World {
     pub features_used: BTreeMap<(Feature, ObjectKey), Reach>,
     /// Ranges that no network of users may overlap, each with what it is: join, masquerade and service subnets.
     pub reserved: Vec<(String, Prefix)>,
+    /// Adopt mode: the keys of the configuration file that contradict what the nodes report of OVN-Kubernetes.
+    pub mismatches: Vec<Problem>,
     /// What is switched on.
     pub features: Features,
     /// The managed fabric, where a network is routed by it.

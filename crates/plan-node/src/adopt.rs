@@ -13,6 +13,7 @@
 //! ```
 //! Default network, and layer-3 networks of users, whose VRF OVN-Kubernetes made; both gateway modes. Forms: chosen so that OVN-Kubernetes leaves them alone over gateway syncs and restarts.
 
+pub mod discovery;
 pub mod external;
 pub mod host;
 pub mod migrated;

@@ -3,6 +3,7 @@
 //! lost later: a source that cannot be read, an own annotation that is malformed, a bridge that is gone change nothing but `stale`.
 //! Not here: reading (the node-agent's sources), plans.
 
+mod discovered;
 mod node_addresses;
 mod not_yet;
 mod remotes;
@@ -15,6 +16,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use model::address::{Family, InterfaceAddr, Prefix};
+use model::discovery::{Contradiction, Parameters};
 use model::gateway::{BgpDefault, GatewayMode};
 use model::kernel::LinkFact;
 use model::names::{NetworkName, NodeName, is_management_device};
@@ -107,6 +109,9 @@ pub struct Facts {
 #[derive(Debug)]
 pub struct Memory {
     config: NodeConfig,
+    /// Adopt mode: OVN-Kubernetes' settings as last read, and the keys of the file that contradict them.
+    discovered: Parameters,
+    contradictions: Vec<Contradiction>,
     load_balancers: bool,
     nodes: Option<Vec<Arc<Node>>>,
     /// What each Node's annotation `k8s.ovn.org/node-subnets` said when it could last be read.
@@ -147,6 +152,8 @@ impl Memory {
     pub fn new(config: NodeConfig) -> Self {
         Self {
             config,
+            discovered: Parameters::default(),
+            contradictions: Vec::new(),
             load_balancers: false,
             nodes: None,
             readable: BTreeMap::new(),
@@ -238,6 +245,7 @@ impl Memory {
         snapshot.problems = snapshot.here().flat_map(|(_, v)| v.problems()).collect();
         let services = self.unreachable_services(&snapshot);
         snapshot.problems.extend(services);
+        snapshot.problems.extend(self.mismatches());
         snapshot.ignored = self.ignored(&snapshot);
         self.note_addresses_of_pods(&mut snapshot, &facts.networks);
         snapshot
@@ -437,6 +445,7 @@ impl Memory {
             claims: networks.iter().filter_map(claims_of).collect(),
             underlay_ready: self.underlay_ready(),
             reported: self.reported(),
+            discovered: self.discovered.clone(),
         }
     }
 
@@ -548,6 +557,7 @@ impl Memory {
             services,
             transit_subnets: self.config.transit_subnets.clone(),
             remotes: remotes.unwrap_or_default(),
+            contradictions: self.contradictions.clone(),
         })
     }
 

@@ -170,6 +170,8 @@ pub struct Machine {
     pub underlay_ready: BTreeMap<NodeName, NodeSubnets>,
     /// Of these networks those that a Node reports that is not known to be not ready.
     pub reported: BTreeSet<NetworkName>,
+    /// Adopt mode: the settings that OVN-Kubernetes uses on this node.
+    pub discovered: model::discovery::Parameters,
 }
 
 impl Machine {
@@ -242,6 +244,8 @@ pub struct NodeView {
     pub transit_subnets: Vec<Prefix>,
     /// The other nodes, where a network has an overlay.
     pub remotes: BTreeMap<NodeName, RemoteNode>,
+    /// Adopt mode: the keys of the configuration file that contradict OVN-Kubernetes.
+    pub contradictions: Vec<model::discovery::Contradiction>,
 }
 
 /// Services of the default network that networks of users may use. Source: `[default] udn-allowed-default-services`.

@@ -157,6 +157,7 @@ pub fn mk_layer2_share(network: Network) -> NetworkShare {
 #[must_use]
 pub fn mk_node_view(number: u8) -> NodeView {
     NodeView {
+        contradictions: Vec::new(),
         name: NodeName::from(format!("n{number}")),
         id: u32::from(number) + 1,
         gateway: GatewayView {
@@ -219,6 +220,7 @@ pub fn mk_snapshot(node: &NodeView, shares: &[NetworkShare]) -> Snapshot {
     }
     Snapshot {
         machine: Machine {
+            discovered: model::discovery::Parameters::default(),
             encap_ips: Vec::new(),
             name: node.name.clone(),
             bridge: node.gateway.bridge.clone(),

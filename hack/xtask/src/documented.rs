@@ -196,7 +196,6 @@ const NO_METADATA: &[&str] = &[
     "k8s.ovn.org/name",
     "k8s.ovn.org/network",
     "k8s.ovn.org/node",
-    "k8s.ovn.org/node-masquerade-subnet",
     "k8s.ovn.org/owner",
     "k8s.ovn.org/owner-controller",
     "k8s.ovn.org/owner-type",

@@ -110,6 +110,7 @@ impl Caches {
                 .collect()
         });
         world.remove_nodes_without_ovn();
+        offline::discover(&mut world, settings);
         user_networks::keep_led(&mut world);
         world.namespaces = self.namespaces_of(&world);
         let networks = user_networks::networks(&world);

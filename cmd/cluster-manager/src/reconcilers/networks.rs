@@ -98,6 +98,7 @@ impl ClusterReconciler {
         self.clients.metrics.networks.tell_usage(&plan.usage);
         let mut problems = plan.problems;
         problems.extend(self.refused_allocations());
+        problems.extend(world.mismatches.iter().cloned());
         self.tell_problems(Key::Networks, &problems);
         self.report_on_nodes("networks", problems, complete);
         if writes.waits {

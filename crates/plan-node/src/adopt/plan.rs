@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::address::{Family, Prefix};
 use model::names::{NetworkName, NodeName, management_device};
-use model::nb::{ByGateway, Columns, CtInvMatch, Owner};
+use model::nb::{ByGateway, Columns, CtInvMatch, Owner, Rows};
 use model::node::annotation;
 
 use crate::adopt::external::{self, External};
 use crate::adopt::steps::Step;
-use crate::adopt::{Overlay, host, north};
+use crate::adopt::{Observed, Overlay, host, north};
 use crate::bridge::FlowTable;
 use crate::learn::{self, Inputs};
 use crate::snapshot::{NetworkView, Snapshot};
@@ -52,6 +52,18 @@ pub fn plan(
     routed: &Routed,
     translations: &Translations,
 ) -> Plan {
+    plan_observed(snapshot, steps, routed, translations, &Observed::default())
+}
+
+/// [`plan`], with the parts that depend on observations.
+#[must_use]
+pub fn plan_observed(
+    snapshot: &Snapshot,
+    steps: &Steps,
+    routed: &Routed,
+    translations: &Translations,
+    observed: &Observed,
+) -> Plan {
     let here: Vec<(NetworkView<'_>, Step)> = snapshot
         .here()
         .filter_map(|(name, view)| Some((view, *steps.get(name)?)))
@@ -60,29 +72,14 @@ pub fn plan(
     let is_below = |name: &&NetworkName| steps.get(*name).is_some_and(|step| *step < Step::Host);
     let unseen = routed.unseen.iter().filter(is_below);
     let unknown = unknown(snapshot, steps, names, unseen);
-    let mut plan = Plan {
-        unknown,
-        north: BTreeMap::new(),
-        ct_inv_match: CtInvMatch::Kept,
-        south: None,
-        ports: BTreeMap::new(),
-        kernel: model::kernel::Entries::default(),
-        nft: host::no_rules(),
-        flows: FlowTable::Unknown {
-            why: "OVN-Kubernetes manages the bridge".to_owned(),
-        },
-        learn: BTreeMap::new(),
-        annotations: None,
-        steering: model::steering::Entries::default(),
-        steps: steps.clone(),
-    };
+    let mut plan = empty(unknown, steps);
     let mut learned = learn::plan(snapshot);
     let internal = external::internal(snapshot, steps);
     for (view, step) in here {
         let external = external_at(view, step, routed, &internal);
         if step >= Step::Untracked {
             let translated = translations.get(view.name()).map_or(&[][..], Vec::as_slice);
-            let mut rows = north::plan(view, step >= Step::Steering, translated);
+            let mut rows = rows(snapshot, view, step, translated, observed);
             external::add_rows(view, external, &routed.by_gateway, &mut rows);
             plan.north.insert(Owner::Network(view.name().clone()), rows);
         }
@@ -103,9 +100,42 @@ pub fn plan(
     }
     plan.annotations = annotations::plan(&snapshot.machine).map(|all| {
         let ours = |key: &String| key == annotation::HOST_MTU;
-        all.into_iter().filter(|(key, _)| ours(key)).collect()
+        let discovered = super::discovery::published(&snapshot.machine.discovered);
+        let all = all.into_iter().filter(|(key, _)| ours(key));
+        all.chain(discovered).collect()
     });
     plan
+}
+
+/// A plan in which nothing is wanted.
+fn empty(unknown: Unknown, steps: &Steps) -> Plan {
+    Plan {
+        unknown,
+        north: BTreeMap::new(),
+        ct_inv_match: CtInvMatch::Kept,
+        south: None,
+        ports: BTreeMap::new(),
+        kernel: model::kernel::Entries::default(),
+        nft: host::no_rules(),
+        flows: FlowTable::Unknown {
+            why: "OVN-Kubernetes manages the bridge".to_owned(),
+        },
+        learn: BTreeMap::new(),
+        annotations: None,
+        steering: model::steering::Entries::default(),
+        steps: steps.clone(),
+    }
+}
+
+/// The Northbound rows for a network's pod-to-pod traffic, from step `Untracked` on.
+fn rows(
+    _snapshot: &Snapshot,
+    view: NetworkView<'_>,
+    step: Step,
+    translated: &[Columns],
+    _observed: &Observed,
+) -> Rows {
+    north::plan(view, step >= Step::Steering, translated)
 }
 
 /// What is in force of the network's traffic with the outside: it comes last and goes first.

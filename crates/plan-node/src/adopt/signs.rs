@@ -97,7 +97,9 @@ pub fn forbids(view: NetworkView<'_>, found: &Found, others: bool) -> Option<Pro
         let text = "the cluster router has no Geneve route to another node (external_ids:ic-node): either no other node is up, or OVN-Kubernetes runs the network in no-overlay mode itself; in that case, noverlay cannot take over this network, see docs/migration.md";
         return problem(NO_ROUTES_OVER_TUNNELS, text.to_owned());
     }
-    of_features(view, found).or_else(|| of_the_host(view, found))
+    of_features(view, found)
+        .or_else(|| super::discovery::mismatch(view))
+        .or_else(|| of_the_host(view, found))
 }
 
 /// The feature of OVN-Kubernetes that forbids it.

@@ -18,6 +18,7 @@ mod beside_users;
 mod check;
 mod claims;
 mod declared;
+mod discovery;
 mod facts;
 mod golden;
 mod kernel;

@@ -61,7 +61,10 @@ pub(crate) fn counted(difference: &Difference) -> String {
 /// The same where the node's agent runs.
 pub(crate) fn but_for_running_agents(difference: Difference) -> Difference {
     let of_agent = |part: &str, line: &String| {
-        part == NODE && (line.contains(HOST_MTU) || line.contains(OVN_ROUTE_ADVERTISEMENTS))
+        part == NODE
+            && ([HOST_MTU, OVN_ROUTE_ADVERTISEMENTS, "noverlay.io/discovered"]
+                .iter()
+                .any(|key| line.contains(key)))
     };
     let kept = difference.into_iter().map(|(part, lines)| {
         let lines = lines.into_iter().filter(|line| !of_agent(&part, line));
