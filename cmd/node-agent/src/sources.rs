@@ -32,7 +32,8 @@ use crate::refused_vrfs::RefusedVrfs;
 use crate::world::{FactsChanged, NodeEntry};
 
 /// Annotations that this agent publishes where it builds the topology.
-const PUBLISHED: [&str; 8] = [
+const PUBLISHED: [&str; 9] = [
+    annotation::DISCOVERED,
     annotation::ENCAP_IPS,
     annotation::PRIMARY_IFADDR,
     annotation::HOST_CIDRS,
@@ -43,7 +44,8 @@ const PUBLISHED: [&str; 8] = [
     annotation::OVN_ROUTE_ADVERTISEMENTS,
 ];
 /// Beside OVN-Kubernetes, whose the others are.
-const PUBLISHED_BESIDE: [&str; 3] = [
+const PUBLISHED_BESIDE: [&str; 4] = [
+    annotation::DISCOVERED,
     annotation::HOST_MTU,
     annotation::UNDERLAY_READY,
     annotation::OVN_ROUTE_ADVERTISEMENTS,
