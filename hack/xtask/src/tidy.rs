@@ -13,7 +13,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("rib", &["model"]),
     ("frr", &["model"]),
     ("plan-cluster", &["model", "frr"]),
-    ("plan-node", &["model"]),
+    ("probes", &["model"]),
+    ("plan-node", &["model", "probes"]),
     ("import", &["model", "rib"]),
     ("api", &["model"]),
     ("input", &[]),
@@ -130,6 +131,7 @@ const DEV_ARROWS: &[(&str, &[&str])] = &[
 /// Foreign crates that decide nothing and are banned where decisions are made.
 const PURE: &[&str] = &[
     "model",
+    "probes",
     "rib",
     "frr",
     "import",

@@ -1,0 +1,196 @@
+//! Probes as Ethernet frames.
+//! In: addresses and a size, or a captured frame. Out: an echo request, or the probe that a frame belongs to.
+//! Invariant: no input makes it panic, and an IPv4 request forbids fragmentation.
+//! Not here: sockets.
+
+use std::net::IpAddr;
+
+use model::Mac;
+
+/// The size of a small probe's IP packet, in bytes.
+pub const SMALL: u16 = 64;
+
+const IPV4: u16 = 0x0800;
+const IPV6: u16 = 0x86dd;
+const ICMP: u8 = 1;
+const ICMPV6: u8 = 58;
+const TTL: u8 = 64;
+const DONT_FRAGMENT: u8 = 0x40;
+/// Header lengths in bytes.
+const ETHERNET_HEADER: u16 = 14;
+const IPV4_HEADER: u16 = 20;
+const IPV6_HEADER: u16 = 40;
+
+/// An echo request.
+#[derive(Debug, Clone, Copy)]
+pub struct Request {
+    /// The sender's MAC and IP address.
+    pub source: (Mac, IpAddr),
+    /// The next hop's MAC address and the target's IP address.
+    pub destination: (Mac, IpAddr),
+    /// The ICMP identifier, which [`filter`] selects.
+    pub identifier: u16,
+    /// The probe's sequence number, which is the start of the payload.
+    pub sequence: u64,
+    /// The size of the IP packet in bytes. It is raised to [`SMALL`].
+    pub size: u16,
+}
+
+impl Request {
+    /// The frame, or `None` if the addresses are of different families.
+    #[must_use]
+    pub fn encode(&self) -> Option<Vec<u8>> {
+        let size = self.size.max(SMALL);
+        let (ether_type, header, message) = match (self.source.1, self.destination.1) {
+            (IpAddr::V4(source), IpAddr::V4(destination)) => {
+                let [high, low] = size.to_be_bytes();
+                let start = [0x45, 0, high, low, 0, 0, DONT_FRAGMENT, 0, TTL, ICMP];
+                let addresses = [source.octets(), destination.octets()].concat();
+                let sum = checksum(&[&start, &addresses]);
+                let header = [&start[..], &sum, &addresses].concat();
+                (IPV4, header, self.message(8, size - IPV4_HEADER, &[]))
+            }
+            (IpAddr::V6(source), IpAddr::V6(destination)) => {
+                let length = size - IPV6_HEADER;
+                let [high, low] = length.to_be_bytes();
+                let addresses = [source.octets(), destination.octets()].concat();
+                let header = [&[0x60, 0, 0, 0, high, low, ICMPV6, TTL], &addresses[..]].concat();
+                let pseudo_header = [&addresses[..], &[high, low, 0, ICMPV6]].concat();
+                (IPV6, header, self.message(128, length, &pseudo_header))
+            }
+            (IpAddr::V4(_), IpAddr::V6(_)) | (IpAddr::V6(_), IpAddr::V4(_)) => return None,
+        };
+        let macs = [self.destination.0.0, self.source.0.0].concat();
+        Some([&macs[..], &ether_type.to_be_bytes(), &header, &message].concat())
+    }
+
+    fn message(&self, icmp_type: u8, length: u16, pseudo_header: &[u8]) -> Vec<u8> {
+        let sequence = self.sequence.to_be_bytes();
+        let [.., high, low] = sequence;
+        let mut rest = [&self.identifier.to_be_bytes()[..], &[high, low], &sequence].concat();
+        rest.resize(usize::from(length) - 4, 0);
+        let start = [icmp_type, 0];
+        [
+            &start[..],
+            &checksum(&[pseudo_header, &start, &rest]),
+            &rest,
+        ]
+        .concat()
+    }
+}
+
+/// A captured probe, with its sequence number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Echo {
+    /// The request.
+    Request(u64),
+    /// The reply.
+    Reply(u64),
+}
+
+/// Decodes a frame, which may be truncated after the sequence number.
+#[must_use]
+pub fn decode(frame: &[u8]) -> Option<Echo> {
+    let (ether_type, packet) = frame.get(12..)?.split_first_chunk()?;
+    let (header, request, reply) = match u16::from_be_bytes(*ether_type) {
+        IPV4 if packet.get(9) == Some(&ICMP) => (IPV4_HEADER, 8, 0),
+        IPV6 if packet.get(6) == Some(&ICMPV6) => (IPV6_HEADER, 128, 129),
+        _ => return None,
+    };
+    let message = packet.get(usize::from(header)..)?;
+    let sequence = u64::from_be_bytes(*message.get(8..)?.first_chunk()?);
+    match *message.first()? {
+        icmp_type if icmp_type == request => Some(Echo::Request(sequence)),
+        icmp_type if icmp_type == reply => Some(Echo::Reply(sequence)),
+        _ => None,
+    }
+}
+
+/// A classic BPF program that accepts the start of ICMP messages with this identifier, as `(code, jt, jf, k)`.
+#[must_use]
+pub fn filter(identifier: u16) -> [(u16, u8, u8, u32); 13] {
+    const LOAD_16: u16 = 0x28;
+    const LOAD_8: u16 = 0x30;
+    const JUMP: u16 = 0x05;
+    const JUMP_IF_EQUAL: u16 = 0x15;
+    const RETURN: u16 = 0x06;
+    let ip = |offset: u16| u32::from(ETHERNET_HEADER + offset);
+    [
+        (LOAD_16, 0, 0, 12),
+        (JUMP_IF_EQUAL, 0, 4, IPV4.into()),
+        (LOAD_8, 0, 0, ip(9)),
+        (JUMP_IF_EQUAL, 0, 8, ICMP.into()),
+        (LOAD_16, 0, 0, ip(IPV4_HEADER + 4)),
+        (JUMP, 0, 0, 4),
+        (JUMP_IF_EQUAL, 0, 5, IPV6.into()),
+        (LOAD_8, 0, 0, ip(6)),
+        (JUMP_IF_EQUAL, 0, 3, ICMPV6.into()),
+        (LOAD_16, 0, 0, ip(IPV6_HEADER + 4)),
+        (JUMP_IF_EQUAL, 0, 1, identifier.into()),
+        (RETURN, 0, 0, ip(SMALL)),
+        (RETURN, 0, 0, 0),
+    ]
+}
+
+/// The Internet checksum (RFC 1071). Only the last part may have an odd length.
+fn checksum(parts: &[&[u8]]) -> [u8; 2] {
+    let words = parts.iter().flat_map(|part| part.chunks(2));
+    let sum = words.fold(0_u16, |sum, word| {
+        let byte = |index| word.get(index).copied().unwrap_or(0);
+        let (sum, carry) = sum.overflowing_add(u16::from_be_bytes([byte(0), byte(1)]));
+        sum + u16::from(carry)
+    });
+    (!sum).to_be_bytes()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn frame(source: &str, destination: &str, size: u16) -> Option<Vec<u8>> {
+        let request = Request {
+            source: (Mac([2; 6]), source.parse().unwrap()),
+            destination: (Mac([4; 6]), destination.parse().unwrap()),
+            identifier: 7,
+            sequence: u64::MAX - 1,
+            size,
+        };
+        request.encode()
+    }
+
+    #[test]
+    fn the_checksum_matches_the_example_in_rfc_1071() {
+        let bytes = [0x00, 0x01, 0xf2, 0x03, 0xf4, 0xf5, 0xf6, 0xf7];
+        assert_eq!(checksum(&[&bytes]), [0x22, 0x0d]);
+    }
+
+    #[test]
+    fn requests_have_the_given_size_and_valid_checksums() {
+        let v4 = frame("10.128.0.0", "10.128.1.1", 1401).unwrap();
+        assert_eq!(v4.len(), 14 + 1401);
+        assert_eq!(
+            [checksum(&[&v4[14..34]]), checksum(&[&v4[34..]])],
+            [[0; 2]; 2]
+        );
+        let v6 = frame("fd00::2", "fd00:0:0:1::1", 0).unwrap();
+        assert_eq!(v6.len(), 14 + 64);
+        assert_eq!(checksum(&[&[0, 24, 0, 58], &v6[22..]]), [0; 2]);
+        assert_eq!(frame("10.128.0.0", "fd00::1", 1400), None);
+    }
+
+    #[test]
+    fn only_frames_that_contain_a_sequence_number_are_decoded() {
+        for (source, destination, icmp, reply) in [
+            ("10.0.0.2", "10.0.1.1", 34, 0),
+            ("fd00::2", "fd01::1", 54, 129),
+        ] {
+            let mut frame = frame(source, destination, 1400).unwrap();
+            assert_eq!(decode(&frame), Some(Echo::Request(u64::MAX - 1)));
+            frame[icmp] = reply;
+            assert_eq!(decode(&frame[..icmp + 16]), Some(Echo::Reply(u64::MAX - 1)));
+            assert!((0..icmp + 16).all(|length| decode(&frame[..length]).is_none()));
+            frame[icmp] = 3;
+            assert_eq!(decode(&frame), None);
+        }
+    }
+}

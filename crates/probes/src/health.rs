@@ -1,0 +1,120 @@
+//! The verdict for one target, with hysteresis.
+//! In: the outcome of each probe. Out: the verdict, and the size of the next probe.
+//! Invariant: only a reply at the pod MTU makes a target work, and only lost probes make it fail.
+//! Not here: when probes are sent (`prober`).
+
+use std::time::Duration;
+
+use crate::{Cause, Size, Verdict};
+
+/// A target fails after this many probes without a full-size reply. One of them is small.
+const ATTEMPTS: u32 = 5;
+const SMALL_ATTEMPT: u32 = 2;
+/// How long a target that has never answered stays unreported.
+const GRACE: Duration = Duration::from_secs(3);
+/// How long a failed target must answer before it works again. It doubles with each failure that follows a recovery within
+/// [`LONGEST_HOLD`].
+const FIRST_HOLD: Duration = Duration::from_secs(1);
+const LONGEST_HOLD: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Health {
+    verdict: Verdict,
+    /// When the verdict became `Working` or `Silent`.
+    since: Duration,
+    /// Probes since the last full-size reply.
+    attempts: u32,
+    small_answered: bool,
+    /// When a failed target began to answer again.
+    answering_since: Option<Duration>,
+    /// Zero if the target has never failed.
+    hold: Duration,
+}
+
+impl Health {
+    /// A target that must answer before it is used, even if it was in use before.
+    pub(crate) fn silent(now: Duration) -> Self {
+        Self {
+            verdict: Verdict::Silent,
+            since: now,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn verdict(&self) -> Verdict {
+        self.verdict
+    }
+
+    /// Whether the last full-size probe was lost.
+    pub(crate) fn is_losing(&self) -> bool {
+        self.attempts > 0
+    }
+
+    /// Whether traffic may be using the target although it loses probes.
+    pub(crate) fn is_suspect(&self) -> bool {
+        self.is_losing() && matches!(self.verdict, Verdict::Unknown | Verdict::Working)
+    }
+
+    pub(crate) fn next_size(&self) -> Size {
+        if self.attempts % ATTEMPTS == SMALL_ATTEMPT {
+            Size::Small
+        } else {
+            Size::Full
+        }
+    }
+
+    /// Records a reply, which may arrive after its probe was counted as lost.
+    pub(crate) fn answered(&mut self, size: Size, is_late: bool, now: Duration) {
+        if size == Size::Small {
+            self.small_answered = true;
+            self.attempts = self.attempts.saturating_add(u32::from(!is_late));
+            return;
+        }
+        self.attempts = 0;
+        match self.verdict {
+            Verdict::Working => return,
+            Verdict::Unknown | Verdict::Silent => {}
+            Verdict::Failed(_) => {
+                let since = *self.answering_since.get_or_insert(now);
+                if now.saturating_sub(since) < self.hold {
+                    return;
+                }
+            }
+        }
+        (self.verdict, self.since) = (Verdict::Working, now);
+    }
+
+    pub(crate) fn lost(&mut self, size: Size, dropped_on_host: bool, now: Duration) {
+        self.attempts = self.attempts.saturating_add(1);
+        if self.attempts > 1 {
+            self.answering_since = None;
+        }
+        if size == Size::Small {
+            self.small_answered = false;
+            return;
+        }
+        if self.attempts < ATTEMPTS {
+            return;
+        }
+        let age = now.saturating_sub(self.since);
+        match self.verdict {
+            Verdict::Unknown => {
+                (self.verdict, self.since) = (Verdict::Silent, now);
+                return;
+            }
+            Verdict::Silent if age < GRACE => return,
+            Verdict::Working if age < LONGEST_HOLD => {
+                self.hold = (self.hold * 2).clamp(FIRST_HOLD, LONGEST_HOLD);
+            }
+            Verdict::Silent | Verdict::Working => self.hold = FIRST_HOLD,
+            Verdict::Failed(_) => {}
+        }
+        self.verdict = Verdict::Failed(if self.small_answered {
+            Cause::LargePacketsLost
+        } else if dropped_on_host {
+            Cause::DroppedOnHost
+        } else {
+            Cause::NoReply
+        });
+    }
+}

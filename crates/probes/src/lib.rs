@@ -1,0 +1,97 @@
+//! Verifies the paths to other nodes' pods with ICMP echo requests.
+//! In: the paths to probe, the time, and captured frames. Out: frames to send, and a verdict for each path.
+//! Invariant: no I/O and no clock; only a probe that was sent can be lost.
+//! Not here: sockets (the node-agent), and which paths to probe or use (`plan-node`).
+
+pub mod frame;
+mod health;
+mod prober;
+pub mod summary;
+
+use std::collections::BTreeMap;
+
+use model::Prefix;
+use model::path::PodPath;
+
+pub use prober::{Probe, Prober, Sent, Sighting, Size};
+
+/// A peer's pod subnet and one path to it.
+pub type Target = (Prefix, PodPath);
+
+/// The verdicts of one network. A target without an entry is not being probed.
+pub type Verdicts = BTreeMap<Target, Verdict>;
+
+/// What the probes show about a target.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Verdict {
+    /// No result yet.
+    #[default]
+    Unknown,
+    /// It answers at the pod MTU.
+    Working,
+    /// It has never answered. It must not be used, but is not reported yet, because the peer may still be learning its routes.
+    Silent,
+    /// It must not be used.
+    Failed(Cause),
+}
+
+/// The most likely cause of a failure. More specific causes sort first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Cause {
+    /// This node cannot send probes.
+    CannotProbe,
+    /// A non-BGP kernel route overrides the route to the subnet.
+    ForeignRoute,
+    /// The request entered this host's network stack and did not leave it.
+    DroppedOnHost,
+    /// Only small probes are answered.
+    LargePacketsLost,
+    /// None of several peers answers.
+    NoPeerReplies,
+    /// The peer does not answer.
+    NoReply,
+    /// The direct path fails while the host path works. This is not an outage.
+    DirectPathFiltered,
+}
+
+impl Cause {
+    /// The name in NodeRoutes, metrics and logs.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::CannotProbe => "CannotProbe",
+            Self::ForeignRoute => "ForeignRoute",
+            Self::DroppedOnHost => "DroppedOnHost",
+            Self::LargePacketsLost => "LargePacketsLost",
+            Self::NoPeerReplies => "NoPeerReplies",
+            Self::NoReply => "NoReply",
+            Self::DirectPathFiltered => "DirectPathFiltered",
+        }
+    }
+
+    /// What was observed, and what to check.
+    #[must_use]
+    pub const fn explanation(self) -> &'static str {
+        match self {
+            Self::CannotProbe => {
+                "this node cannot send probes; set [no-overlay] probe-interval = 0 to rely on BGP alone"
+            }
+            Self::ForeignRoute => "a non-BGP route overrides the route to the subnet; remove it",
+            Self::DroppedOnHost => {
+                "probes enter this host but do not leave it; check its forward chains and ip rules"
+            }
+            Self::LargePacketsLost => {
+                "small probes are answered, but probes at the pod MTU are lost; check the underlay's MTU"
+            }
+            Self::NoPeerReplies => {
+                "no peer answers; check whether the underlay or this node's firewall filters pod addresses"
+            }
+            Self::NoReply => {
+                "the peer does not answer; check its firewall and routes, and whether the underlay filters pod addresses"
+            }
+            Self::DirectPathFiltered => {
+                "only the host path works; check whether the underlay filters MAC addresses, or set [no-overlay] path = host"
+            }
+        }
+    }
+}

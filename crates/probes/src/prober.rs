@@ -1,0 +1,339 @@
+//! Schedules the probes of all networks within one rate limit.
+//! In: targets, sightings of probes, and the time since any fixed start. Out: probes to send, and verdicts.
+//! Invariant: at most 50 requests in any second. A target has one probe in flight, so a stalled caller loses at most one.
+//! Not here: what a loss means (`health`), and the wire format (`frame`).
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+
+use model::NetworkName;
+
+use crate::health::Health;
+use crate::{Cause, Target, Verdict, Verdicts};
+
+/// At most `BURST` requests are sent in any `WINDOW`. With the replies, that is 100 packets a second.
+const BURST: usize = 5;
+const WINDOW: Duration = Duration::from_millis(100);
+/// A probe counts as lost after this time.
+const TIMEOUT: Duration = Duration::from_millis(300);
+/// A late reply still counts for this long.
+const RETENTION: Duration = Duration::from_secs(2);
+/// The longest interval for a target that has never answered, so that a long interval does not delay a new peer.
+const RETRY: Duration = Duration::from_millis(500);
+/// How often the caller should look for replies while probes are in flight.
+const POLL: Duration = Duration::from_millis(50);
+
+/// The size of a probe.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Size {
+    /// The pod MTU.
+    Full,
+    /// The smallest probe, which tells an MTU problem from a total loss.
+    Small,
+}
+
+/// An echo request to send.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Probe {
+    /// The network.
+    pub network: NetworkName,
+    /// The peer's subnet and the path.
+    pub target: Target,
+    /// The size.
+    pub size: Size,
+    /// Identifies the probe in captured frames.
+    pub sequence: u64,
+}
+
+/// A probe that the kernel accepted.
+#[derive(Debug, Clone, Copy)]
+pub struct Sent {
+    /// The time after the send.
+    pub at: Duration,
+    /// Whether the caller would see the request leave the host.
+    pub is_egress_captured: bool,
+}
+
+/// Where a probe was seen.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Sighting {
+    /// OVN handed the request to the host.
+    EnteredHost,
+    /// The host forwarded the request to the external bridge.
+    LeftHost,
+    /// The reply arrived.
+    Reply,
+}
+
+/// Which targets get the available probes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Priority {
+    Suspect,
+    New,
+    Routine,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Activity {
+    Queued(Priority, Duration),
+    InFlight(u64),
+    Blocked(Cause),
+}
+
+#[derive(Debug)]
+struct Entry {
+    health: Health,
+    activity: Activity,
+}
+
+impl Entry {
+    fn verdict(&self) -> Verdict {
+        match self.activity {
+            Activity::Blocked(cause) => Verdict::Failed(cause),
+            Activity::Queued(..) | Activity::InFlight(_) => self.health.verdict(),
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Record {
+    probe: Probe,
+    sent: Sent,
+    entered_host: bool,
+    left_host: bool,
+    timed_out: bool,
+}
+
+/// The probes of one node.
+#[derive(Debug)]
+pub struct Prober {
+    interval: Duration,
+    networks: BTreeMap<NetworkName, BTreeMap<Target, Entry>>,
+    queue: BTreeSet<(Priority, Duration, NetworkName, Target)>,
+    /// Unanswered probes, by sequence number.
+    records: BTreeMap<u64, Record>,
+    /// The times of the last [`BURST`] requests.
+    recent: VecDeque<Duration>,
+    sequence: u64,
+    changed: BTreeSet<NetworkName>,
+}
+
+impl Prober {
+    /// Probes each target every `interval`, if the rate limit allows. A random `sequence` makes replies hard to forge.
+    #[must_use]
+    pub fn new(interval: Duration, sequence: u64) -> Self {
+        Self {
+            interval,
+            networks: BTreeMap::new(),
+            queue: BTreeSet::new(),
+            records: BTreeMap::new(),
+            recent: VecDeque::new(),
+            sequence,
+            changed: BTreeSet::new(),
+        }
+    }
+
+    /// Changes the interval, from each target's next probe on.
+    pub fn set_interval(&mut self, interval: Duration) {
+        self.interval = interval;
+    }
+
+    /// Replaces a network's targets. A target with a cause fails without being probed.
+    pub fn set_targets(
+        &mut self,
+        network: &NetworkName,
+        targets: &BTreeMap<Target, Option<Cause>>,
+        now: Duration,
+    ) {
+        let mut old = self.networks.remove(network).unwrap_or_default();
+        let entry = |(target, blocked): (&Target, &Option<Cause>)| {
+            let new = |health| Entry {
+                health,
+                activity: Activity::Queued(Priority::New, now),
+            };
+            let entry = match (old.remove(target), *blocked) {
+                (_, Some(cause)) => Entry {
+                    health: Health::default(),
+                    activity: Activity::Blocked(cause),
+                },
+                (Some(entry), None) if matches!(entry.activity, Activity::Blocked(_)) => {
+                    new(Health::silent(now))
+                }
+                (Some(entry), None) => entry,
+                (None, None) => new(Health::default()),
+            };
+            (*target, entry)
+        };
+        let entries: BTreeMap<Target, Entry> = targets.iter().map(entry).collect();
+        self.queue.retain(|(_, _, of, _)| of != network);
+        for (target, entry) in &entries {
+            if let Activity::Queued(priority, due) = entry.activity {
+                self.queue.insert((priority, due, network.clone(), *target));
+            }
+        }
+        if !entries.is_empty() {
+            self.networks.insert(network.clone(), entries);
+        }
+        self.changed.insert(network.clone());
+    }
+
+    /// Hands the probes that are due to `send`, which returns `None` if it could not send one.
+    pub fn send_due(&mut self, now: Duration, mut send: impl FnMut(&Probe) -> Option<Sent>) {
+        while self.next_send().is_some_and(|at| at <= now)
+            && let Some((_, _, network, target)) = self.queue.pop_first()
+        {
+            let entries = self.networks.get_mut(&network);
+            let Some(entry) = entries.and_then(|entries| entries.get_mut(&target)) else {
+                continue;
+            };
+            self.sequence = self.sequence.wrapping_add(1);
+            entry.activity = Activity::InFlight(self.sequence);
+            let probe = Probe {
+                network,
+                target,
+                size: entry.health.next_size(),
+                sequence: self.sequence,
+            };
+            let sent = send(&probe);
+            if self.recent.len() == BURST {
+                self.recent.pop_front();
+            }
+            self.recent.push_back(sent.map_or(now, |sent| sent.at));
+            let Some(sent) = sent else {
+                self.conclude(&probe, now, |_, _| {});
+                continue;
+            };
+            let record = Record {
+                probe,
+                sent,
+                entered_host: false,
+                left_host: false,
+                timed_out: false,
+            };
+            self.records.insert(self.sequence, record);
+        }
+    }
+
+    /// Records a captured frame. Returns whether it answered a probe in time.
+    pub fn observe(&mut self, sequence: u64, sighting: Sighting, now: Duration) -> bool {
+        let Some(record) = self.records.get_mut(&sequence) else {
+            return false;
+        };
+        record.entered_host |= sighting == Sighting::EnteredHost;
+        record.left_host |= sighting == Sighting::LeftHost;
+        if sighting != Sighting::Reply {
+            return false;
+        }
+        self.records.remove(&sequence).is_some_and(|record| {
+            self.conclude(&record.probe, record.sent.at, |health, in_flight| {
+                health.answered(record.probe.size, !in_flight, now);
+            });
+            !record.timed_out
+        })
+    }
+
+    /// Counts probes as lost if they had timed out by `now`, and returns their number. The caller must read the clock first, then
+    /// observe all captured frames, and then call this, so that its own delay is not taken for loss.
+    pub fn expire(&mut self, now: Duration) -> u64 {
+        let mut lost = Vec::new();
+        for record in self.records.values_mut() {
+            if !record.timed_out && record.sent.at + TIMEOUT <= now {
+                record.timed_out = true;
+                let on_host =
+                    record.sent.is_egress_captured && record.entered_host && !record.left_host;
+                lost.push((record.probe.clone(), record.sent.at, on_host));
+            }
+        }
+        self.records
+            .retain(|_, record| now < record.sent.at + RETENTION);
+        for (probe, sent_at, on_host) in &lost {
+            self.conclude(probe, *sent_at, |health, in_flight| {
+                if in_flight {
+                    health.lost(probe.size, *on_host, now);
+                }
+            });
+        }
+        lost.len() as u64
+    }
+
+    /// Applies a probe's outcome, and queues the next probe if this one was in flight.
+    fn conclude(
+        &mut self,
+        probe: &Probe,
+        sent_at: Duration,
+        apply: impl FnOnce(&mut Health, bool),
+    ) {
+        let entries = self.networks.get_mut(&probe.network);
+        let Some(entry) = entries.and_then(|entries| entries.get_mut(&probe.target)) else {
+            return;
+        };
+        let (before, in_flight) = (
+            entry.verdict(),
+            entry.activity == Activity::InFlight(probe.sequence),
+        );
+        apply(&mut entry.health, in_flight);
+        if entry.verdict() != before {
+            self.changed.insert(probe.network.clone());
+        }
+        if in_flight {
+            let (priority, due) = if entry.health.is_suspect() {
+                (Priority::Suspect, sent_at)
+            } else if entry.verdict() == Verdict::Silent {
+                (Priority::Routine, sent_at + self.interval.min(RETRY))
+            } else {
+                (Priority::Routine, sent_at + self.interval)
+            };
+            entry.activity = Activity::Queued(priority, due);
+            self.queue
+                .insert((priority, due, probe.network.clone(), probe.target));
+        }
+    }
+
+    fn next_send(&self) -> Option<Duration> {
+        let (_, due, _, _) = self.queue.first()?;
+        let oldest = self.recent.front().filter(|_| self.recent.len() == BURST);
+        Some(oldest.map_or(*due, |oldest| (*oldest + WINDOW).max(*due)))
+    }
+
+    /// When the caller should next observe, expire and send.
+    #[must_use]
+    pub fn next_wake(&self, now: Duration) -> Option<Duration> {
+        let in_flight = self.records.values().filter(|record| !record.timed_out);
+        let polls = in_flight.map(|record| (record.sent.at + TIMEOUT).min(now + POLL));
+        polls.chain(self.next_send()).min()
+    }
+
+    /// The networks that may still receive a reply.
+    #[must_use]
+    pub fn awaiting(&self) -> BTreeSet<NetworkName> {
+        let records = self.records.values();
+        records.map(|record| record.probe.network.clone()).collect()
+    }
+
+    /// The targets that lost a probe in the last two seconds and have not answered since.
+    pub fn losing(&self) -> impl Iterator<Item = (&NetworkName, Target)> {
+        self.records.values().filter_map(|record| {
+            let Probe {
+                network, target, ..
+            } = &record.probe;
+            let entry = self.networks.get(network)?.get(target)?;
+            entry.health.is_losing().then_some((network, *target))
+        })
+    }
+
+    /// A network's verdicts.
+    #[must_use]
+    pub fn verdicts(&self, network: &NetworkName) -> Verdicts {
+        let entries = self.networks.get(network).into_iter().flatten();
+        let verdicts = entries.map(|(target, entry)| (*target, entry.verdict()));
+        verdicts.collect()
+    }
+
+    /// The networks whose verdicts may have changed since the last call.
+    pub fn take_changed(&mut self) -> BTreeSet<NetworkName> {
+        std::mem::take(&mut self.changed)
+    }
+}
+
+#[cfg(test)]
+mod tests;
