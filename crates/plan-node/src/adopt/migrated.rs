@@ -13,6 +13,7 @@ use model::path::{PodPath, probe_target};
 use model::steering::{Entries, Rule, TABLE, preference};
 
 use super::external::complement;
+use super::steps::Step;
 use crate::north::rows_builder::{RowsBuilder, text, texts};
 use crate::snapshot::NetworkView;
 
@@ -25,6 +26,15 @@ pub fn set(network: &NetworkName, family: Family) -> RowKey {
     let network = super::north::identifier(network);
     let name = format!("noverlay_migrated_{network}_{}", family.version());
     RowKey::root(Table::AddressSet, name)
+}
+
+/// [`rows`] for as long as the network is steered.
+pub(super) fn rows_at(view: NetworkView<'_>, step: Step, routes: &PodRoutes) -> Rows {
+    if step >= Step::Steering {
+        rows(view, routes)
+    } else {
+        Rows::new()
+    }
 }
 
 /// The policy that lets the cluster router's own routes decide, for each family that has such a destination.

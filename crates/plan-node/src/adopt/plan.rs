@@ -38,6 +38,10 @@ pub struct Routed {
     pub by_host: BTreeSet<NetworkName>,
     /// What has to leave by gateway routers.
     pub by_gateway: BTreeSet<ByGateway>,
+    /// The no-overlay networks whose pods external hosts may connect to.
+    pub external_access: BTreeSet<NetworkName>,
+    /// The cluster routers' routes for migrated virtual machines.
+    pub pod_routes: super::migrated::PodRoutes,
 }
 
 /// Rows of NAT by which OVN-Kubernetes translates whatever leaves for a network's management port.
@@ -81,6 +85,7 @@ pub fn plan_observed(
             let translated = translations.get(view.name()).map_or(&[][..], Vec::as_slice);
             let mut rows = rows(snapshot, view, step, translated, observed);
             external::add_rows(view, external, &routed.by_gateway, &mut rows);
+            rows.extend(super::migrated::rows_at(view, step, &routed.pod_routes));
             plan.north.insert(Owner::Network(view.name().clone()), rows);
         }
         if step >= Step::Filtered {
@@ -90,6 +95,8 @@ pub fn plan_observed(
         }
         if step >= Step::Host {
             plan.steering.extend(host::entries(view));
+            plan.steering
+                .extend(super::migrated::entries(view, &routed.pod_routes));
         } else if routed.others.contains(view.name()) {
             plan.steering.extend(host::by_tunnel(view));
         }
@@ -147,7 +154,10 @@ fn external_at<'a>(
 ) -> External<'a> {
     let (ingress, outbound_snat) = match (view.no_overlay(), routed.overlays.get(view.name())) {
         _ if !step.serves_outside(routed.wanted.contains(view.name())) => (false, true),
-        (Some(options), _) => (false, options.outbound_snat),
+        (Some(options), _) => (
+            routed.external_access.contains(view.name()),
+            options.outbound_snat,
+        ),
         (None, Some(overlay)) => (true, overlay.outbound_snat),
         (None, None) => (false, true),
     };
