@@ -83,6 +83,10 @@ pub fn decode_node(object: &KubeNode) -> Node {
             .map(|c| c.status == "True"),
         drain: annotations.contains_key(annotation::DRAIN),
         advertised_overlays: underlay_ready::overlays(annotations.get(annotation::UNDERLAY_READY)),
+        direct_macs: annotations
+            .get(annotation::UNDERLAY_READY)
+            .map(|text| crate::direct_macs(text))
+            .unwrap_or_default(),
         takeover: annotations.get(annotation::TAKEOVER).map(String::as_str) == Some("allow"),
         ovn_route_advertisements: annotations
             .get(annotation::OVN_ROUTE_ADVERTISEMENTS)

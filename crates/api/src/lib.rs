@@ -15,6 +15,7 @@ mod decode_network;
 mod decode_node;
 mod decode_ra;
 mod decode_secret;
+mod direct_path;
 mod discovered;
 pub mod duration;
 pub mod egress_ip;
@@ -36,5 +37,6 @@ pub use decode_network::{decode_namespace, read_attachment, read_cudn, read_egre
 pub use decode_node::decode_node;
 pub use decode_ra::{read_overlay_advertisement, read_pod_advertisement};
 pub use decode_secret::decode_secret;
+pub use direct_path::{direct_macs, with_direct_macs};
 pub use underlay_ready::{ReadySubnets, ready_subnets, underlay_ready};
 pub use warnings::warnings;

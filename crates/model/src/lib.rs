@@ -6,6 +6,7 @@
 pub mod address;
 pub mod asn;
 pub mod diff;
+pub mod direct;
 pub mod discovery;
 pub mod frr;
 pub mod gateway;
@@ -17,6 +18,7 @@ pub mod nb;
 pub mod network;
 pub mod nft;
 pub mod node;
+pub mod ovnk;
 pub mod ovs;
 pub mod path;
 pub mod prefixes;

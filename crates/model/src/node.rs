@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use crate::address::{InterfaceAddr, Prefix};
+use crate::address::{InterfaceAddr, Mac, Prefix};
 use crate::names::{NetworkName, NodeName};
 use crate::selector::Labels;
 
@@ -210,6 +210,8 @@ pub struct Node {
     pub underlay_ready: NodeSubnets,
     /// Those of them that are only advertised to the outside: between pods the node keeps them in the tunnels.
     pub advertised_overlays: Vec<NetworkName>,
+    /// The MAC address at which the node receives each network's direct path. It counts only for networks in `underlay_ready`.
+    pub direct_macs: BTreeMap<NetworkName, Mac>,
     /// What malformed annotations still tell.
     pub salvaged: Salvaged,
     /// Condition `Ready`: True or not (the node controller makes it Unknown when the node's Lease is no longer renewed);
@@ -299,6 +301,7 @@ mod tests {
             ovn_route_advertisements: None,
             discovered: crate::discovery::Parameters::default(),
             advertised_overlays: Vec::new(),
+            direct_macs: BTreeMap::new(),
         };
         for (internal, primary, wanted) in [
             (&["fd00::1"][..], "", true),

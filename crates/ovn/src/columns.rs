@@ -14,6 +14,8 @@ pub(crate) enum Form {
     Text,
     /// An integer that is always there.
     Number,
+    /// An integer, or the empty set.
+    OptionalNumber,
     /// A boolean that is always there.
     Flag,
     /// A set of strings; an optional string is one of none or one.
@@ -24,7 +26,7 @@ pub(crate) enum Form {
     Row(Table),
 }
 
-use Form::{Flag, Map, Number, Row, Set, Text};
+use Form::{Flag, Map, Number, OptionalNumber, Row, Set, Text};
 
 /// Those of NAT.
 const NAT: [(&str, Form); 9] = [
@@ -109,16 +111,16 @@ pub(crate) fn columns(table: Table) -> &'static [(&'static str, Form)] {
     }
 }
 
-/// Columns that newer schemas have.
+/// Columns that newer schemas have, or that only some monitors ask for.
 pub(crate) fn optional_columns(table: Table) -> &'static [(&'static str, Form)] {
     match table {
         Table::Nat => &[("match", Text), ("priority", Number)],
+        Table::SwitchPort => &[("tag", OptionalNumber), ("tag_request", OptionalNumber)],
         Table::AddressSet
         | Table::GatewayChassis
         | Table::Router
         | Table::Switch
         | Table::RouterPort
-        | Table::SwitchPort
         | Table::StaticRoute
         | Table::Policy
         | Table::Acl
@@ -165,6 +167,9 @@ fn decode_one(
     Ok(match form {
         Text => Value::Text(record.get::<String>(name)?),
         Number => Value::Number(record.get::<i64>(name)?),
+        OptionalNumber => record
+            .get::<Option<i64>>(name)?
+            .map_or(Value::Set(BTreeSet::new()), Value::Number),
         Flag => Value::Flag(record.get::<bool>(name)?),
         Set => Value::Set(record.get::<BTreeSet<String>>(name)?),
         Map => Value::Entries(record.get::<BTreeMap<String, String>>(name)?),

@@ -6,6 +6,7 @@
 mod addresses;
 mod beside;
 mod bindings;
+mod direct;
 mod discovery;
 mod features;
 mod foreign;
@@ -23,6 +24,7 @@ use ovsdb::{AccessError, Atom, Datum, MonitorTable, Record, Replica, Schema, Uui
 
 pub use self::addresses::{Changes, addresses, changes};
 pub use self::beside::{by_gateway, conditions_beside, monitor_beside, translations};
+pub use self::direct::direct_site;
 pub use self::discovery::discover;
 pub use self::features::{Features, features};
 pub use self::foreign::{Named, OTHER_NODE, bound_elsewhere};
@@ -122,7 +124,8 @@ pub fn owners(replica: &Replica) -> Result<BTreeSet<NetworkName>, AccessError> {
     for table in ["Logical_Router", "Logical_Switch", "Port_Group"] {
         for record in replica.table(table)?.values() {
             let mut ids = record.get::<BTreeMap<String, String>>("external_ids")?;
-            owners.extend(ids.remove(OWNER).map(NetworkName::from));
+            let owner = ids.remove(OWNER).or(ids.remove(model::direct::OWNER));
+            owners.extend(owner.map(NetworkName::from));
         }
     }
     Ok(owners)
@@ -221,7 +224,6 @@ fn decode_children(
 ) -> Result<(), AccessError> {
     let records = replica.table(table.name())?;
     let parents = replica.table(parent.name())?.iter();
-    // Beside OVN-Kubernetes a switch's references are not followed.
     for (holder, record) in parents.filter(|(_, record)| record.datum(column).is_some()) {
         let name: &str = record.get("name")?;
         for child in record.get::<Vec<Uuid>>(column)? {
@@ -248,6 +250,7 @@ fn decode_children(
 #[derive(Debug)]
 struct OwnerKeys {
     owner: Atom,
+    direct: Atom,
     import_key: Atom,
     import: Atom,
 }
@@ -256,9 +259,16 @@ impl OwnerKeys {
     fn new() -> Self {
         Self {
             owner: OWNER.into(),
+            direct: model::direct::OWNER.into(),
             import_key: ROUTE_IMPORT.0.into(),
             import: ROUTE_IMPORT.1.into(),
         }
+    }
+
+    /// The value of either owner marker.
+    fn marker<'a>(&self, record: &'a Record) -> Result<Option<&'a Atom>, AccessError> {
+        let owner = external_id(record, &self.owner)?;
+        Ok(owner.or(external_id(record, &self.direct)?))
     }
 
     /// Whose the row is, if it is ours.
@@ -268,7 +278,7 @@ impl OwnerKeys {
         table: Table,
         name: &str,
     ) -> Result<Option<Owner>, AccessError> {
-        let marker = external_id(record, &self.owner)?.and_then(string);
+        let marker = self.marker(record)?.and_then(string);
         Ok(marker.map(|marker| Owner::of(marker, table, name)))
     }
 

@@ -47,6 +47,7 @@ pub(crate) fn mk_node(name: &str, ip: &str, id: Option<u32>, subnet: Option<&str
         ovn_route_advertisements: None,
         discovered: model::discovery::Parameters::default(),
         advertised_overlays: Vec::new(),
+        direct_macs: BTreeMap::new(),
     }
 }
 

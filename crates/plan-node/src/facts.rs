@@ -3,6 +3,7 @@
 //! lost later: a source that cannot be read, an own annotation that is malformed, a bridge that is gone change nothing but `stale`.
 //! Not here: reading (the node-agent's sources), plans.
 
+mod direct_macs;
 mod discovered;
 mod node_addresses;
 mod not_yet;
@@ -436,6 +437,7 @@ impl Memory {
             bridge: config.bridge.clone(),
             host_cidrs: host_cidrs.copied().filter(|a| usable(a)).collect(),
             links: self.links.clone(),
+            direct_macs: self.direct_macs(&bridge_addresses),
             bridge_addresses,
             gateway: None,
             ports: self.ports.clone(),

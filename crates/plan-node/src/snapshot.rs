@@ -170,6 +170,8 @@ pub struct Machine {
     pub underlay_ready: BTreeMap<NodeName, NodeSubnets>,
     /// Of these networks those that a Node reports that is not known to be not ready.
     pub reported: BTreeSet<NetworkName>,
+    /// The MAC addresses at which this node and those in the bridge's subnets receive each ready network's direct path.
+    pub direct_macs: BTreeMap<NodeName, BTreeMap<NetworkName, Mac>>,
     /// Adopt mode: the settings that OVN-Kubernetes uses on this node.
     pub discovered: model::discovery::Parameters,
 }

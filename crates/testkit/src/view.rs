@@ -235,6 +235,7 @@ pub fn mk_snapshot(node: &NodeView, shares: &[NetworkShare]) -> Snapshot {
             claims,
             underlay_ready: BTreeMap::new(),
             reported: BTreeSet::new(),
+            direct_macs: BTreeMap::new(),
         },
         node: Some(node.clone()),
         networks,
@@ -311,6 +312,7 @@ pub fn mk_node(name: &str, subnets: &[(&str, &[&str])]) -> Node {
         ovn_route_advertisements: None,
         discovered: model::discovery::Parameters::default(),
         advertised_overlays: Vec::new(),
+        direct_macs: BTreeMap::new(),
     }
 }
 

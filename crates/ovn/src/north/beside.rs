@@ -17,14 +17,12 @@ use crate::columns::decode as decode_columns;
 
 const LOAD_BALANCER: &str = "Load_Balancer";
 
-/// Rows of ours, those that have one of the names in `keys` or a priority of ours, NAT rows of the router ports in `keys`, routers and their routes, switches
-/// without what they refer to, what tells that OVN-Kubernetes routes or advertises a network itself, and how far flows have followed
+/// Rows of ours, those that have one of the names in `keys` or a priority of ours, NAT rows of the router ports in `keys`, NAT rows whose `logical_ip` is in `keys`,
+/// routers and their routes, localnet ports, static MAC bindings, what tells that OVN-Kubernetes routes or advertises a network itself, and how far flows have followed
 /// (`NB_Global.nb_cfg`, `hv_cfg`); `NB_Global.ipsec`; and the load balancers of [`by_gateway`].
 #[must_use]
 pub fn monitor_beside(keys: &[RowKey]) -> Vec<MonitorTable> {
     let mut tables = monitor();
-    // None is ours here, and OVN 22.03 has no such table.
-    tables.retain(|table| *table.table != *Table::StaticMacBinding.name());
     let conditions = conditions_beside(keys);
     for table in &mut tables {
         if *table.table == *crate::global::TABLE {
@@ -39,9 +37,9 @@ pub fn monitor_beside(keys: &[RowKey]) -> Vec<MonitorTable> {
         if *table.table == *Table::Acl.name() {
             table.optional.push(Cow::Borrowed(prerequisites::TIER));
         }
-        if *table.table == *Table::Switch.name() {
-            let references = |column: &str| column == "ports" || column == "acls";
-            table.columns.retain(|column| !references(column));
+        // OVN 22.03 has no such table.
+        if *table.table == *Table::StaticMacBinding.name() {
+            table.optional.append(&mut table.columns);
         }
     }
     let keeps_clients = Condition::includes("options", Datum::map([("skip_snat", "true")]));
@@ -114,9 +112,16 @@ fn conditions(table: Table, keys: &[RowKey]) -> Vec<Condition> {
     let of_priority = |priority: i64| Condition::equal("priority", priority);
     match table {
         // Few, and none of a pod.
-        Table::Router | Table::Switch | Table::StaticRoute | Table::StaticMacBinding => Vec::new(),
-        Table::SwitchPort => named().collect(),
-        Table::PortGroup => named().chain(ours()).collect(),
+        Table::Router | Table::StaticRoute | Table::StaticMacBinding => Vec::new(),
+        Table::SwitchPort => {
+            let others = [
+                has(BESIDE.0, BESIDE.1),
+                Condition::equal("type", "localnet"),
+            ];
+            named().chain(others).collect()
+        }
+        // A node switch changes with every pod.
+        Table::Switch | Table::PortGroup => named().chain(ours()).collect(),
         Table::RouterPort => {
             let join = Condition::equal("name", super::discovery::join_port().as_str());
             named().chain(ours()).chain([join]).collect()
@@ -129,10 +134,21 @@ fn conditions(table: Table, keys: &[RowKey]) -> Vec<Condition> {
             let ports = of_table(Table::RouterPort);
             let of_ports = ports.map(|key| Condition::equal("logical_port", key.id.as_str()));
             let of_others = has(signs::OWNER_TYPE, signs::NO_OVERLAY_SNAT);
-            of_ports.chain(ours()).chain([of_others]).collect()
+            let of_subnets =
+                of_table(table).map(|key| Condition::equal("logical_ip", key.id.as_str()));
+            of_ports
+                .chain(of_subnets)
+                .chain(ours())
+                .chain([of_others])
+                .collect()
         }
         Table::Policy => {
-            let all = [priority::PODS, priority::TO_HOST, priority::EXCEPTION];
+            let all = [
+                priority::PODS,
+                model::direct::PRIORITY,
+                priority::TO_HOST,
+                priority::EXCEPTION,
+            ];
             all.map(of_priority).into_iter().chain(ours()).collect()
         }
         Table::Acl | Table::GroupAcl => [of_priority(priority::ACL)]

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::nb::{OWNER, Table};
+pub use model::ovnk::Features;
 use ovsdb::{AccessError, Datum, Replica};
 
 use super::signs::{ADVERTISED, OWNER_TYPE};
@@ -14,20 +15,6 @@ pub(super) const IPSEC: &str = "ipsec";
 
 /// The entry of `external_ids` that names the Address_Set; its `name` column is a hash.
 const ADVERTISED_SUBNETS: (&str, &str) = ("k8s.ovn.org/name", "advertised-network-subnets");
-
-/// What was found.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Features {
-    /// `NB_Global.ipsec`: OVN encrypts its tunnels.
-    pub ipsec: bool,
-    /// OVN-Kubernetes has created a router.
-    pub routers: bool,
-    /// The Address_Set `advertised-network-subnets` exists. With `enable-route-advertisements`, OVN-Kubernetes creates it at
-    /// startup, before any router. It never deletes it.
-    pub advertised_set: bool,
-    /// That Address_Set is not empty.
-    pub advertised_subnets: bool,
-}
 
 /// Reads the features.
 ///
@@ -40,7 +27,7 @@ pub fn features(replica: &Replica) -> Result<Features, AccessError> {
     }
     for record in replica.table(Table::Router.name())?.values() {
         let ids = record.get::<BTreeMap<&str, &str>>("external_ids")?;
-        found.routers |= !ids.contains_key(OWNER);
+        found.routers |= !ids.contains_key(OWNER) && !ids.contains_key(model::direct::OWNER);
     }
     for record in replica.table(Table::AddressSet.name())?.values() {
         let ids = record.get::<BTreeMap<&str, &str>>("external_ids")?;

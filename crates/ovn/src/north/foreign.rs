@@ -9,7 +9,7 @@ use model::Problem;
 use model::nb::{Columns, OWNER, Rows, Table, Value};
 use ovsdb::{Atom, Datum, Replica, Uuid};
 
-use super::{Owned, external_id, string};
+use super::{Owned, OwnerKeys, string};
 
 const NAMED: [Table; 7] = [
     Table::AddressSet,
@@ -49,12 +49,11 @@ impl Named {
     #[must_use]
     pub fn of(replica: &Replica) -> Self {
         let mut out = Self::default();
-        let (marker, chassis) = (Atom::from(OWNER), Atom::from("chassis"));
+        let (markers, chassis) = (OwnerKeys::new(), Atom::from("chassis"));
         for table in NAMED {
             let rows = out.rows.entry(table).or_default();
             for (uuid, record) in replica.table(table.name()).into_iter().flatten() {
-                let (Ok(name), Ok(found)) =
-                    (record.get::<&str>("name"), external_id(record, &marker))
+                let (Ok(name), Ok(found)) = (record.get::<&str>("name"), markers.marker(record))
                 else {
                     continue;
                 };
@@ -138,7 +137,9 @@ impl Named {
 /// not known: then any may be another's.
 #[must_use]
 pub fn bound_elsewhere<'a>(owned: &'a Owned, chassis: Option<&str>) -> Option<&'a str> {
-    let mut routers = owned.iter().filter(|(key, _)| key.table == Table::Router);
+    let mut routers = owned
+        .iter()
+        .filter(|(key, _)| key.table == Table::Router && !model::direct::is_datapath(&key.id));
     let found = routers.find(|(_, rows)| {
         let mut bound = rows
             .iter()
@@ -160,7 +161,8 @@ fn describe(table: Table, name: &str, uuid: Uuid, found: Option<&str>, owner: &s
 }
 
 fn owner(columns: &Columns) -> Option<&str> {
-    entry(columns, "external_ids", OWNER)
+    let marker = |key| entry(columns, "external_ids", key);
+    marker(OWNER).or_else(|| marker(model::direct::OWNER))
 }
 
 fn entry<'a>(columns: &'a Columns, column: &str, key: &str) -> Option<&'a str> {

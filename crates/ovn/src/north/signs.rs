@@ -5,32 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::nb::Table;
+pub use model::ovnk::Signs;
 use model::{NetworkName, Prefix};
 use ovsdb::{AccessError, Atom, Datum, Record, Replica, Uuid};
 
 use super::{OwnerKeys, external_id, string};
-
-/// What was found of a network.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Signs {
-    /// Its cluster router is there.
-    pub router: bool,
-    /// The management port's Logical_Switch_Port is there.
-    pub port: bool,
-    /// A route of the cluster router leads to another node over tunnels (`external_ids:ic-node`).
-    pub tunnels: bool,
-    /// A NAT row is of a network without an overlay, as OVN-Kubernetes makes it in shared gateway mode where it translates.
-    pub no_overlay_snat: bool,
-    /// The gateway router leads to the node's subnet of the network alone, as OVN-Kubernetes has it where the network is without an
-    /// overlay; over tunnels it leads to the whole network.
-    pub own_subnet_route: bool,
-    /// OVN-Kubernetes advertises the network by BGP: its subnets are in the set of those that it does.
-    pub advertised: bool,
-    /// Rows of a topology that noverlay built itself.
-    pub built: bool,
-    /// Gateway routers are bound to more than one chassis (`options:chassis`): the zone has several nodes.
-    pub several_nodes: bool,
-}
 
 /// Key of `external_ids` by which OVN-Kubernetes tells what a row is for.
 pub(super) const OWNER_TYPE: &str = "k8s.ovn.org/owner-type";
@@ -112,7 +91,8 @@ pub fn signs(replica: &Replica, scene: Scene<'_>) -> Result<Signs, AccessError> 
     for table in [Table::Router, Table::Switch] {
         for record in replica.table(table.name())?.values() {
             let name = record.get::<&str>("name")?;
-            signs.built |= keys.owner_of(record, table, name)?.is_some();
+            signs.built |=
+                keys.owner_of(record, table, name)?.is_some() && !model::direct::is_datapath(name);
         }
     }
     Ok(signs)

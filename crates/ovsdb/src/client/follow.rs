@@ -245,6 +245,9 @@ impl<'a> Follower<'a> {
         let mut layouts = Vec::new();
         let mut requests = BTreeMap::new();
         for table in &config.tables {
+            if table.columns.is_empty() && !schema.has_table(&table.table) {
+                continue;
+            }
             layouts.push(layout(&schema, table)?);
             let known = |column: &&Name| schema.has_column(&table.table, column);
             let mut columns: Vec<&str> = table
