@@ -155,6 +155,31 @@ fn a_node_that_refuses_a_network_is_not_ok_and_shows_the_entire_message() {
     }
 }
 
+#[test]
+fn a_failed_path_is_shown_and_only_an_outage_is_not_ok() {
+    for (status, cause, is_well) in [
+        ("False", "NoReply", false),
+        ("True", "DirectPathFiltered", true),
+    ] {
+        let report = report(|o| {
+            let network = &mut o.routes[0].status.as_mut().unwrap().networks[0];
+            network.conditions = vec![condition("PathsVerified", status, cause, "advice")];
+            network.paths = Some(api::node_routes::Paths {
+                host: 1,
+                failed: 1,
+                ..Default::default()
+            });
+        });
+        let table = report.table();
+        assert_eq!(report.is_well(), is_well, "{table}");
+        assert!(
+            table.contains(&format!("\nn1: {cause}: advice\n")),
+            "{table}"
+        );
+        assert!(table.contains("0 direct, 1 host, 0 tunnel"), "{table}");
+    }
+}
+
 fn ago(seconds: i64) -> Time {
     Time(NOW.parse::<Timestamp>().unwrap() - SignedDuration::from_secs(seconds))
 }

@@ -1,0 +1,41 @@
+//! `noverlay status`: the paths that pod traffic takes.
+//! In: a node's NodeRoutes. Out: its probe results, and notes on failed paths.
+//! Invariant: a failed path is shown even if `PathsVerified` is True.
+//! Not here: the node's state, which any False condition decides.
+
+use std::collections::BTreeMap;
+
+use api::node_routes::{NetworkRoutes, NodeRoutesStatus, PATHS_VERIFIED, Paths};
+
+pub(super) fn by_network(routes: Option<&NodeRoutesStatus>) -> BTreeMap<String, Paths> {
+    let networks = routes.into_iter().flat_map(|status| &status.networks);
+    networks
+        .filter_map(|network| Some((network.name.clone(), network.paths.clone()?)))
+        .collect()
+}
+
+pub(super) fn notes(routes: Option<&NodeRoutesStatus>) -> impl Iterator<Item = String> {
+    let networks = routes.into_iter().flat_map(|status| &status.networks);
+    networks.flat_map(of_network)
+}
+
+fn of_network(network: &NetworkRoutes) -> Vec<String> {
+    let Some(paths) = network.paths.as_ref().filter(|paths| paths.failed > 0) else {
+        return Vec::new();
+    };
+    let mut conditions = network.conditions.iter();
+    let harmless = conditions.find(|c| c.type_ == PATHS_VERIFIED && c.status == "True");
+    let mut notes = Vec::from_iter(harmless.map(|c| format!("{}: {}", c.reason, c.message)));
+    let Paths {
+        direct,
+        host,
+        tunnel,
+        failed,
+        ..
+    } = paths;
+    notes.push(format!(
+        "network {}: peer subnets by path: {direct} direct, {host} host, {tunnel} tunnel; failed paths: {failed}",
+        network.name
+    ));
+    notes
+}
