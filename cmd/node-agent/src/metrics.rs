@@ -3,6 +3,7 @@
 //! Invariant: label values are from closed sets, or names of objects that are there. Not here: process metrics (the registry's own).
 
 mod paths;
+mod probes;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,6 +17,8 @@ use prometheus::{
 };
 
 pub use self::paths::PathMetrics;
+pub use self::probes::ProbeMetrics;
+pub(crate) use self::probes::Series;
 
 /// Those of the import of routes; cheap to clone.
 #[derive(Debug, Clone)]

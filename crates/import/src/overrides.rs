@@ -17,6 +17,12 @@ impl<R: Copy + Ord> Importer<R> {
         self.foreign = routes;
     }
 
+    /// The table's non-BGP routes inside the network.
+    #[must_use]
+    pub fn foreign_routes(&self) -> &[ForeignRoute] {
+        &self.foreign
+    }
+
     /// The non-BGP route that the kernel prefers to BGP's for all or part of a peer's `subnet`. Routes of at most `above` bits are
     /// ignored, as in [`Self::forwards`].
     #[must_use]

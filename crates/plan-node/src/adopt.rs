@@ -22,7 +22,9 @@ pub mod north;
 mod overlays;
 mod plan;
 pub mod prerequisites;
+pub mod probe_policies;
 pub mod running_config;
+pub mod selection;
 pub mod signs;
 pub mod steps;
 

@@ -14,6 +14,7 @@ use model::network::{Network, Topology};
 use model::route::TableId;
 use model::subnets::{Owners, Subnets};
 
+use crate::adopt::selection::Selection;
 use crate::snapshot::{Machine, NetworkView, Snapshot};
 use crate::vrf;
 
@@ -35,6 +36,8 @@ pub struct Inputs {
     /// Beside OVN-Kubernetes, what is filled instead of the gateway router: by name of each Address_Set the subnets that may be in
     /// it, and how long in bits a route to each has to be more than.
     pub sets: Option<BTreeMap<String, BTreeMap<Prefix, u8>>>,
+    /// How probes restrict those sets.
+    pub selection: Selection,
 }
 
 /// What each network may learn. One that was advertised and is no more is among them: its gateway router may still have what it
@@ -104,6 +107,7 @@ fn inputs(
         },
         release: machine.release.clone(),
         sets: None,
+        selection: Selection::default(),
     })
 }
 

@@ -23,6 +23,7 @@ pub mod facts;
 pub mod learn;
 pub mod mtu;
 pub mod paths;
+pub mod probing;
 pub mod snapshot;
 mod unknown;
 pub mod vrf;
@@ -79,6 +80,8 @@ pub struct Plan {
     pub steering: model::steering::Entries,
     /// Beside OVN-Kubernetes: how far networks are led past the tunnels.
     pub steps: adopt::Steps,
+    /// The paths to probe.
+    pub probing: probing::Probing,
 }
 
 impl Plan {
@@ -144,6 +147,7 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
         annotations: annotations::plan(&snapshot.machine),
         steering: model::steering::Entries::default(),
         steps: adopt::Steps::new(),
+        probing: probing::build_mode(snapshot),
     };
     if let FlowTable::Full { complete, .. } = &mut plan.flows {
         *complete &= !snapshot.unlisted;

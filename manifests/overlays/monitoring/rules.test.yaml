@@ -85,6 +85,7 @@ tests:
   - {alertname: NoverlayFrrOutOfSync, eval_time: 55m, exp_alerts: []}
   - {alertname: NoverlayFrrMergeConflicts, eval_time: 55m, exp_alerts: []}
   - {alertname: NoverlayFrrChangedByOthers, eval_time: 55m, exp_alerts: []}
+  - {alertname: NoverlayPathsFailing, eval_time: 55m, exp_alerts: []}
   - {alertname: NoverlayPathMtuNarrow, eval_time: 55m, exp_alerts: []}
 - name: NoverlayDaemonDown
   interval: 30s
@@ -535,6 +536,29 @@ tests:
       exp_annotations:
         summary: 'The FRR configuration on 192.0.2.1:9162 keeps being changed outside noverlay'
         description: 'frr-agent reverts each change. Find and stop the vtysh user or the other controller on the node.'
+- name: NoverlayPathsFailing
+  interval: 30s
+  input_series:
+  - series: 'noverlay_path_failures{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="default", path="host", cause="NoReply"}'
+    values: '_x10 2+0x80'
+  - series: 'noverlay_path_failures{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="default", path="direct", cause="DirectPathFiltered"}'
+    values: '3+0x90'
+  alert_rule_test:
+  - {alertname: NoverlayPathsFailing, eval_time: 390s, exp_alerts: []}
+  - alertname: NoverlayPathsFailing
+    eval_time: 420s
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        network: default
+        path: host
+        cause: NoReply
+        severity: warning
+      exp_annotations:
+        summary: 'The host path from 192.0.2.1:9161 to 2 pod subnets of network default fails: NoReply'
+        description: 'In build mode, pod traffic to these subnets is lost. In adopt mode, it uses another path or Geneve. Run `noverlay status` for the nodes and what to check.'
 - name: NoverlayPathMtuNarrow
   interval: 30s
   input_series:

@@ -186,6 +186,13 @@ spec:
       annotations:
         summary: 'The FRR configuration on {{ $labels.instance }} keeps being changed outside noverlay'
         description: 'frr-agent reverts each change. Find and stop the vtysh user or the other controller on the node.'
+    - alert: NoverlayPathsFailing
+      expr: 'noverlay_path_failures{cause!="DirectPathFiltered"} > 0'
+      for: 2m
+      labels: {severity: warning}
+      annotations:
+        summary: 'The {{ $labels.path }} path from {{ $labels.instance }} to {{ $value }} pod subnets of network {{ $labels.network }} fails: {{ $labels.cause }}'
+        description: 'In build mode, pod traffic to these subnets is lost. In adopt mode, it uses another path or Geneve. Run `noverlay status` for the nodes and what to check.'
     - alert: NoverlayPathMtuNarrow
       expr: 'noverlay_path_mtu_bytes > 0'
       for: 5m

@@ -89,6 +89,7 @@ async fn serve(arguments: &AgentArguments) -> Result<()> {
                 owners: Subnets::default(),
                 release: None,
                 sets: None,
+                selection: Default::default(),
             };
             (network(number), inputs)
         })

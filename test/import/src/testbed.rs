@@ -90,6 +90,7 @@ impl Testbed {
                 owners: Subnets::default(),
                 release: None,
                 sets: None,
+                selection: Default::default(),
             },
             steady: steady.into_keys().collect(),
         }

@@ -9,9 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use import::{Importer, budget};
+use model::path::PodPath;
 use model::{NetworkName, Prefix};
 use ovsdb::{Client, Uuid};
 use plan_node::Inputs;
+use plan_node::adopt::selection::Selection;
 use settings::Limits;
 
 use super::event_buffer::EventBuffer;
@@ -20,6 +22,28 @@ use super::{ImportError, Passed};
 use crate::metrics::ImportMetrics;
 use crate::transact::transact;
 
+/// The subnets that each set may hold, with the length of their cluster subnet.
+type Sets = BTreeMap<String, BTreeMap<Prefix, u8>>;
+
+/// The subnets of one set, also as the database spells them.
+#[derive(Default)]
+struct Members {
+    subnets: BTreeSet<Prefix>,
+    texts: BTreeSet<Box<str>>,
+}
+
+impl Members {
+    /// Adds or removes a subnet, and returns whether that changed anything.
+    fn set(&mut self, subnet: Prefix, is_member: bool) -> bool {
+        let text = || subnet.to_string().into_boxed_str();
+        if is_member {
+            self.subnets.insert(subnet) && self.texts.insert(text())
+        } else {
+            self.subnets.remove(&subnet) && self.texts.remove(&text())
+        }
+    }
+}
+
 /// The import of one network on this node.
 pub struct SetImport {
     network: NetworkName,
@@ -27,10 +51,8 @@ pub struct SetImport {
     limits: Limits,
     metrics: ImportMetrics,
     kernel: KernelRoutes,
-    /// Of the subnets that may be in a set those that the kernel forwards.
-    forwarded: BTreeSet<Prefix>,
-    /// The same by set, as the database writes them.
-    wanted: BTreeMap<String, BTreeSet<Box<str>>>,
+    /// The subnets that each set should hold. A subnet can be in the sets of both paths.
+    wanted: BTreeMap<String, Members>,
     /// They are others than were told.
     is_news: bool,
     /// Some destination was over the limit: each one that comes or goes lets another one in.
@@ -55,7 +77,6 @@ impl SetImport {
             north,
             limits,
             metrics,
-            forwarded: BTreeSet::new(),
             wanted: BTreeMap::new(),
             is_news: false,
             over: false,
@@ -111,10 +132,10 @@ impl SetImport {
         };
         let touched = self.kernel.touched();
         let is_news = touched != Touched::default();
-        self.evaluate(sets, &touched);
+        self.evaluate(sets, &inputs.selection, &touched);
         let (mut wrote, mut is_whole) = ((0, 0), true);
         for name in sets.keys() {
-            match self.fill(name).await? {
+            match self.fill(name, &inputs.selection).await? {
                 Some((add, remove)) => wrote = (wrote.0 + add, wrote.1 + remove),
                 // The other loop is about to make it, and its row brings the next pass.
                 None => is_whole = false,
@@ -124,7 +145,8 @@ impl SetImport {
             self.steered = Arc::default();
             self.is_news = true;
         } else if std::mem::take(&mut self.is_news) {
-            self.steered = Arc::new(self.forwarded.clone());
+            let subnets = self.wanted.values().flat_map(|members| &members.subnets);
+            self.steered = Arc::new(subnets.copied().collect());
         }
         if let Some(took) = self.kernel.took().filter(|_| wrote != (0, 0)) {
             self.metrics.seconds.observe(took.as_secs_f64());
@@ -139,62 +161,66 @@ impl SetImport {
         })
     }
 
-    /// Decides again about the subnets that may have another way now.
-    fn evaluate(&mut self, sets: &BTreeMap<String, BTreeMap<Prefix, u8>>, touched: &Touched) {
+    /// Decides again about the subnets whose routes may have changed.
+    fn evaluate(&mut self, sets: &Sets, selection: &Selection, touched: &Touched) {
         let importer = &self.kernel.importer;
         let was_over =
             std::mem::replace(&mut self.over, importer.skipped_for(budget::OVER_LIMIT) > 0);
-        match touched {
+        let subnets: Vec<(&str, Prefix, u8)> = match touched {
             Touched::These(prefixes) if !was_over && !self.over => {
-                for (name, subnet, above) in
-                    prefixes.iter().flat_map(|prefix| overlapping(sets, prefix))
-                {
-                    let forwards = importer.forwards(&subnet, above);
-                    let changed = if forwards {
-                        self.forwarded.insert(subnet)
-                    } else {
-                        self.forwarded.remove(&subnet)
-                    };
-                    if !changed {
-                        continue;
-                    }
-                    self.is_news = true;
-                    let text = subnet.to_string().into_boxed_str();
-                    let wanted = self.wanted.entry(name.to_owned()).or_default();
-                    if forwards {
-                        wanted.insert(text);
-                    } else {
-                        wanted.remove(&text);
-                    }
-                }
+                let prefixes = prefixes.iter();
+                prefixes
+                    .flat_map(|prefix| overlapping(sets, prefix))
+                    .collect()
             }
             Touched::These(_) | Touched::Everything => {
                 self.is_news = true;
-                self.forwarded.clear();
                 self.wanted.clear();
-                for (name, subnets) in sets {
-                    let forwarded = subnets.iter();
-                    let forwarded =
-                        forwarded.filter(|(subnet, above)| importer.forwards(subnet, **above));
-                    let forwarded: Vec<Prefix> = forwarded.map(|(subnet, _)| *subnet).collect();
-                    let texts = forwarded.iter().map(|f| f.to_string().into_boxed_str());
-                    self.wanted.insert(name.clone(), texts.collect());
-                    self.forwarded.extend(forwarded);
-                }
+                let all = sets.iter().flat_map(|(name, subnets)| {
+                    subnets
+                        .iter()
+                        .map(|(subnet, above)| (name.as_str(), *subnet, *above))
+                });
+                all.collect()
             }
+        };
+        for (name, subnet, above) in subnets {
+            let is_routed = match selection.path_of(name) {
+                PodPath::Direct => importer.is_learned(&subnet, above),
+                PodPath::Host => {
+                    importer.forwards(&subnet, above)
+                        && importer.overriding_route(&subnet, above).is_none()
+                }
+            };
+            let wanted = self.wanted.entry(name.to_owned()).or_default();
+            self.is_news |= wanted.set(subnet, is_routed);
         }
     }
 
-    /// Writes what a set lacks and has too much; how much, or `None` where there is no such set.
-    async fn fill(&self, name: &str) -> Result<Option<(usize, usize)>, ImportError> {
-        let (network, nothing) = (&self.network, BTreeSet::new());
-        let wanted = self.wanted.get(name).unwrap_or(&nothing);
+    /// Adds and removes a set's subnets. Returns how many, or `None` if the set does not exist.
+    async fn fill(
+        &mut self,
+        name: &str,
+        selection: &Selection,
+    ) -> Result<Option<(usize, usize)>, ImportError> {
+        let network = &self.network;
+        let wanted = self.wanted.entry(name.to_owned()).or_default();
         let changes = self
             .north
-            .with_replica(|replica| ovn::north::changes(replica, network, name, wanted));
-        let Some(changes) = changes.transpose()?.flatten() else {
+            .with_replica(|replica| ovn::north::changes(replica, network, name, &wanted.texts));
+        let Some(mut changes) = changes.transpose()?.flatten() else {
             return Ok(None);
         };
+        let path = selection.path_of(name);
+        changes.missing.retain(|text| {
+            let subnet = text.parse().ok();
+            let unverified =
+                subnet.filter(|subnet| selection.unverified.contains(&(*subnet, path)));
+            // Its verdict brings new inputs, and with them a new decision.
+            unverified
+                .inspect(|subnet| self.is_news |= wanted.set(*subnet, false))
+                .is_none()
+        });
         let comment = format!("noverlay node-agent steering {network}");
         let Some(transaction) = ovn::encode::addresses(name, &changes, &comment) else {
             return Ok(Some((0, 0)));
@@ -212,7 +238,7 @@ impl SetImport {
 
 /// The subnets of all sets that lie in a prefix, or that it lies in, with the set's name.
 fn overlapping<'a>(
-    sets: &'a BTreeMap<String, BTreeMap<Prefix, u8>>,
+    sets: &'a Sets,
     prefix: &'a Prefix,
 ) -> impl Iterator<Item = (&'a str, Prefix, u8)> + 'a {
     sets.iter().flat_map(move |(name, subnets)| {

@@ -6,6 +6,7 @@ mod built;
 mod conditions;
 mod existing;
 mod paths;
+mod verified;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,7 +37,9 @@ use crate::keys::ApiKey;
 use crate::loops::import::Reports;
 use crate::loops::import::report::ImportReport;
 use crate::loops::north::Blocked;
+use crate::metrics::ProbeMetrics;
 use crate::paths::PathReport;
+use crate::probing::Results;
 use crate::world::{NodeEntry, Planned};
 
 /// So long the routes have to be within the limit until it is said.
@@ -61,6 +64,8 @@ pub(crate) struct Inputs {
     pub(crate) planned: watch::Receiver<Option<Arc<Planned>>>,
     pub(crate) reports: watch::Receiver<Reports>,
     pub(crate) paths: watch::Receiver<PathReport>,
+    pub(crate) probes: watch::Receiver<Results>,
+    pub(crate) probe_metrics: ProbeMetrics,
     pub(crate) blocked: watch::Receiver<Blocked>,
 }
 
@@ -175,6 +180,7 @@ impl ApiReconciler {
                 routes.conditions.push(condition);
                 events.extend(event);
             }
+            events.extend(self.report_paths(routes, &planned.plan));
         }
         networks.sort_by(|a, b| a.name.cmp(&b.name));
         let mut action = self.write(&own.uid, NodeRoutesStatus { networks }).await?;
@@ -330,6 +336,7 @@ impl Reconciler for ApiReconciler {
 
     /// Never cancelled by the loop.
     async fn reconcile(&mut self, key: &ApiKey) -> Action {
+        self.export_paths();
         let outcome = match key {
             ApiKey::Annotations => self.annotations().await,
             ApiKey::Report => self.report().await,

@@ -17,6 +17,9 @@ use crate::keys::PortKey;
 use crate::loops::failing::{Failing, Outcome};
 use crate::world::Planned;
 
+/// How many changes one pass logs. A failure can add a route for every peer.
+const LOGGED: usize = 20;
+
 /// Reconciles them.
 pub(crate) struct SteeringReconciler {
     planned: watch::Receiver<Option<Arc<Planned>>>,
@@ -50,8 +53,12 @@ impl SteeringReconciler {
         is_all: bool,
     ) -> Result<Option<String>, SteeringError> {
         let steered = steering::apply(wanted, is_all).await?;
-        for change in &steered.done {
+        for change in steered.done.iter().take(LOGGED) {
             tracing::info!(change, "updated the kernel configuration");
+        }
+        if steered.done.len() > LOGGED {
+            let count = steered.done.len() - LOGGED;
+            tracing::info!(count, "made more changes to the kernel configuration");
         }
         let stood = self.stood.replace(wanted.clone());
         if stood.as_ref() == Some(wanted) && !steered.done.is_empty() {

@@ -5,16 +5,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::address::{Family, Prefix};
-use model::names::{NetworkName, NodeName, management_device};
+use model::address::Prefix;
+use model::names::{NetworkName, management_device};
 use model::nb::{ByGateway, Columns, CtInvMatch, Owner, Rows};
 use model::node::annotation;
 
 use crate::adopt::external::{self, External};
+use crate::adopt::selection::Selector;
 use crate::adopt::steps::Step;
 use crate::adopt::{Observed, Overlay, host, north};
 use crate::bridge::FlowTable;
-use crate::learn::{self, Inputs};
+use crate::learn;
 use crate::snapshot::{NetworkView, Snapshot};
 use crate::{Plan, Unknown, annotations};
 
@@ -81,6 +82,7 @@ pub fn plan_observed(
     let internal = external::internal(snapshot, steps);
     for (view, step) in here {
         let external = external_at(view, step, routed, &internal);
+        let selector = Selector::new(snapshot, view, step, observed.probes.as_ref());
         if step >= Step::Untracked {
             let translated = translations.get(view.name()).map_or(&[][..], Vec::as_slice);
             let mut rows = rows(snapshot, view, step, translated, observed);
@@ -94,16 +96,19 @@ pub fn plan_observed(
                 .extend(host::ruleset(view, &uplinks(snapshot, view)));
         }
         if step >= Step::Host {
-            plan.steering.extend(host::entries(view));
+            plan.steering.extend(selector.host_entries());
             plan.steering
                 .extend(super::migrated::entries(view, &routed.pod_routes));
         } else if routed.others.contains(view.name()) {
             plan.steering.extend(host::by_tunnel(view));
         }
         if let Some(mut inputs) = learned.remove(view.name()) {
-            fill_set(snapshot, view, step, &mut inputs);
+            selector.fill_sets(&mut inputs);
             plan.learn.insert(view.name().clone(), inputs);
         }
+        let probing = selector.probing();
+        plan.probing
+            .extend(probing.map(|probes| (view.name().clone(), probes)));
     }
     plan.annotations = annotations::plan(&snapshot.machine).map(|all| {
         let ours = |key: &String| key == annotation::HOST_MTU;
@@ -131,6 +136,7 @@ fn empty(unknown: Unknown, steps: &Steps) -> Plan {
         annotations: None,
         steering: model::steering::Entries::default(),
         steps: steps.clone(),
+        probing: BTreeMap::new(),
     }
 }
 
@@ -140,9 +146,13 @@ fn rows(
     view: NetworkView<'_>,
     step: Step,
     translated: &[Columns],
-    _observed: &Observed,
+    observed: &Observed,
 ) -> Rows {
-    north::plan(view, step >= Step::Steering, translated)
+    let mut rows = north::plan(view, step >= Step::Steering, translated);
+    if observed.probes.is_some() {
+        rows.extend(super::probe_policies::rows(view));
+    }
+    rows
 }
 
 /// What is in force of the network's traffic with the outside: it comes last and goes first.
@@ -206,50 +216,4 @@ fn uplinks(snapshot: &Snapshot, view: NetworkView<'_>) -> Vec<String> {
     let of_vrf = links().filter(|link| index.is_some() && link.master == index);
     let of_vrf = of_vrf.filter(|link| link.name != port);
     of_vrf.map(|link| link.name.clone()).collect()
-}
-
-/// What fills the network's sets instead of its gateway router, which is none of ours: nothing gives way to it.
-fn fill_set(snapshot: &Snapshot, view: NetworkView<'_>, step: Step, inputs: &mut Inputs) {
-    inputs.scope.fallbacks.clear();
-    inputs.scope.fallbacks_known = true;
-    inputs.learns &= view.share.network.transport.no_overlay().is_some();
-    let of_peers = if step >= Step::Steering && view.no_overlay().is_some() {
-        routable(snapshot, view)
-    } else {
-        Vec::new()
-    };
-    let families: BTreeSet<Family> = view.share.host_subnets.iter().map(Prefix::family).collect();
-    let sets = families.into_iter().map(|family| {
-        let of_family = of_peers.iter().filter(|(peer, _)| peer.family() == family);
-        let set = north::routed(view.name(), family).id;
-        (set, of_family.copied().collect())
-    });
-    inputs.sets = Some(sets.collect());
-}
-
-/// Subnets of other nodes that take pods' packets from the physical network, each with the bits of the network's subnet that it is
-/// in. One that several nodes claim needs all of them to.
-fn routable(snapshot: &Snapshot, view: NetworkView<'_>) -> Vec<(Prefix, u8)> {
-    let machine = &snapshot.machine;
-    let is_ready = |node: &NodeName, subnet: &Prefix| {
-        let of_node = machine.underlay_ready.get(node);
-        of_node.is_some_and(|networks| networks.has(view.name(), subnet))
-    };
-    let Some(claims) = machine.claims.get(view.name()) else {
-        return Vec::new();
-    };
-    let mut ready: BTreeMap<Prefix, bool> = BTreeMap::new();
-    for (subnet, node) in claims.owners.pairs() {
-        *ready.entry(*subnet).or_insert(true) &= *node != machine.name && is_ready(node, subnet);
-    }
-    let own = &view.share.host_subnets;
-    let networks: Vec<Prefix> = view.share.network.prefixes().collect();
-    let all = ready
-        .into_iter()
-        .filter(|(subnet, is_ready)| *is_ready && !own.iter().any(|own| own.overlaps(subnet)));
-    all.filter_map(|(subnet, _)| {
-        let network = networks.iter().find(|network| network.contains(&subnet))?;
-        Some((subnet, network.bits()))
-    })
-    .collect()
 }

@@ -10,6 +10,8 @@ use api::node_routes::{NetworkRoutes, SkippedRoutes};
 use import::coverage::{self, Coverage};
 use import::decide::Skipped;
 use import::{Importer, Retained, budget};
+use model::path::PodPath;
+use model::route::ForeignRoute;
 use model::subnets::{Owners, Subnets};
 use model::{NetworkName, NodeName, Prefix};
 use ovsdb::Uuid;
@@ -24,6 +26,7 @@ pub(crate) struct Shown {
     eligible: usize,
     skipped: BTreeMap<&'static str, Skipped>,
     steered: Option<Arc<BTreeSet<Prefix>>>,
+    foreign: Vec<ForeignRoute>,
     inputs: Arc<Inputs>,
 }
 
@@ -34,6 +37,7 @@ impl PartialEq for Shown {
             && self.eligible == other.eligible
             && self.skipped == other.skipped
             && self.steered == other.steered
+            && self.foreign == other.foreign
             && Arc::ptr_eq(&self.inputs, &other.inputs)
     }
 }
@@ -55,6 +59,7 @@ impl Shown {
             eligible: importer.eligible(),
             skipped: importer.skipped(),
             steered: steered.cloned(),
+            foreign: importer.foreign_routes().to_vec(),
             inputs: Arc::clone(inputs),
         }
     }
@@ -73,6 +78,51 @@ pub(crate) struct ImportReport {
     pub(crate) over_pods: Option<Skipped>,
     /// How many are retained as a mass withdrawal, and the first of them.
     pub(crate) mass: (usize, Vec<Prefix>),
+    pub(crate) peers: Arc<PeerRoutes>,
+}
+
+/// The routes to node subnets, which decide what is probed.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct PeerRoutes {
+    /// Subnets that the kernel forwards by BGP routes.
+    forwarded: BTreeSet<Prefix>,
+    /// The same, and those whose BGP route a static route may have displaced.
+    learned: BTreeSet<Prefix>,
+    /// Subnets that a non-BGP route overrides, with that route.
+    pub(crate) overridden: BTreeMap<Prefix, String>,
+}
+
+impl PeerRoutes {
+    fn of(importer: &Importer<Uuid>, inputs: &Inputs) -> Self {
+        let mut routes = Self::default();
+        for (subnet, _) in inputs.owners.iter() {
+            // Only adopt mode ignores routes that cover the whole cluster subnet.
+            let mut clusters = inputs.scope.cluster_subnets.iter();
+            let cluster = clusters.find(|net| inputs.sets.is_some() && net.contains(subnet));
+            let above = cluster.map_or(0, Prefix::bits);
+            if importer.forwards(subnet, above) {
+                routes.forwarded.insert(*subnet);
+            }
+            if importer.is_learned(subnet, above) {
+                routes.learned.insert(*subnet);
+            }
+            if let Some(route) = importer.overriding_route(subnet, above) {
+                routes.overridden.insert(*subnet, route.to_string());
+            }
+        }
+        routes
+    }
+
+    /// Whether the path has the route that it needs, and whether another route overrides that.
+    pub(crate) fn state(&self, subnet: &Prefix, path: PodPath) -> (bool, bool) {
+        match path {
+            PodPath::Direct => (self.learned.contains(subnet), false),
+            PodPath::Host => (
+                self.forwarded.contains(subnet),
+                self.overridden.contains_key(subnet),
+            ),
+        }
+    }
 }
 
 /// So many names are in a message.
@@ -94,8 +144,12 @@ impl ImportReport {
         };
         let first = mass().take(NAMED).map(|(prefix, _)| prefix);
         let covered = coverage.in_kernel.min(coverage.in_ovn);
+        let peers = PeerRoutes::of(importer, inputs);
+        // These have a route, and are on the tunnel because of their probes.
+        let rejected = inputs.selection.rejected.intersection(&peers.forwarded);
         Self {
-            missing: coverage.expected.saturating_sub(covered),
+            missing: coverage.expected.saturating_sub(covered + rejected.count()),
+            peers: Arc::new(peers),
             over: importer.skipped_for(budget::OVER_LIMIT),
             over_pods: skipped.get(budget::OVER_LIMIT).cloned(),
             mass: (mass().count(), first.collect()),

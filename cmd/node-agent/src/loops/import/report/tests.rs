@@ -128,6 +128,7 @@ fn a_route_outside_of_the_network_that_comes_and_goes_changes_nothing_that_is_wr
         owners: Subnets::from_iter([(prefix("10.128.2.0/23"), NodeName::from("n2"))]),
         release: None,
         sets: None,
+        selection: Default::default(),
     };
     let pods = || {
         vec![

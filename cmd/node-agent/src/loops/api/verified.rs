@@ -1,0 +1,199 @@
+//! Reports the results of probes in NodeRoutes and in gauges.
+//! In: the results, and the previous report. Out: `paths`, the condition `PathsVerified`, and its events.
+//! Invariant: while verdicts are pending and nothing has failed, the previous report stays, so a restart writes nothing.
+//! Not here: the probes (`crate::probing`).
+
+use std::collections::BTreeSet;
+
+use api::node_routes::{NetworkRoutes, PATHS_VERIFIED, PathFailure, Paths};
+use model::NetworkName;
+use model::intent::Event;
+use plan_node::Plan;
+use probes::Cause;
+use probes::summary::{Failure, Summary};
+use settings::OvnTopology;
+
+use super::ApiReconciler;
+use super::conditions::stated;
+use crate::metrics::Series;
+use crate::probing::NetworkResults;
+
+/// How many failures the report lists, and how many nodes the message names.
+const LISTED: usize = 10;
+const NAMED: usize = 3;
+const FAILING: &str = "PathsFailing";
+
+impl ApiReconciler {
+    /// Updates the gauges. They do not depend on the API server, which may be unreachable for the same cause.
+    pub(super) fn export_paths(&self) {
+        let (mut subnets, mut failures) = (Series::new(), Series::new());
+        let (results, reports) = (self.inputs.probes.borrow(), self.inputs.reports.borrow());
+        for (name, results) in &results.networks {
+            let expected = reports.get(name).map_or(0, |report| report.routes.expected);
+            let paths = paths(&results.summary, expected, self.has_tunnel());
+            let counts = [paths.direct, paths.host, paths.tunnel];
+            for (path, count) in ["direct", "host", "tunnel"].into_iter().zip(counts) {
+                subnets.insert(vec![name.to_string(), path.to_owned()], count.into());
+            }
+            for failure in &results.summary.failures {
+                let labels = [name.as_str(), failure.path.as_str(), failure.cause.as_str()];
+                *failures
+                    .entry(labels.map(str::to_owned).into())
+                    .or_default() += 1;
+            }
+        }
+        self.inputs.probe_metrics.subnets.replace(subnets);
+        self.inputs.probe_metrics.failures.replace(failures);
+    }
+
+    fn has_tunnel(&self) -> bool {
+        self.inputs.configuration.now().settings.ovn.topology == OvnTopology::Adopt
+    }
+
+    /// Sets a network's `paths` and condition. Returns an event if a failure begins or ends.
+    pub(super) fn report_paths(&self, routes: &mut NetworkRoutes, plan: &Plan) -> Option<Event> {
+        let name = NetworkName::from(routes.name.as_str());
+        routes.paths = None;
+        routes.conditions.retain(|c| c.type_ != PATHS_VERIFIED);
+        let settings = self.inputs.configuration.now().settings.paths;
+        let is_probed = plan.probing.contains_key(&name);
+        if settings.probe_interval.is_none() || !(is_probed || plan.unknown.contains(&name)) {
+            return None;
+        }
+        let existing = self.existing(&name, PATHS_VERIFIED);
+        let results = self.inputs.probes.borrow().networks.get(&name).cloned();
+        let status = (results.as_ref()).and_then(|all| status(&name, all, self.has_tunnel()));
+        let (status, reason, message) = match (status, existing) {
+            (Some(status), _) => status,
+            (None, Some(existing)) => {
+                let mut networks = self.reported.iter().flat_map(|r| &r.status.networks);
+                routes.paths = networks.find(|n| n.name == routes.name)?.paths.clone();
+                routes.conditions.push(existing.clone());
+                return None;
+            }
+            (None, None) if !is_probed => return None,
+            (None, None) => {
+                let message = format!("the paths of network {name} are being probed");
+                ("Unknown", "Probing", message)
+            }
+        };
+        let paths = |all: NetworkResults| paths(&all.summary, routes.expected, self.has_tunnel());
+        routes.paths = results.map(paths);
+        let event = if status == "True" {
+            PATHS_VERIFIED
+        } else {
+            FAILING
+        };
+        let (condition, event) =
+            stated(PATHS_VERIFIED, existing, (status, (reason, event), message));
+        routes.conditions.push(condition);
+        event.filter(|_| status == "False" || existing.is_some_and(|c| c.status == "False"))
+    }
+}
+
+fn paths(summary: &Summary, expected: i32, has_tunnel: bool) -> Paths {
+    let number = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
+    let rest = expected.saturating_sub(number(summary.direct + summary.host));
+    let failure = |failure: &Failure| PathFailure {
+        node: failure.node.to_string(),
+        subnet: failure.subnet.to_string(),
+        path: failure.path.to_string(),
+        cause: failure.cause.as_str().to_owned(),
+    };
+    Paths {
+        direct: number(summary.direct),
+        host: number(summary.host),
+        tunnel: if has_tunnel { rest.max(0) } else { 0 },
+        failed: number(summary.failures.len()),
+        failures: summary.failures.iter().take(LISTED).map(failure).collect(),
+    }
+}
+
+/// The condition's status, reason and message, or `None` if it is too early to tell.
+fn status(
+    network: &NetworkName,
+    results: &NetworkResults,
+    has_tunnel: bool,
+) -> Option<(&'static str, &'static str, String)> {
+    let summary = &results.summary;
+    let Some(first) = summary.failures.first() else {
+        let message = format!("all probed paths of network {network} answer at the pod MTU");
+        return (!summary.is_pending).then_some(("True", "Verified", message));
+    };
+    let status = if first.cause == Cause::DirectPathFiltered {
+        "True"
+    } else if first.cause == Cause::CannotProbe && !has_tunnel {
+        // In build mode, forwarding does not depend on probes.
+        "Unknown"
+    } else {
+        "False"
+    };
+    let failures = summary.failures.iter();
+    let alike = failures.filter(|failure| failure.cause == first.cause);
+    let paths: BTreeSet<&str> = alike.clone().map(|failure| failure.path.as_str()).collect();
+    let nodes: BTreeSet<&str> = alike.map(|failure| failure.node.as_str()).collect();
+    let mut names: Vec<&str> = nodes.iter().copied().take(NAMED).collect();
+    names.extend((nodes.len() > NAMED).then_some("..."));
+    let detail = results.detail.as_ref().map(|detail| format!(" ({detail})"));
+    let message = format!(
+        "network {network}, {} path to {}{}: {}",
+        Vec::from_iter(paths).join(" and "),
+        names.join(", "),
+        detail.unwrap_or_default(),
+        first.cause.explanation()
+    );
+    Some((status, first.cause.as_str(), message))
+}
+
+#[cfg(test)]
+mod tests {
+    use model::path::PodPath;
+
+    use super::*;
+
+    fn results(cause: Cause, nodes: usize) -> NetworkResults {
+        let failure = |index| Failure {
+            cause,
+            node: format!("n{index:02}").as_str().into(),
+            subnet: format!("10.128.{index}.0/24").parse().unwrap(),
+            path: PodPath::Host,
+        };
+        let summary = Summary {
+            failures: (0..nodes).map(failure).collect(),
+            is_pending: true,
+            ..Summary::default()
+        };
+        NetworkResults {
+            summary: summary.into(),
+            ..NetworkResults::default()
+        }
+    }
+
+    #[test]
+    fn only_failures_that_affect_forwarding_make_the_condition_false() {
+        let network = NetworkName::default_network();
+        for (cause, nodes, has_tunnel, expected) in [
+            (Cause::NoReply, 0, true, None),
+            (Cause::NoReply, 1, false, Some("False")),
+            (Cause::DirectPathFiltered, 1, true, Some("True")),
+            (Cause::CannotProbe, 1, true, Some("False")),
+            (Cause::CannotProbe, 1, false, Some("Unknown")),
+        ] {
+            let status = status(&network, &results(cause, nodes), has_tunnel);
+            assert_eq!(status.map(|(status, ..)| status), expected, "{cause:?}");
+        }
+    }
+
+    #[test]
+    fn the_report_is_bounded() {
+        let results = results(Cause::NoPeerReplies, 50);
+        let paths = paths(&results.summary, 50, true);
+        assert_eq!(
+            (paths.tunnel, paths.failed, paths.failures.len()),
+            (50, 50, 10)
+        );
+        let (_, _, message) = status(&NetworkName::default_network(), &results, true).unwrap();
+        let start = "network default, host path to n00, n01, n02, ...: no peer answers";
+        assert!(message.starts_with(start), "{message}");
+    }
+}

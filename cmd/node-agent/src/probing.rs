@@ -1,0 +1,244 @@
+//! Probes the paths to other nodes' pods.
+//! In: the plan's targets, the imports' routes, and captured frames. Out: probes, and their results by a watch channel.
+//! Invariant: sockets are drained before a probe is counted as lost, so a stalled agent does not report its own delay.
+//! Not here: scheduling and verdicts (`probes`), and which path is used (`plan_node::adopt::selection`).
+
+mod network;
+mod results;
+mod socket;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::time::Duration;
+
+use daemon::{Configuration, Daemon};
+use model::NetworkName;
+use model::path::PodPath;
+use model::steering::{PROTOCOL, TABLE};
+use probes::frame::Echo;
+use probes::{Prober, Sent, Sighting};
+use settings::OvnTopology;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use self::network::Network;
+pub(crate) use self::results::{NetworkResults, Results};
+use self::socket::PacketSocket;
+use crate::keys::{ApiKey, Queues};
+use crate::loops::import::Reports;
+use crate::metrics::ProbeMetrics;
+use crate::planned::{FactsChanged, Planned};
+use crate::sources::Sources;
+
+/// The longest sleep, which bounds the delay of retries and renewals.
+const IDLE: Duration = Duration::from_secs(1);
+/// Results are published at most this often, and take at most a tenth of the time.
+const PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Creates the channel for results. It reads the fallback routes of an earlier process, before any loop can remove them.
+pub(crate) fn channel() -> watch::Sender<Results> {
+    // If they cannot be read, each returns as soon as its probes are lost.
+    let routes = netlink::dump::routes(Some(TABLE), PROTOCOL).unwrap_or_default();
+    watch::Sender::new(Results {
+        networks: BTreeMap::new(),
+        inherited: routes.iter().map(|route| route.prefix).collect(),
+    })
+}
+
+/// Starts the prober. A change of its results causes a new plan in adopt mode, and a new report.
+pub(crate) fn start(
+    daemon: &mut Daemon,
+    sources: &Sources,
+    planned: watch::Receiver<Option<Arc<Planned>>>,
+    reports: watch::Receiver<Reports>,
+) -> Result<ProbeMetrics, prometheus::Error> {
+    let metrics = ProbeMetrics::new(&daemon.registry)?;
+    let is_adopt = sources.settings.ovn.topology == OvnTopology::Adopt;
+    let context = Context {
+        configuration: sources.configuration.clone(),
+        planned,
+        reports,
+        results: sources.probes.clone(),
+        metrics: metrics.clone(),
+        facts: is_adopt.then(|| sources.facts.clone()),
+        queues: sources.queues.clone(),
+    };
+    daemon.spawn_source("probes", run(context));
+    Ok(metrics)
+}
+
+/// The prober's connections to the rest of the agent.
+struct Context {
+    configuration: Configuration,
+    planned: watch::Receiver<Option<Arc<Planned>>>,
+    reports: watch::Receiver<Reports>,
+    results: watch::Sender<Results>,
+    metrics: ProbeMetrics,
+    facts: Option<FactsChanged>,
+    queues: Queues,
+}
+
+struct Task {
+    context: Context,
+    prober: Prober,
+    start: Instant,
+    identifier: u16,
+    networks: BTreeMap<NetworkName, Network>,
+    /// Captures requests that leave the host. It taps all of the host's traffic, so it is open only while a host path loses probes.
+    bridge: Option<(u32, PacketSocket)>,
+    unpublished: BTreeSet<NetworkName>,
+    publish_at: Instant,
+}
+
+/// Runs until the agent ends.
+async fn run(context: Context) {
+    let random = RandomState::new();
+    let [high, low, ..] = random.hash_one(0_u8).to_be_bytes();
+    let mut task = Task {
+        context,
+        prober: Prober::new(IDLE, random.hash_one(1_u8)),
+        start: Instant::now(),
+        identifier: u16::from_be_bytes([high, low]),
+        networks: BTreeMap::new(),
+        bridge: None,
+        unpublished: BTreeSet::new(),
+        publish_at: Instant::now(),
+    };
+    task.read_inputs();
+    loop {
+        task.receive();
+        task.prepare().await;
+        task.send();
+        task.publish();
+        let wake = task.next_wake();
+        tokio::select! {
+            Ok(()) = task.context.planned.changed() => task.read_inputs(),
+            Ok(()) = task.context.reports.changed() => task.read_inputs(),
+            () = tokio::time::sleep_until(wake) => {}
+        }
+    }
+}
+
+impl Task {
+    /// A change of the configuration also arrives here, because it causes a new plan.
+    fn read_inputs(&mut self) {
+        let Some(planned) = self.context.planned.borrow_and_update().clone() else {
+            return;
+        };
+        let reports = self.context.reports.borrow_and_update().clone();
+        let settings = self.context.configuration.now().settings.paths;
+        self.prober
+            .set_interval(settings.probe_interval.unwrap_or(IDLE));
+        let (plan, now) = (&planned.plan, self.start.elapsed());
+        let is_enabled = settings.probe_interval.is_some();
+        self.networks.retain(|name, _| {
+            let is_planned = plan.probing.contains_key(name) || plan.unknown.contains(name);
+            if !(is_enabled && is_planned) {
+                self.prober.set_targets(name, &BTreeMap::new(), now);
+            }
+            is_enabled && is_planned
+        });
+        for (name, probes) in plan.probing.iter().filter(|_| is_enabled) {
+            let Some(routes) = reports.get(name).map(|report| &report.peers) else {
+                continue;
+            };
+            let new = || Network::new(Arc::clone(probes), Arc::clone(routes));
+            let network = self.networks.entry(name.clone()).or_insert_with(new);
+            network.update(probes, routes);
+        }
+    }
+
+    fn receive(&mut self) {
+        let now = self.start.elapsed();
+        let awaiting = self.prober.awaiting();
+        let networks = awaiting.iter().filter_map(|name| self.networks.get(name));
+        let on_ports = networks.flat_map(Network::drain).map(|echo| match echo {
+            Echo::Request(sequence) => (sequence, Sighting::EnteredHost),
+            Echo::Reply(sequence) => (sequence, Sighting::Reply),
+        });
+        let on_bridge = self.bridge.iter().flat_map(|(_, socket)| socket.drain());
+        let on_bridge = on_bridge.filter_map(|echo| match echo {
+            Echo::Request(sequence) => Some((sequence, Sighting::LeftHost)),
+            Echo::Reply(_) => None,
+        });
+        let mut answered = 0;
+        for (sequence, sighting) in on_bridge.chain(on_ports) {
+            answered += u64::from(self.prober.observe(sequence, sighting, now));
+        }
+        self.context.metrics.count("answered", answered);
+        self.context.metrics.count("lost", self.prober.expire(now));
+    }
+
+    /// Opens sockets, renews neighbor entries, and gives the prober its targets.
+    async fn prepare(&mut self) {
+        let losing = self.prober.losing();
+        let losing = losing.filter(|(_, (_, path))| *path == PodPath::Host);
+        let losing: BTreeSet<NetworkName> = losing.map(|(name, _)| name.clone()).collect();
+        let mut bridge = None;
+        for (name, network) in &mut self.networks {
+            if let Some(targets) = network.prepare(self.identifier).await {
+                self.prober
+                    .set_targets(name, &targets, self.start.elapsed());
+            }
+            network.renew_neighbors(losing.contains(name)).await;
+            bridge = bridge.or(network.plan.bridge.filter(|_| losing.contains(name)));
+        }
+        if bridge != self.bridge.as_ref().map(|(index, _)| *index) {
+            self.bridge = None;
+            if let Some(index) = bridge {
+                // Without it, a failure only has a less specific cause.
+                let socket = PacketSocket::open(index, self.identifier).await;
+                self.bridge = socket.ok().map(|socket| (index, socket));
+            }
+        }
+    }
+
+    fn send(&mut self) {
+        let bridge = self.bridge.as_ref().map(|(index, _)| *index);
+        self.prober.send_due(self.start.elapsed(), |probe| {
+            let network = self.networks.get_mut(&probe.network)?;
+            if !network.send(probe, self.identifier) {
+                self.context.metrics.count("failed", 1);
+                return None;
+            }
+            Some(Sent {
+                at: self.start.elapsed(),
+                is_egress_captured: bridge.is_some() && bridge == network.plan.bridge,
+            })
+        });
+    }
+
+    fn publish(&mut self) {
+        self.unpublished.append(&mut self.prober.take_changed());
+        let began = Instant::now();
+        if self.unpublished.is_empty() || began < self.publish_at {
+            return;
+        }
+        let before = self.context.results.borrow().networks.clone();
+        let mut after = before.clone();
+        for name in std::mem::take(&mut self.unpublished) {
+            let previous = after.remove(&name).unwrap_or_default();
+            if let Some(network) = self.networks.get(&name) {
+                let results = NetworkResults::new(network, self.prober.verdicts(&name));
+                results.log_changes(&name, &previous);
+                after.insert(name, results);
+            }
+        }
+        if after != before {
+            self.context
+                .results
+                .send_modify(|results| results.networks = after);
+            self.context.facts.iter().for_each(FactsChanged::note);
+            self.context.queues.api.enqueue(ApiKey::Report);
+        }
+        self.publish_at = began + PUBLISH_INTERVAL.max(began.elapsed() * 10);
+    }
+
+    fn next_wake(&self) -> Instant {
+        let probe = self.prober.next_wake(self.start.elapsed());
+        let publish = (!self.unpublished.is_empty()).then_some(self.publish_at);
+        let due = probe.map(|at| self.start + at).into_iter().chain(publish);
+        due.fold(Instant::now() + IDLE, Instant::min)
+    }
+}

@@ -1,0 +1,184 @@
+//! The probes of one network: its socket, and which targets can be probed.
+//! In: the plan's targets, and the import's routes. Out: frames on the management port, and the targets for the prober.
+//! Invariant: a subnet without a BGP route is not a target. A socket that fails is reopened after [`RETRY`].
+//! Not here: scheduling and verdicts (`probes`).
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::path::{PodPath, probe_target};
+use model::{Family, Prefix};
+use plan_node::probing::{NetworkProbes, Port};
+use probes::frame::{self, Echo, Request};
+use probes::{Cause, Probe, Size, Target};
+use tokio::time::Instant;
+
+use super::socket::{self, PacketSocket};
+use crate::loops::import::report::PeerRoutes;
+
+const RETRY: Duration = Duration::from_secs(1);
+/// How often the neighbor entries are renewed while all probes are answered. They stay reachable for at least 15 s.
+const RENEWAL: Duration = Duration::from_secs(10);
+const OLD_KERNEL: &str =
+    "the kernel treats a subnet's first address as broadcast; IPv4 probes need Linux 5.14 or later";
+
+/// One network's probes.
+pub(super) struct Network {
+    pub(super) plan: Arc<NetworkProbes>,
+    pub(super) routes: Arc<PeerRoutes>,
+    /// The socket, or why there is none.
+    socket: Result<PacketSocket, String>,
+    /// When to try to open the socket.
+    open_at: Option<Instant>,
+    source_is_broadcast: bool,
+    renewed: Option<Instant>,
+    /// The targets may differ from those that the prober has.
+    is_dirty: bool,
+}
+
+impl Network {
+    pub(super) fn new(plan: Arc<NetworkProbes>, routes: Arc<PeerRoutes>) -> Self {
+        Self {
+            plan,
+            routes,
+            socket: Err(String::new()),
+            open_at: Some(Instant::now()),
+            source_is_broadcast: false,
+            renewed: None,
+            is_dirty: true,
+        }
+    }
+
+    pub(super) fn update(&mut self, plan: &Arc<NetworkProbes>, routes: &Arc<PeerRoutes>) {
+        if plan.port != self.plan.port {
+            self.open_at = Some(Instant::now());
+        }
+        self.is_dirty |= *plan != self.plan || *routes != self.routes;
+        (self.plan, self.routes) = (Arc::clone(plan), Arc::clone(routes));
+    }
+
+    /// Opens the socket if that is due, and returns the targets if they may have changed.
+    pub(super) async fn prepare(
+        &mut self,
+        identifier: u16,
+    ) -> Option<BTreeMap<Target, Option<Cause>>> {
+        if self.open_at.is_some_and(|at| at <= Instant::now()) {
+            let socket = self.open(identifier).await;
+            self.is_dirty |= socket.as_ref().err() != self.socket.as_ref().err();
+            self.open_at = socket.is_err().then(|| Instant::now() + RETRY);
+            (self.socket, self.renewed) = (socket, None);
+            let source = self.source(PodPath::Host, Family::V4);
+            self.source_is_broadcast =
+                source.is_some_and(|source| socket::is_broadcast(&self.plan.device, source));
+        }
+        std::mem::take(&mut self.is_dirty).then(|| self.targets())
+    }
+
+    async fn open(&self, identifier: u16) -> Result<PacketSocket, String> {
+        let device = &self.plan.device;
+        let Some(port) = self.plan.port else {
+            return Err(format!("{device} is missing or down"));
+        };
+        let socket = PacketSocket::open(port.index, identifier).await;
+        socket.map_err(|error| {
+            if error.kind() == io::ErrorKind::PermissionDenied {
+                "the node-agent lacks the capability NET_RAW".to_owned()
+            } else {
+                format!("cannot open a packet socket on {device}: {error}")
+            }
+        })
+    }
+
+    fn targets(&self) -> BTreeMap<Target, Option<Cause>> {
+        let target = |&(subnet, path): &Target| {
+            let (is_routed, is_overridden) = self.routes.state(&subnet, path);
+            let blocked = if is_overridden {
+                Some(Cause::ForeignRoute)
+            } else if is_routed {
+                self.obstacle((subnet, path)).map(|_| Cause::CannotProbe)
+            } else {
+                return None;
+            };
+            Some(((subnet, path), blocked))
+        };
+        self.plan.peers.keys().filter_map(target).collect()
+    }
+
+    /// Why a target cannot be probed.
+    pub(super) fn obstacle(&self, (subnet, path): Target) -> Option<&str> {
+        let needs_first_address = path == PodPath::Host && subnet.family() == Family::V4;
+        match &self.socket {
+            Err(why) => Some(why),
+            Ok(_) => (needs_first_address && self.source_is_broadcast).then_some(OLD_KERNEL),
+        }
+    }
+
+    fn source(&self, path: PodPath, family: Family) -> Option<IpAddr> {
+        let mut subnets = self.plan.subnets.iter();
+        path.probe_source(*subnets.find(|subnet| subnet.family() == family)?)
+    }
+
+    /// Lets the host forward replies for the host path's probe addresses to the management port, where the socket captures them.
+    /// They bear the port's own MAC address, so OVN discards them.
+    pub(super) async fn renew_neighbors(&mut self, is_losing: bool) {
+        let period = if is_losing { RETRY } else { RENEWAL };
+        let is_due = self.renewed.is_none_or(|at| at.elapsed() >= period);
+        let Some(port) = self.plan.port.filter(|_| is_due && self.socket.is_ok()) else {
+            return;
+        };
+        if !self.plan.peers.keys().any(|(_, of)| *of == PodPath::Host) {
+            return;
+        }
+        self.renewed = Some(Instant::now());
+        for family in Family::ALL {
+            if let Some(address) = self.source(PodPath::Host, family)
+                && let Err(error) = netlink::neighbor::renew(port.index, address, port.mac).await
+            {
+                tracing::debug!(%address, %error, "cannot renew a neighbor entry for probes");
+            }
+        }
+    }
+
+    /// Returns whether the probe was sent.
+    pub(super) fn send(&mut self, probe: &Probe, identifier: u16) -> bool {
+        let (subnet, path) = probe.target;
+        let port = self.plan.port;
+        let request = port.and_then(|port| self.request(port, subnet, path, probe, identifier));
+        let (Ok(socket), Some(frame)) = (&self.socket, request.and_then(|r| r.encode())) else {
+            return false;
+        };
+        socket.send(&frame).unwrap_or_else(|error| {
+            self.socket = Err(format!("cannot send on {}: {error}", self.plan.device));
+            (self.open_at, self.is_dirty) = (Some(Instant::now() + RETRY), true);
+            false
+        })
+    }
+
+    fn request(
+        &self,
+        port: Port,
+        subnet: Prefix,
+        path: PodPath,
+        probe: &Probe,
+        identifier: u16,
+    ) -> Option<Request> {
+        Some(Request {
+            source: (port.mac, self.source(path, subnet.family())?),
+            destination: (port.router_mac, probe_target(subnet)?),
+            identifier,
+            sequence: probe.sequence,
+            size: match probe.size {
+                Size::Full => port.mtu,
+                Size::Small => frame::SMALL,
+            },
+        })
+    }
+
+    /// The probes that the management port has captured.
+    pub(super) fn drain(&self) -> impl Iterator<Item = Echo> {
+        self.socket.iter().flat_map(PacketSocket::drain)
+    }
+}

@@ -1,0 +1,245 @@
+//! Selects the path to each peer's pods in adopt mode.
+//! In: the ready peers, and the probes' verdicts. Out: the subnets that each address set may hold, the targets to probe, and the
+//! routes that return the host's own traffic to the tunnel.
+//! Invariant: with probes, a subnet enters a set only after its path has answered.
+//! Not here: whether BGP has a route, which the import checks as it fills the sets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::address::{Family, Prefix};
+use model::names::{NetworkName, NodeName};
+use model::nb::RowKey;
+use model::path::{PathPreference, PodPath};
+use model::steering::{Entries, Route, Rule, TABLE, preference};
+use probes::{Target, Verdict, Verdicts};
+
+use super::steps::Step;
+use super::{host, north};
+use crate::learn::Inputs;
+use crate::probing::NetworkProbes;
+use crate::snapshot::{NetworkView, Snapshot};
+
+/// The settings and results of probes, if they are enabled.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Probes {
+    /// The paths that pod traffic may take.
+    pub preference: PathPreference,
+    /// The verdicts, by network.
+    pub verdicts: BTreeMap<NetworkName, Arc<Verdicts>>,
+    /// The subnets that had a fallback route when the agent started. They keep it until their host path answers.
+    pub inherited: BTreeSet<Prefix>,
+}
+
+/// What the import needs to know about the sets, besides their subnets.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Selection {
+    /// The names of the direct path's sets. All others are the host path's.
+    pub direct_sets: BTreeSet<String>,
+    /// Targets without a verdict: a set keeps such a subnet, but does not gain it. A restart therefore changes nothing.
+    pub unverified: BTreeSet<Target>,
+    /// Ready peers' subnets that no set may hold, although they may have a route.
+    pub rejected: BTreeSet<Prefix>,
+}
+
+impl Selection {
+    /// The path that an address set steers to.
+    #[must_use]
+    pub fn path_of(&self, set: &str) -> PodPath {
+        if self.direct_sets.contains(set) {
+            PodPath::Direct
+        } else {
+            PodPath::Host
+        }
+    }
+}
+
+/// The paths of one network.
+pub(super) struct Selector<'a> {
+    snapshot: &'a Snapshot,
+    view: NetworkView<'a>,
+    step: Step,
+    probes: Option<&'a Probes>,
+    /// The paths to ready peers. The host path is always among them, because the host's own traffic takes it.
+    candidates: BTreeMap<Target, &'a NodeName>,
+}
+
+impl<'a> Selector<'a> {
+    pub(super) fn new(
+        snapshot: &'a Snapshot,
+        view: NetworkView<'a>,
+        step: Step,
+        probes: Option<&'a Probes>,
+    ) -> Self {
+        let mut candidates = BTreeMap::new();
+        if step >= Step::Steering && view.no_overlay().is_some() {
+            for (subnet, node) in ready_peers(snapshot, view) {
+                candidates.insert((subnet, PodPath::Host), node);
+            }
+        }
+        Self {
+            snapshot,
+            view,
+            step,
+            probes,
+            candidates,
+        }
+    }
+
+    fn preference(&self) -> PathPreference {
+        self.probes
+            .map_or(PathPreference::Host, |probes| probes.preference)
+    }
+
+    /// Without probes, BGP alone decides.
+    fn verdict(&self, target: &Target) -> Verdict {
+        self.probes.map_or(Verdict::Working, |probes| {
+            let verdicts = probes.verdicts.get(self.view.name());
+            let verdict = verdicts.and_then(|verdicts| verdicts.get(target));
+            verdict.copied().unwrap_or_default()
+        })
+    }
+
+    /// The address set for a path, if the node has one.
+    fn set(&self, path: PodPath, family: Family) -> Option<RowKey> {
+        match path {
+            PodPath::Direct => None,
+            PodPath::Host => Some(north::routed(self.view.name(), family)),
+        }
+    }
+
+    /// Makes the import fill address sets instead of OVN-Kubernetes' gateway router.
+    pub(super) fn fill_sets(&self, inputs: &mut Inputs) {
+        inputs.scope.fallbacks.clear();
+        inputs.scope.fallbacks_known = true;
+        inputs.learns &= self.view.no_overlay().is_some();
+        let (mut sets, mut selection) = (BTreeMap::new(), Selection::default());
+        selection.rejected = self.candidates.keys().map(|(subnet, _)| *subnet).collect();
+        for family in north::families(self.view) {
+            for path in PodPath::ALL {
+                let Some(set) = self.set(path, family) else {
+                    continue;
+                };
+                if path == PodPath::Direct {
+                    selection.direct_sets.insert(set.id.clone());
+                }
+                sets.insert(set.id, self.select(path, family, &mut selection));
+            }
+        }
+        (inputs.sets, inputs.selection) = (Some(sets), selection);
+    }
+
+    /// The subnets of one set, each with the length of its cluster subnet.
+    fn select(
+        &self,
+        path: PodPath,
+        family: Family,
+        selection: &mut Selection,
+    ) -> BTreeMap<Prefix, u8> {
+        let mut subnets = BTreeMap::new();
+        for target @ (subnet, of) in self.candidates.keys() {
+            if *of != path || subnet.family() != family || !self.preference().allows(path) {
+                continue;
+            }
+            match self.verdict(target) {
+                Verdict::Working => {}
+                Verdict::Unknown => drop(selection.unverified.insert(*target)),
+                Verdict::Silent | Verdict::Failed(_) => continue,
+            }
+            selection.rejected.remove(subnet);
+            let cluster = cluster_subnet(self.view, subnet);
+            subnets.extend(cluster.map(|cluster| (*subnet, cluster.bits())));
+        }
+        subnets
+    }
+
+    /// What to probe, while the network is steered.
+    pub(super) fn probing(&self) -> Option<Arc<NetworkProbes>> {
+        let is_steered = self.step >= Step::Steering && self.view.no_overlay().is_some();
+        let probes = self.probes.filter(|_| is_steered)?;
+        let peers = self.candidates.iter();
+        let peers = peers.map(|(target, node)| (*target, (*node).clone()));
+        let (snapshot, view) = (self.snapshot, self.view);
+        Some(NetworkProbes::new(
+            snapshot,
+            view,
+            probes.preference,
+            peers.collect(),
+        ))
+    }
+
+    /// The ip rules and routes from step `Host` on. The host's own traffic takes the tunnel to subnets whose host path has failed,
+    /// and to all subnets while nothing is probed, as during a rollback.
+    pub(super) fn host_entries(&self) -> Entries {
+        let mut entries = host::entries(self.view);
+        let Some(probes) = self.probes.filter(|_| self.view.no_overlay().is_some()) else {
+            return entries;
+        };
+        if self.step < Step::Steering {
+            entries
+                .rules
+                .retain(|rule| rule.preference != preference::HOST);
+        }
+        let failed = self.candidates.keys().filter(|target @ (subnet, path)| {
+            *path == PodPath::Host
+                && match self.verdict(target) {
+                    Verdict::Working => false,
+                    Verdict::Unknown => probes.inherited.contains(subnet),
+                    Verdict::Silent | Verdict::Failed(_) => true,
+                }
+        });
+        let mut fallback = Entries::default();
+        for (subnet, _) in failed {
+            // A user-defined network has no such route, because the host cannot reach its pods.
+            let mut routes = entries.routes.iter();
+            let Some(tunnel) = routes.find(|route| route.to.contains(subnet)) else {
+                continue;
+            };
+            fallback.routes.insert(Route {
+                to: *subnet,
+                ..tunnel.clone()
+            });
+            fallback.rules.insert(Rule {
+                preference: FALLBACK,
+                from: None,
+                to: tunnel.to,
+                device: Some("lo".to_owned()),
+                table: TABLE,
+                suppress: Some(tunnel.to.bits()),
+            });
+        }
+        entries.extend(fallback);
+        entries
+    }
+}
+
+/// The preference of the rule that finds the fallback routes. It precedes [`preference::HOST`].
+const FALLBACK: u32 = preference::MIGRATED;
+
+fn cluster_subnet(view: NetworkView<'_>, subnet: &Prefix) -> Option<Prefix> {
+    let mut clusters = view.share.network.prefixes();
+    clusters.find(|cluster| cluster.contains(subnet))
+}
+
+/// The subnets of other nodes that accept pod traffic from the underlay. If several nodes claim a subnet, all must be ready.
+fn ready_peers<'a>(
+    snapshot: &'a Snapshot,
+    view: NetworkView<'_>,
+) -> BTreeMap<Prefix, &'a NodeName> {
+    let machine = &snapshot.machine;
+    let is_ready = |node: &NodeName, subnet: &Prefix| {
+        let networks = machine.underlay_ready.get(node);
+        *node != machine.name && networks.is_some_and(|all| all.has(view.name(), subnet))
+    };
+    let own = &view.share.host_subnets;
+    let claims = machine.claims.get(view.name()).into_iter();
+    let subnets = claims.flat_map(|claims| claims.owners.iter());
+    let ready = subnets.filter(|(subnet, nodes)| {
+        nodes.iter().all(|node| is_ready(node, subnet))
+            && !own.iter().any(|own| own.overlaps(subnet))
+            && cluster_subnet(view, subnet).is_some()
+    });
+    ready
+        .filter_map(|(subnet, nodes)| Some((*subnet, nodes.first()?)))
+        .collect()
+}

@@ -1,0 +1,100 @@
+//! Which paths a node probes, and from where.
+//! In: the snapshot, and a network's peers. Out: the targets, and what a probe needs to take the pods' path.
+//! Invariant: a probe starts at the network's management port and is addressed to the cluster router, like a pod's packet.
+//! Not here: which peers adopt mode probes (`adopt::selection`), and the probes themselves (`probes`).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::address::{Mac, Prefix};
+use model::gateway::GatewayMode;
+use model::names::{NetworkName, NodeName, management_device};
+use model::path::{PathPreference, PodPath};
+use probes::Target;
+
+use crate::snapshot::{NetworkView, Snapshot, mac_of};
+
+/// The networks to probe.
+pub type Probing = BTreeMap<NetworkName, Arc<NetworkProbes>>;
+
+/// The probes of one network.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NetworkProbes {
+    /// The name of the management port.
+    pub device: String,
+    /// The management port, if it exists and is up.
+    pub port: Option<Port>,
+    /// The index of the external bridge, if the host path is known to leave by it.
+    pub bridge: Option<u32>,
+    /// This node's subnets.
+    pub subnets: Vec<Prefix>,
+    /// The paths that pod traffic may take.
+    pub preference: PathPreference,
+    /// The node of each target.
+    pub peers: BTreeMap<Target, NodeName>,
+}
+
+/// A management port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Port {
+    /// The interface index.
+    pub index: u32,
+    /// Its MAC address.
+    pub mac: Mac,
+    /// The MAC address of the cluster router's port.
+    pub router_mac: Mac,
+    /// The pod MTU in bytes.
+    pub mtu: u16,
+}
+
+impl NetworkProbes {
+    pub(crate) fn new(
+        snapshot: &Snapshot,
+        view: NetworkView<'_>,
+        preference: PathPreference,
+        mut peers: BTreeMap<Target, NodeName>,
+    ) -> Arc<Self> {
+        let (network, subnets) = (&view.share.network, &view.share.host_subnets);
+        peers.retain(|(peer, _), _| subnets.iter().any(|own| own.family() == peer.family()));
+        let device = management_device(network.id);
+        let mut links = snapshot.machine.links.iter().flatten();
+        let link = links.find(|link| link.name == device && link.up);
+        let port = link.and_then(|link| {
+            Some(Port {
+                index: link.index,
+                mac: link.mac?,
+                router_mac: mac_of(&view.subnet_gateways())?,
+                mtu: u16::try_from(view.share.mtu.min(link.mtu)).unwrap_or(u16::MAX),
+            })
+        });
+        let bridge = snapshot.machine.bridge_link();
+        let bridge = bridge.filter(|_| !network.advertised.own_vrf || network.name.is_default());
+        Arc::new(Self {
+            device,
+            port,
+            bridge: bridge.map(|link| link.index),
+            subnets: subnets.clone(),
+            preference,
+            peers,
+        })
+    }
+}
+
+/// Build mode has one path, which the gateway mode selects.
+pub(crate) fn build_mode(snapshot: &Snapshot) -> Probing {
+    let path = match snapshot.machine.mode {
+        GatewayMode::Shared => PodPath::Direct,
+        GatewayMode::Local => PodPath::Host,
+    };
+    let probes = |(name, view): (&NetworkName, NetworkView<'_>)| {
+        let own = &view.share.host_subnets;
+        let is_built = !own.is_empty() && (name.is_default() || view.share.vrf.is_some());
+        view.no_overlay().filter(|_| is_built)?;
+        let owners = snapshot.machine.claims.get(name)?.owners.pairs();
+        let peers = owners.filter(|(subnet, _)| !own.iter().any(|own| own.overlaps(subnet)));
+        let peers = peers.map(|(subnet, node)| ((*subnet, path), node.clone()));
+        let probes = NetworkProbes::new(snapshot, view, PathPreference::Auto, peers.collect());
+        Some((name.clone(), probes))
+    };
+    snapshot.here().filter_map(probes).collect()
+}
