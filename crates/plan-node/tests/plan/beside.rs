@@ -147,7 +147,7 @@ fn the_packet_filter_is_a_table_of_our_own_with_three_chains_for_each_family() {
 }
 
 /// A snapshot of nodes n1 (own), n2 and n3, of which `ready` say that they take packets from the physical network.
-fn snapshot_with(ready: &[&str]) -> plan_node::Snapshot {
+pub(crate) fn snapshot_with(ready: &[&str]) -> plan_node::Snapshot {
     let view = mk_view(1);
     let mut snapshot = mk_snapshot(&view.node, std::slice::from_ref(&view.share));
     let default = NetworkName::default_network();

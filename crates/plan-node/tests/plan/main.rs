@@ -29,6 +29,7 @@ mod networks;
 mod overlay;
 mod ovnk;
 mod paths;
+mod probing;
 mod render;
 mod scripts;
 mod services;

@@ -221,6 +221,40 @@ fn a_static_route_removes_a_subnet_that_unnumbered_bgp_added() {
 }
 
 #[test]
+fn an_unverified_subnet_stays_in_the_set_but_is_not_added() {
+    if absent() {
+        return;
+    }
+    in_namespace(|| async {
+        const NEW: &str = "10.128.1.0/24";
+        let testbed = Testbed::build().await;
+        make_set(&testbed, &[STEADY]).await;
+        let mut config = testbed.config();
+        let mut subnets = BTreeMap::new();
+        for subnet in [STEADY, NEW] {
+            ip(&format!(
+                "route add {subnet} via 172.30.9.1 dev {LINK} proto bgp metric 20"
+            ));
+            let subnet: Prefix = subnet.parse().unwrap();
+            subnets.insert(subnet, ABOVE);
+            config
+                .inputs
+                .selection
+                .unverified
+                .insert((subnet, model::path::PodPath::Host));
+        }
+        config.inputs.sets = Some([(SET.to_owned(), subnets)].into());
+        let agent = Agent::start(config);
+        agent.until_agreed().await;
+        let onlooker = Onlooker::new(&testbed).await;
+        assert_eq!(onlooker.held(), [STEADY.to_owned()].into());
+        agent.change(|inputs| inputs.selection.unverified.clear());
+        onlooker.until_right("after the verdict").await;
+        assert!(onlooker.held().contains(NEW));
+    });
+}
+
+#[test]
 fn over_the_limit_other_subnets_take_the_place_of_those_that_went() {
     if absent() {
         return;

@@ -1,0 +1,171 @@
+//! How probes change the plan: address sets, the host's fallback, policies and targets.
+
+use std::sync::Arc;
+
+use model::gateway::GatewayMode;
+use model::nb::{Owner, Value, priority};
+use model::path::{PathPreference, PodPath};
+use model::{NetworkName, Prefix};
+use plan_node::Plan;
+use plan_node::adopt::selection::Probes;
+use plan_node::adopt::steps::Step;
+use plan_node::adopt::{Observed, Routed, Translations, plan_observed};
+use probes::{Cause, Verdict};
+
+use crate::beside::snapshot_with;
+
+const FAILED: Verdict = Verdict::Failed(Cause::NoReply);
+
+fn peer() -> Prefix {
+    "10.128.2.0/24".parse().unwrap()
+}
+
+fn probes(verdict: Verdict) -> Probes {
+    let verdicts = Arc::new([((peer(), PodPath::Host), verdict)].into());
+    Probes {
+        verdicts: [(NetworkName::default_network(), verdicts)].into(),
+        ..Probes::default()
+    }
+}
+
+/// n2 is ready, and n3 is not.
+fn plan(step: Step, probes: Probes) -> Plan {
+    let observed = Observed {
+        probes: Some(probes),
+        ..Observed::default()
+    };
+    let steps = [(NetworkName::default_network(), step)].into();
+    let (routed, translations) = (Routed::default(), Translations::new());
+    plan_observed(
+        &snapshot_with(&["n2"]),
+        &steps,
+        &routed,
+        &translations,
+        &observed,
+    )
+}
+
+fn may_hold_peer(plan: &Plan) -> bool {
+    let sets = plan.learn[&NetworkName::default_network()].sets.as_ref();
+    sets.unwrap()["noverlay_routed_default_v4"].contains_key(&peer())
+}
+
+fn fallback(plan: &Plan) -> Vec<String> {
+    let rules = plan
+        .steering
+        .rules
+        .iter()
+        .filter(|rule| rule.preference == 2897);
+    let routes = plan
+        .steering
+        .routes
+        .iter()
+        .filter(|route| route.to == peer());
+    rules
+        .map(ToString::to_string)
+        .chain(routes.map(ToString::to_string))
+        .collect()
+}
+
+#[test]
+fn a_set_gains_a_subnet_only_if_its_path_works() {
+    for (verdict, expected) in [
+        (Verdict::Working, "gains"),
+        (Verdict::Unknown, "keeps"),
+        (Verdict::Silent, "loses"),
+        (FAILED, "loses"),
+    ] {
+        let plan = plan(Step::Steering, probes(verdict));
+        let selection = &plan.learn[&NetworkName::default_network()].selection;
+        let outcome = match (may_hold_peer(&plan), selection.unverified.is_empty()) {
+            (true, true) => "gains",
+            (true, false) => "keeps",
+            (false, _) => "loses",
+        };
+        assert_eq!(outcome, expected, "{verdict:?}");
+        assert_eq!(selection.rejected.contains(&peer()), expected == "loses");
+    }
+}
+
+#[test]
+fn with_path_direct_the_host_path_is_probed_but_not_steered() {
+    let probes = Probes {
+        preference: PathPreference::Direct,
+        ..probes(Verdict::Working)
+    };
+    let plan = plan(Step::Steering, probes);
+    assert!(!may_hold_peer(&plan));
+    let peers = &plan.probing[&NetworkName::default_network()].peers;
+    assert_eq!(Vec::from_iter(peers.keys()), [&(peer(), PodPath::Host)]);
+}
+
+#[test]
+fn the_host_uses_the_tunnel_for_a_failed_subnet_even_after_a_restart() {
+    let expected = [
+        "rule 2897 to 10.128.0.0/16 iif lo lookup 2900000000 suppress_prefixlength 16",
+        "route 10.128.2.0/24 via 10.128.1.1 dev ovn-k8s-mp0 table 2900000000",
+    ];
+    let restarted = |verdict| Probes {
+        inherited: [peer()].into(),
+        ..probes(verdict)
+    };
+    for probes in [
+        probes(FAILED),
+        probes(Verdict::Silent),
+        restarted(Verdict::Unknown),
+    ] {
+        assert_eq!(fallback(&plan(Step::Steering, probes)), expected);
+    }
+    for probes in [probes(Verdict::Unknown), restarted(Verdict::Working)] {
+        assert_eq!(fallback(&plan(Step::Steering, probes)), [""; 0]);
+    }
+}
+
+#[test]
+fn the_host_follows_bgp_routes_only_while_they_are_probed() {
+    for (step, expected) in [
+        (Step::Host, false),
+        (Step::Ready, false),
+        (Step::Steering, true),
+    ] {
+        let plan = plan(step, Probes::default());
+        let follows = plan
+            .steering
+            .rules
+            .iter()
+            .any(|rule| rule.preference == 2899);
+        assert_eq!((follows, !plan.probing.is_empty()), (expected, expected));
+    }
+}
+
+#[test]
+fn the_probe_policy_precedes_readiness_and_names_no_peer() {
+    let plan = plan(Step::Untracked, Probes::default());
+    let rows = plan.north[&Owner::Network(NetworkName::default_network())].values();
+    let matches: Vec<&Value> = rows
+        .filter(|row| row.get("priority") == Some(&Value::Number(priority::PROBES)))
+        .map(|row| &row["match"])
+        .collect();
+    let expected = "(icmp4.type == 8 && ip4.src == 10.128.1.0 && ip4.dst == {10.128.0.1/255.255.0.255}) || (icmp4.type == 0 && ip4.src == {10.128.0.1/255.255.0.255} && ip4.dst == {10.128.0.0/255.255.0.255})";
+    assert!(
+        matches.contains(&&Value::Text(expected.to_owned())),
+        "{matches:?}"
+    );
+}
+
+#[test]
+fn build_mode_probes_every_other_node_on_the_path_of_its_gateway_mode() {
+    for (mode, path) in [
+        (GatewayMode::Shared, PodPath::Direct),
+        (GatewayMode::Local, PodPath::Host),
+    ] {
+        let mut snapshot = snapshot_with(&[]);
+        snapshot.machine.mode = mode;
+        let plan = plan_node::plan(&snapshot);
+        let peers = plan.probing[&NetworkName::default_network()].peers.iter();
+        let peers: Vec<_> = peers
+            .map(|((_, path), node)| (node.as_str(), *path))
+            .collect();
+        assert_eq!(peers, [("n2", path), ("n3", path)]);
+    }
+}
