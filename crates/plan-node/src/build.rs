@@ -3,6 +3,7 @@
 //! Invariant: every function is pure. Not here: adopt mode (`adopt`), and what both modes import (`learn`).
 
 pub mod bridge;
+pub mod fallbacks;
 pub mod kernel;
 pub mod nft;
 pub mod north;

@@ -1,21 +1,21 @@
 //! What a network may learn on this node: subnets, the gateway's link, and rows of the topology that give way to learned ones.
-//! In: the snapshot. Out: what each import obeys, and the topology without what an imported route stands for.
-//! Invariant: a fallback and an imported route of one prefix never stand beside each other. Not here: routes (`import`).
+//! In: the snapshot. Out: what each import obeys.
+//! Invariant: a network whose subnets or links are unknown imports nothing. Not here: routes (`import`), fallbacks (`build::fallbacks`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 
 use model::Scope;
 use model::address::Prefix;
-use model::gateway::{BgpDefault, GatewayMode};
-use model::names::{NetworkName, RouterName};
-use model::nb::{self, Columns, Rows, Table, Value};
+use model::gateway::GatewayMode;
+use model::names::NetworkName;
+use model::nb::Columns;
 use model::network::{Network, Topology};
 use model::route::TableId;
 use model::subnets::{Owners, Subnets};
 
 use crate::adopt::selection::Selection;
-use crate::snapshot::{Machine, NetworkView, Snapshot};
+pub use crate::build::fallbacks::{fallbacks, topology_prefixes, without_fallbacks};
+use crate::snapshot::{Machine, Snapshot};
 use crate::vrf;
 
 /// What a network's import depends on beside routes and rows.
@@ -108,77 +108,5 @@ fn inputs(
         release: machine.release.clone(),
         sets: None,
         selection: Selection::default(),
-    })
-}
-
-/// Rows of the topology that give way to an imported route of the same prefix, by prefix: those that drop what has no
-/// route, and the configured default route where a learned one may replace it. Both at once would be equal paths.
-#[must_use]
-pub fn fallbacks(view: NetworkView<'_>, default: BgpDefault) -> BTreeMap<Prefix, Vec<Columns>> {
-    let mut found: BTreeMap<Prefix, Vec<Columns>> = BTreeMap::new();
-    for (prefix, columns) in
-        gateway_routes(&crate::north::topology::plan(view), &view.gateway_router())
-    {
-        let discards = columns.get("nexthop") == Some(&Value::Text(nb::DISCARD.to_owned()));
-        if discards || (prefix.is_default() && default == BgpDefault::Replace) {
-            found.entry(prefix).or_default().push(columns.clone());
-        }
-    }
-    found
-}
-
-/// The rows of a topology without those of `fallbacks` that give way to an imported route; `imported` are the prefixes of
-/// imported routes that stand on the gateway router.
-#[must_use]
-pub fn without_fallbacks(
-    mut rows: Rows,
-    router: &RouterName,
-    fallbacks: &BTreeMap<Prefix, Vec<Columns>>,
-    imported: &BTreeSet<Prefix>,
-) -> Rows {
-    let to_delete: Vec<&Columns> = fallbacks
-        .iter()
-        .filter(|(prefix, _)| imported.contains(prefix))
-        .flat_map(|(_, rows)| rows)
-        .collect();
-    rows.retain(|key, columns| {
-        key.table != Table::StaticRoute
-            || !key.is_child_of(Table::Router, router.as_str())
-            || !to_delete.contains(&&*columns)
-    });
-    rows
-}
-
-/// Prefixes that a plan's own rows take on a router: local pods, default, discard routes.
-#[must_use]
-pub fn topology_prefixes(rows: &Rows, router: &RouterName) -> BTreeSet<Prefix> {
-    let routes = gateway_routes(rows, router);
-    routes.map(|(prefix, _)| prefix).collect()
-}
-
-/// A plan's routes of a router, by destination.
-fn gateway_routes<'a>(
-    rows: &'a Rows,
-    router: &RouterName,
-) -> impl Iterator<Item = (Prefix, &'a Columns)> {
-    let routes = rows.iter().filter(move |(key, _)| {
-        key.table == Table::StaticRoute && key.is_child_of(Table::Router, router.as_str())
-    });
-    routes.filter_map(|(_, columns)| {
-        let prefix = match columns.get("ip_prefix") {
-            Some(Value::Text(text)) => text
-                .parse::<Prefix>()
-                .ok()
-                .or_else(|| text.parse::<IpAddr>().ok().map(Prefix::host)),
-            Some(
-                Value::Number(_)
-                | Value::Flag(_)
-                | Value::Set(_)
-                | Value::Entries(_)
-                | Value::Ref(_),
-            )
-            | None => None,
-        };
-        Some((prefix?, columns))
     })
 }
