@@ -13,21 +13,44 @@
 //! ```
 //! Default network, and layer-3 networks of users, whose VRF OVN-Kubernetes made; both gateway modes. Forms: chosen so that OVN-Kubernetes leaves them alone over gateway syncs and restarts.
 
+pub mod check;
+mod conflicts;
 pub mod discovery;
 pub mod external;
+pub mod feedback;
+mod holds;
 pub mod host;
+mod intent;
 pub mod migrated;
+mod network_state;
 mod networks;
+pub mod node_state;
 pub mod north;
+mod observed;
 mod overlays;
+mod ownership;
 mod plan;
+pub mod preflight;
 pub mod prerequisites;
 pub mod probe_policies;
+mod publish;
+pub mod recovery;
+pub mod requests;
+mod round;
 pub mod running_config;
 pub mod selection;
 pub mod signs;
+mod state;
+pub mod status;
 pub mod steps;
+pub mod timers;
+mod uninstall;
+pub mod withdrawal;
 
 pub use self::networks::{Asked, Wish, networks, taken};
+pub use self::observed::{Northbound, Observed, ObservedNetwork, OwnNode};
 pub use self::overlays::{Overlay, Overlays, overlays};
-pub use self::plan::{Routed, Steps, Translations, plan};
+pub use self::ownership::LEFT;
+pub use self::plan::{Routed, Steps, Translations, plan, plan_observed};
+pub use self::publish::Ready;
+pub use self::state::{Event, Output, State};

@@ -114,6 +114,14 @@ pub enum Violation {
         /// The subnet.
         subnet: String,
     },
+    /// Adopt mode: a part that is planned without the part that it depends on.
+    #[error("{part} cannot be applied without {missing}")]
+    MissingPart {
+        /// The planned part.
+        part: &'static str,
+        /// What it depends on.
+        missing: &'static str,
+    },
 }
 
 /// How much a violation costs.
@@ -137,6 +145,7 @@ impl Violation {
             | Self::MixedFamilies { .. }
             | Self::SelfNextHop { .. }
             | Self::NotExempt { .. }
+            | Self::MissingPart { .. }
             | Self::ClaimedTwice { .. }
             | Self::SameId { .. }
             | Self::SameKey { .. } => Severity::Error,

@@ -25,6 +25,7 @@ pub mod mtu;
 pub mod paths;
 pub mod probing;
 pub mod snapshot;
+mod unbuilt;
 mod unknown;
 pub mod vrf;
 
@@ -50,6 +51,7 @@ pub use snapshot::{
     GatewayView, Machine, NetworkShare, NetworkView, NodeView, RemoteNode, Reserved, Services,
     Share, Snapshot, Standing, UnknownShare, Vrf,
 };
+pub use unbuilt::{NOT_LOOKED_AT, Unbuilt};
 pub use unknown::Unknown;
 
 /// What a node should hold, by sink. A network that is in a sink and not in the plan is taken away, but for those in `unknown`.

@@ -1,0 +1,151 @@
+//! The reasons and messages of the condition `Built` in adopt mode.
+//! In: a network's intent and step, and what was seen. Out: text for administrators.
+//! Invariant: a network that is as declared has no message. Not here: conflicts (`signs`, `prerequisites`), and decisions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::steering::TABLE;
+use model::{NetworkName, Prefix};
+
+use crate::Unbuilt;
+use crate::adopt::Observed;
+use crate::adopt::intent::Intent;
+use crate::adopt::steps::{Part, Seen, Step};
+
+/// Why an uninstall is not complete although every network is rolled back.
+pub(super) const STILL_ROUTED: &str = "two ip rules remain to keep host traffic on Geneve while other nodes advertise their pod subnets; to finish the cleanup, roll back all nodes ([default] transport = geneve, or noverlay uninstall-node --all)";
+
+/// Why a network is not as declared. `progress` is the result of [`progress`].
+pub(super) fn unbuilt(intent: Intent, progress: Option<String>) -> Option<Unbuilt> {
+    let (reason, cause) = match intent {
+        Intent::Enable => ("NotSteered", None),
+        Intent::Disable(cause) => ("StillSteered", cause.unbuilt()),
+    };
+    let Some(mut why) = cause else {
+        return progress.map(|message| Unbuilt { reason, message });
+    };
+    why.message.extend(progress.map(|text| format!("; {text}")));
+    Some(why)
+}
+
+/// Adds the networks whose annotations are invalid. The network's own annotation takes precedence over any other reason.
+pub(super) fn add_invalid_annotations(
+    observed: &Observed,
+    unbuilt: &mut BTreeMap<NetworkName, Unbuilt>,
+) {
+    for (name, message) in &observed.overlays.invalid {
+        let (reason, message) = ("OutboundSnatAnnotationInvalid", message.clone());
+        let entry = unbuilt.entry(name.clone());
+        entry.or_insert(Unbuilt { reason, message });
+    }
+    for (name, wish) in &observed.asked {
+        if let Err(message) = &wish.transport {
+            let (reason, message) = ("NoOverlayAnnotationInvalid", message.clone());
+            unbuilt.insert(name.clone(), Unbuilt { reason, message });
+        }
+    }
+}
+
+/// What a network is waiting for; `None` if it has reached its last step.
+pub(super) fn progress(
+    step: Step,
+    wanted: bool,
+    seen: Seen,
+    trouble: Option<String>,
+) -> Option<String> {
+    let waits = match (step, wanted) {
+        (Step::Steering, true) | (Step::Absent, false) => return None,
+        (Step::Absent | Step::Untracked, true) => match seen.untracked {
+            Some(Part::Whole) => "the switch to no-overlay is in progress".to_owned(),
+            _ => {
+                "the flows for the management port's ACLs are not programmed yet (NB_Global hv_cfg)"
+                    .to_owned()
+            }
+        },
+        (Step::Filtered | Step::Host | Step::Ready, true) => match (trouble, seen.untracked) {
+            (Some(trouble), _) => trouble,
+            (None, Some(Part::Whole)) if is_whole(seen) => {
+                "the switch to no-overlay is in progress".to_owned()
+            }
+            (None, Some(Part::Whole)) => {
+                "the host's ip rules and nftables rules are not fully applied yet".to_owned()
+            }
+            (None, _) => "the management port's ACLs are not in effect".to_owned(),
+        },
+        (Step::Host, false) if seen.announced == Some(true) => {
+            let detail = trouble.map(|trouble| format!("; {trouble}"));
+            let detail = detail.unwrap_or_default();
+            return Some(format!(
+                "rolling back to Geneve: waiting until the pod subnets are no longer advertised (check the Node's annotation noverlay.io/underlay-ready and the networks in FRR's bgpd){detail}"
+            ));
+        }
+        (_, false) => return Some(format!("rolling back to Geneve, at step {step:?}")),
+    };
+    Some(format!("pod traffic uses Geneve: {waits}"))
+}
+
+/// Why noverlay's ip rules and routes cannot be written, if third-party rules use `preferences` or third-party routes use its table.
+#[must_use]
+pub fn rules_in_use(preferences: &BTreeSet<u32>, is_table_taken: bool) -> Option<String> {
+    if is_table_taken {
+        return Some(format!(
+            "routing table {TABLE} contains routes with a protocol other than {}; find out what uses the table and remove them",
+            model::steering::PROTOCOL
+        ));
+    }
+    let taken: Vec<String> = preferences.iter().map(ToString::to_string).collect();
+    (!taken.is_empty()).then(|| {
+        format!(
+            "third-party ip rules use preference {}; move them out of the range 2898 to 2901",
+            taken.join(", ")
+        )
+    })
+}
+
+/// What a third-party chain drops of a network with the subnets `own`. `lacking` lists the subnets that the chain does not accept.
+#[must_use]
+pub fn drops_forwarded(chain: &str, lacking: &[Prefix], own: &[Prefix]) -> Option<String> {
+    let of_it = lacking.iter().filter(|subnet| own.contains(subnet));
+    let of_it: Vec<String> = of_it.map(ToString::to_string).collect();
+    (!of_it.is_empty()).then(|| {
+        format!(
+            "nftables chain {chain} drops forwarded traffic; add rules that accept all traffic to and from {}",
+            of_it.join(", ")
+        )
+    })
+}
+
+fn is_whole(seen: Seen) -> bool {
+    let mut parts = [seen.filter, seen.rules].into_iter();
+    parts.all(|part| part == Some(Part::Whole))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_network_between_steps_has_a_progress_message() {
+        let whole = Seen {
+            untracked: Some(Part::Whole),
+            filter: Some(Part::Whole),
+            rules: Some(Part::Whole),
+            ..Seen::default()
+        };
+        assert_eq!(progress(Step::Steering, true, whole, None), None);
+        assert_eq!(progress(Step::Absent, false, whole, None), None);
+        let said = |step, wanted, seen, trouble: Option<&str>| {
+            progress(step, wanted, seen, trouble.map(str::to_owned)).unwrap()
+        };
+        for (text, word) in [
+            (said(Step::Untracked, true, Seen::default(), None), "hv_cfg"),
+            (
+                said(Step::Host, true, whole, Some("nft failed")),
+                "nft failed",
+            ),
+            (said(Step::Ready, false, whole, None), "step Ready"),
+        ] {
+            assert!(text.contains(word), "{text}");
+        }
+    }
+}
