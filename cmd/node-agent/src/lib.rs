@@ -15,8 +15,9 @@
 //!  other nodes      --echo requests as large as pods' packets, watch<PathReport>--> api
 //! ```
 
-mod beside;
+mod adopt;
 pub mod databases;
+mod feedback;
 mod frr;
 pub mod importing;
 pub mod kernel_events;
@@ -26,7 +27,9 @@ pub mod metrics;
 mod network_in_force;
 pub mod networks;
 pub mod paths;
+mod planned;
 mod pod_network;
+mod probing;
 mod refused_vrfs;
 mod services;
 mod sources;
@@ -41,7 +44,6 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use daemon::crds;
 use daemon::{Configuration, Daemon};
-use frr_edge::Frr;
 use kube_edge::{Cache, connect};
 use model::NodeName;
 use ovsdb::Client;
@@ -50,23 +52,25 @@ use reconcile::{Pace, Timing};
 use settings::OvnTopology;
 use tokio::sync::watch;
 
-use crate::beside::{Beside, Sight};
+use crate::adopt::Controller;
+use crate::feedback::Feedback;
 use crate::importing::FrrProbe;
 use crate::keys::{ApiKey, Queues};
 use crate::loops::api::{ApiReconciler, Inputs};
 use crate::loops::bridge::BridgeReconciler;
 use crate::loops::filter::FilterReconciler;
 use crate::loops::import::{ImportReconciler, Reports, Shared};
-use crate::loops::north::{Blocked, NorthReconciler};
+use crate::loops::north::NorthReconciler;
 use crate::loops::port::PortReconciler;
 use crate::loops::south::SouthReconciler;
 use crate::loops::steering::SteeringReconciler;
 use crate::metrics::{Metrics, PathMetrics};
 use crate::paths::{PathReport, Pathfinder};
+use crate::planned::{Blocked, FactsChanged, NodeEntry, Planned};
 use crate::refused_vrfs::RefusedVrfs;
 use crate::services::AllowedServices;
-use crate::sources::Sources;
-use crate::world::{FactsChanged, NodeEntry, Planned, World};
+use crate::sources::{Mode, Sources};
+use crate::world::World;
 
 /// Field manager of everything the node-agent writes.
 pub const FIELD_MANAGER: &str = "noverlay-node-agent";
@@ -133,41 +137,39 @@ pub async fn serve(
         );
     }
     let mut daemon = Daemon::new(&settings, conditions(is_beside));
-    if leave {
-        daemon.readiness.set("nothing left", false);
-    }
     let sources = connected(node, configuration, &mut daemon)?;
     let nodes = sources::start(&kube, &sources, &mut daemon);
     let (tell, ways) = watch::channel(None);
     let (tell_blocked, blocked) = watch::channel(Blocked::new());
-    let left = leave.then(|| daemon.readiness.clone());
-    let sight = sources.sight.clone();
-    let reports = || beside::Reports {
-        kube: kube.clone(),
-        node: sources.node.clone(),
+    let (publish, planned) = watch::channel(None);
+    let adopt = match sources.mode.clone() {
+        Mode::Build { south } => {
+            start_build(&mut daemon, &sources, &planned, south);
+            None
+        }
+        Mode::Adopt { feedback } => Some(start_adopt(
+            &mut daemon,
+            &kube,
+            &sources,
+            &planned,
+            feedback,
+            leave,
+        )?),
     };
-    let frr = || frr_of(&sources);
-    let beside =
-        sight.map(|sight| Beside::new(sight, sources.north.clone(), frr(), (reports(), left)));
-    let beside = beside.transpose().context("cannot read the boot ID")?;
-    let told = (nodes.clone(), tell, blocked.clone());
-    let planned = spawn_plan(&mut daemon, &kube, &sources, told, beside);
+    let world = world(&kube, &sources, nodes.clone(), tell, blocked.clone(), adopt);
+    daemon.spawn_source("plan", world.run(sources.facts.clone(), publish));
     crate::pod_network::start(&mut daemon, &kube, &sources, planned.clone())?;
     spawn_north(&mut daemon, &sources, planned.clone(), tell_blocked);
     spawn_filter(&mut daemon, &sources, planned.clone());
-    if let Some(sight) = sources.sight.clone() {
-        spawn_steering(&mut daemon, &sources, planned.clone(), sight);
-    }
-    if let Some(south) = sources.south.clone() {
-        spawn_bridge(&mut daemon, &sources, planned.clone());
-        spawn_south(&mut daemon, &sources, planned.clone(), south);
-        spawn_port(&mut daemon, &sources, planned.clone());
-    }
     let reports = spawn_import(&mut daemon, &sources, planned.clone());
+    let probe_metrics = probing::start(&mut daemon, &sources, planned.clone(), reports.clone())
+        .context("cannot register metrics")?;
     let paths = spawn_paths(&mut daemon, &sources, ways)?;
     let follow = follow_configuration(&sources);
     daemon.spawn_source("configuration", follow);
     let inputs = Inputs {
+        probes: sources.probes.subscribe(),
+        probe_metrics,
         configuration: sources.configuration,
         nodes,
         planned,
@@ -180,6 +182,28 @@ pub async fn serve(
     let work = reconcile::run(api, sources.queues.api, pace, daemon.stopped());
     daemon.spawn_loop("API", work);
     daemon.run(ended).await.context("ending")
+}
+
+/// Starts what only build mode has.
+fn start_build(daemon: &mut Daemon, sources: &Sources, planned: &PlannedReceiver, south: Client) {
+    sources::start_build(sources, daemon, south.clone());
+    spawn_bridge(daemon, sources, planned.clone());
+    spawn_south(daemon, sources, planned.clone(), south);
+    spawn_port(daemon, sources, planned.clone());
+}
+
+/// Starts what only adopt mode has, and returns its state machine.
+fn start_adopt(
+    daemon: &mut Daemon,
+    kube: &kube::Client,
+    sources: &Sources,
+    planned: &PlannedReceiver,
+    feedback: Feedback,
+    leave: bool,
+) -> anyhow::Result<Controller> {
+    let controller = Controller::start(daemon, kube, sources, feedback.clone(), leave)?;
+    spawn_steering(daemon, sources, planned.clone(), feedback);
+    Ok(controller)
 }
 
 /// What the process has to have done once to be ready.
@@ -204,22 +228,24 @@ fn connected(
     (daemon.tell_configuration(configuration.clone())).context("cannot register metrics")?;
     daemon.tell_watches().context("cannot register metrics")?;
     let facts = FactsChanged::default();
-    let is_beside = settings.ovn.topology == OvnTopology::Adopt;
-    let south = if is_beside {
-        None
-    } else {
-        Some(Client::connect(databases::south(&settings)?))
+    let mode = match settings.ovn.topology {
+        OvnTopology::Build => Mode::Build {
+            south: Client::connect(databases::south(&settings)?),
+        },
+        OvnTopology::Adopt => Mode::Adopt {
+            feedback: Feedback::new(facts.clone()),
+        },
     };
     let node = NodeName::from(node);
     Ok(Sources {
         north: Client::connect(databases::north(&settings, &node)?),
         node,
-        south,
         switch: Client::connect(databases::switch(&settings)?),
         settings: Arc::new(settings),
         configuration,
         refused_vrfs: RefusedVrfs::new(facts.clone()),
-        sight: is_beside.then(|| Sight::new(facts.clone())),
+        mode,
+        probes: probing::channel(),
         facts,
         events: Arc::default(),
         queues: Queues::default(),
@@ -244,20 +270,16 @@ fn follow_configuration(sources: &Sources) -> impl Future<Output = ()> + Send + 
 /// What loops read the plan from.
 type PlannedReceiver = watch::Receiver<Option<Arc<Planned>>>;
 
-/// Starts to plan.
-fn spawn_plan(
-    daemon: &mut Daemon,
+/// The planning task, with the watches that only it needs.
+fn world(
     kube: &kube::Client,
     sources: &Sources,
-    (nodes, paths, blocked): (
-        Cache<NodeEntry>,
-        watch::Sender<Option<Paths>>,
-        watch::Receiver<Blocked>,
-    ),
-    beside: Option<Beside>,
-) -> PlannedReceiver {
-    let (tell, planned) = watch::channel(None);
-    let world = World {
+    nodes: Cache<NodeEntry>,
+    paths: watch::Sender<Option<Paths>>,
+    blocked: watch::Receiver<Blocked>,
+    adopt: Option<Controller>,
+) -> World {
+    World {
         node: sources.node.clone(),
         kube: kube.clone(),
         settings: Arc::clone(&sources.settings),
@@ -273,10 +295,8 @@ fn spawn_plan(
         queues: sources.queues.clone(),
         blocked,
         paths,
-        beside,
-    };
-    daemon.spawn_source("plan", world.run(sources.facts.clone(), tell));
-    planned
+        adopt,
+    }
 }
 
 fn spawn_bridge(daemon: &mut Daemon, sources: &Sources, planned: PlannedReceiver) {
@@ -309,7 +329,7 @@ fn spawn_north(
         &sources.metrics,
         (daemon.readiness.clone(), tell, sources.facts.clone()),
     );
-    let topology = topology.telling(sources.sight.clone());
+    let topology = topology.telling(sources.feedback());
     let queue = sources.queues.north.clone();
     let work = reconcile::run(topology, queue, timing(100, 200, 10_000), daemon.stopped());
     daemon.spawn_loop("OVN", work);
@@ -340,24 +360,24 @@ fn spawn_port(daemon: &mut Daemon, sources: &Sources, planned: PlannedReceiver) 
     daemon.spawn_loop("port", work);
 }
 
-fn spawn_steering(daemon: &mut Daemon, sources: &Sources, planned: PlannedReceiver, sight: Sight) {
-    let steering = SteeringReconciler::new(planned, sight, daemon.readiness.clone());
+fn spawn_steering(
+    daemon: &mut Daemon,
+    sources: &Sources,
+    planned: PlannedReceiver,
+    feedback: Feedback,
+) {
+    let steering = SteeringReconciler::new(planned, feedback, daemon.readiness.clone());
     let queue = sources.queues.port.clone();
     let work = reconcile::run(steering, queue, timing(100, 200, 10_000), daemon.stopped());
     daemon.spawn_loop("rules", work);
 }
 
 fn spawn_filter(daemon: &mut Daemon, sources: &Sources, planned: PlannedReceiver) {
-    let sight = sources.sight.clone();
-    let filter = FilterReconciler::new(planned, sight, daemon.readiness.clone());
+    let feedback = sources.feedback();
+    let filter = FilterReconciler::new(planned, feedback, daemon.readiness.clone());
     let queue = sources.queues.filter.clone();
     let work = reconcile::run(filter, queue, timing(100, 200, 10_000), daemon.stopped());
     daemon.spawn_loop("filter", work);
-}
-
-fn frr_of(sources: &Sources) -> Frr {
-    let frr = &sources.settings.frr;
-    Frr::new(frr.vty_socket.clone(), frr.config_file.clone())
 }
 
 /// Starts the imports; returns what they find.
@@ -367,7 +387,7 @@ fn spawn_import(
     planned: PlannedReceiver,
 ) -> watch::Receiver<Reports> {
     let (tell, reports) = watch::channel(Reports::new());
-    let frr = frr_of(sources);
+    let frr = sources.frr();
     let queue = sources.queues.import.clone();
     let probe = FrrProbe::start(frr, move || queue.resync());
     let access = probe.report_access(
@@ -386,7 +406,7 @@ fn spawn_import(
         queues: sources.queues.clone(),
         metrics: sources.metrics.clone(),
         registry: daemon.registry.clone(),
-        sight: sources.sight.clone(),
+        feedback: sources.feedback(),
     };
     let work = reconcile::run(
         ImportReconciler::new(shared, daemon.readiness.clone(), tell),

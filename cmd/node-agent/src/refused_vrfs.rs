@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::world::FactsChanged;
+use crate::planned::FactsChanged;
 
 /// For so long a refused device is not tried again.
 const HOLDS: Duration = Duration::from_secs(60);

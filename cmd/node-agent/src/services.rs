@@ -13,7 +13,7 @@ use model::ObjectKey;
 use plan_node::ServiceAddresses;
 use tokio::time::Instant;
 
-use crate::world::FactsChanged;
+use crate::planned::FactsChanged;
 
 /// So long a refusal may be one of an API server that does not know its roles yet.
 const GRACE: Duration = Duration::from_secs(30);

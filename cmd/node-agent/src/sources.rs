@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use daemon::{Configuration, Daemon};
+use frr_edge::Frr;
 use host::FlowEvent;
 use k8s_openapi::api::core::v1::Node as KubeNode;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
@@ -19,17 +20,17 @@ use model::node::annotation;
 use model::{NodeName, ObjectKey};
 use netlink::{FilterWatcher, Watcher};
 use ovsdb::{Client, Replica};
-use settings::{OvnTopology, Settings};
+use settings::Settings;
 use telemetry::{Chain, Readiness};
 
 use self::relevance::Relevance;
-use crate::beside::Sight;
+use crate::feedback::Feedback;
 use crate::kernel_events::KernelEvents;
 use crate::keys::{ApiKey, BridgeKey, FilterKey, PortKey, Queues, SouthKey};
 use crate::metrics::Metrics;
 use crate::networks::Networks;
+use crate::planned::{FactsChanged, NodeEntry};
 use crate::refused_vrfs::RefusedVrfs;
-use crate::world::{FactsChanged, NodeEntry};
 
 /// Annotations that this agent publishes where it builds the topology.
 const PUBLISHED: [&str; 9] = [
@@ -59,26 +60,46 @@ pub(crate) struct Sources {
     pub(crate) settings: Arc<Settings>,
     pub(crate) configuration: Configuration,
     pub(crate) north: Client,
-    /// Only where the topology is built here.
-    pub(crate) south: Option<Client>,
     pub(crate) switch: Client,
     pub(crate) facts: FactsChanged,
     pub(crate) refused_vrfs: RefusedVrfs,
     pub(crate) events: Arc<KernelEvents>,
     pub(crate) queues: Queues,
     pub(crate) metrics: Metrics,
-    /// Beside OVN-Kubernetes: what loops saw.
-    pub(crate) sight: Option<Sight>,
+    pub(crate) mode: Mode,
+    /// The latest results of the path probes.
+    pub(crate) probes: tokio::sync::watch::Sender<crate::probing::Results>,
+}
+
+/// `[ovn] topology`, with what only that mode has.
+#[derive(Clone)]
+pub(crate) enum Mode {
+    Build { south: Client },
+    Adopt { feedback: Feedback },
 }
 
 impl Sources {
     /// OVN-Kubernetes builds the topology.
     pub(crate) fn is_beside(&self) -> bool {
-        self.settings.ovn.topology == OvnTopology::Adopt
+        self.feedback().is_some()
+    }
+
+    /// Where the loops report what they applied; only in adopt mode.
+    pub(crate) fn feedback(&self) -> Option<Feedback> {
+        match &self.mode {
+            Mode::Build { .. } => None,
+            Mode::Adopt { feedback } => Some(feedback.clone()),
+        }
+    }
+
+    /// The node's FRR.
+    pub(crate) fn frr(&self) -> Frr {
+        let frr = &self.settings.frr;
+        Frr::new(frr.vty_socket.clone(), frr.config_file.clone())
     }
 }
 
-/// Starts every source; returns the cache of Nodes.
+/// Starts the sources of both modes; returns the cache of Nodes.
 pub(crate) fn start(
     kube: &kube::Client,
     sources: &Sources,
@@ -88,20 +109,22 @@ pub(crate) fn start(
     daemon.spawn_source("nftables", filter(sources.clone()));
     let followed = north(sources.clone(), daemon.readiness.clone());
     daemon.spawn_source("northbound database", followed);
-    if let Some(client) = sources.south.clone() {
-        daemon.spawn_source("bridge's flows", flows(sources.clone()));
-        daemon.spawn_source("southbound database", south(sources.clone(), client));
-    }
     daemon.spawn_source("switch database", switch(sources.clone()));
     nodes(kube, sources, daemon.readiness.clone())
 }
 
+/// Starts the sources that only build mode has.
+pub(crate) fn start_build(sources: &Sources, daemon: &mut Daemon, client: Client) {
+    daemon.spawn_source("bridge's flows", flows(sources.clone()));
+    daemon.spawn_source("southbound database", south(sources.clone(), client));
+}
+
 /// The Northbound database: what loops write there, and what the plan takes from its schema.
 async fn north(sources: Sources, ready: Readiness) {
+    let is_beside = sources.is_beside();
     let (facts, to) = (sources.facts, sources.queues);
     let north = sources.north.clone();
     let (mut before, mut seen) = (None, None);
-    let is_beside = sources.settings.ovn.topology == OvnTopology::Adopt;
     let enqueue = move |synced| {
         let is_other = before.replace(synced) != Some(synced);
         if is_other {

@@ -3,8 +3,9 @@
 //! part differs. Invariant: one task reads, remembers and plans; a loop that waits for its sink delays no plan.
 //! Not here: what follows from facts (`plan_node`), and what loops make of their part.
 
-mod beside;
+mod adopt;
 mod bridge;
+mod enqueue;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -13,25 +14,24 @@ use std::time::Duration;
 
 use daemon::Configuration;
 use kube_edge::Cache;
-use model::nb::{Owner, Rows};
-use model::node::Node;
+use model::nb::Owner;
 use model::{Network, NetworkName, NodeName, ObjectKey, Problem};
 use netlink::dump;
 use ovsdb::Client;
-use plan_node::check::Severity;
+use plan_node::check::{Severity, Violation};
 use plan_node::paths::Paths;
-use plan_node::{Declared, Facts, Memory, NodeConfig, NotYet, Plan, Snapshot, Undeclared};
+use plan_node::{Declared, Facts, Memory, NodeConfig, NotYet, Plan, Snapshot, Unbuilt, Undeclared};
 use settings::{OvnTopology, Settings};
 use telemetry::{Chain, WarnOnce};
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::beside::{Advanced, Beside};
-use crate::keys::{ApiKey, BridgeKey, FilterKey, PortKey, Queues, SouthKey};
-use crate::loops::north::Blocked;
+use crate::adopt::Controller;
+use crate::keys::Queues;
 use crate::metrics::Metrics;
 use crate::network_in_force::NetworkInForce;
 use crate::networks::Networks;
+use crate::planned::{Blocked, FactsChanged, NodeEntry, Planned, RETRY};
 use crate::refused_vrfs::RefusedVrfs;
 use crate::services::AllowedServices;
 
@@ -39,49 +39,10 @@ use crate::services::AllowedServices;
 /// what it took last, but no longer than [`RETRY`]. A thousand Nodes that come one by one make no thousand plans.
 const SETTLE: Duration = Duration::from_millis(20);
 const SHARE: u32 = 4;
-/// Facts are read again after this time though nothing asked for it: while some are missing, and always.
-pub(crate) const RETRY: Duration = Duration::from_secs(1);
+/// Facts are read again after this time, even if nothing asked for it.
 const SWEEP: Duration = Duration::from_secs(300);
 /// So many new problems are logged at a time.
 const NAMED: usize = 20;
-
-/// A Node, and those of its annotations that this agent writes.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct NodeEntry {
-    pub(crate) node: Arc<Node>,
-    pub(crate) published: BTreeMap<String, String>,
-    /// Annotation `noverlay.io/release-withdrawals`.
-    pub(crate) release: Option<String>,
-    /// Annotation `noverlay.io/uninstall` is there.
-    pub(crate) uninstall: bool,
-}
-
-/// The last plan, and what it rests on.
-#[derive(Debug)]
-pub(crate) struct Planned {
-    pub(crate) plan: Plan,
-    /// Networks whose part rests on what was known before, or is not known yet: why.
-    pub(crate) stale: BTreeMap<NetworkName, NotYet>,
-    /// Networks that are not built as they are declared: why.
-    pub(crate) unbuilt: BTreeMap<NetworkName, Unbuilt>,
-    /// The Northbound schema was known once: which columns there are is no guess.
-    pub(crate) schema: bool,
-    /// The Nodes by name; `None` until they have been listed.
-    pub(crate) nodes: Option<BTreeSet<NodeName>>,
-    /// `external_ids:system-id`; `None` until it was known.
-    pub(crate) chassis: Option<String>,
-    /// The input of the `[pod-network]` components; `None` if none is enabled, and until the node is known.
-    pub(crate) networks: Option<Arc<pod_network::Networks>>,
-}
-
-/// Why a network is not built as it is declared.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Unbuilt {
-    /// CamelCase.
-    pub(crate) reason: &'static str,
-    /// One sentence.
-    pub(crate) message: String,
-}
 
 /// What was said before, so that it is said once.
 #[derive(Default)]
@@ -91,24 +52,13 @@ struct Told {
     broken: WarnOnce<Owner>,
 }
 
-impl Planned {
-    /// Whether the network's part waits for what passes with the start of the node; what somebody has to change is in its
-    /// condition, and keeps no other network's node from being ready.
-    pub(crate) fn awaits(&self, network: &NetworkName) -> bool {
-        let why = self.stale.get(network);
-        why.is_some_and(|why| why.reason().is_none())
-    }
-}
-
-/// Asks for the facts to be read again.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct FactsChanged(Arc<Notify>);
-
-impl FactsChanged {
-    /// A fact may be another one now.
-    pub(crate) fn note(&self) {
-        self.0.notify_one();
-    }
+/// What the planner of either mode returns.
+struct Outcome {
+    plan: Plan,
+    violations: Vec<(Owner, Violation)>,
+    unbuilt: BTreeMap<NetworkName, Unbuilt>,
+    /// Plan again after this time, even if nothing changes.
+    again: Option<Duration>,
 }
 
 /// Who reads and plans.
@@ -132,8 +82,8 @@ pub(crate) struct World {
     pub(crate) blocked: watch::Receiver<Blocked>,
     /// Ways to other nodes, and how large pods' packets are on them.
     pub(crate) paths: watch::Sender<Option<Paths>>,
-    /// Beside OVN-Kubernetes: how far networks are led past the tunnels.
-    pub(crate) beside: Option<Beside>,
+    /// Only in adopt mode.
+    pub(crate) adopt: Option<Controller>,
 }
 
 impl World {
@@ -153,8 +103,8 @@ impl World {
             let begun = Instant::now();
             let declared = self.networks.declared().clone();
             let overlays = self.overlays();
-            let (networks, undeclared, known) = match &self.beside {
-                Some(beside) => self.networks_beside(beside, &declared, overlays.as_ref()),
+            let (networks, undeclared, known) = match &self.adopt {
+                Some(adopt) => self.adopted_networks(adopt, &declared, overlays.as_ref()),
                 None => self.known_networks(&mut in_force, &declared),
             };
             self.follow(&networks, &undeclared);
@@ -165,12 +115,14 @@ impl World {
             }
             schema |= facts.nat_has_match.is_some();
             self.forget_refused(&facts, &declared);
+            self.discover(&mut memory, &mut facts);
             let snapshot = memory.snapshot(facts);
             self.log(&snapshot, &declared, &mut told);
             self.tell_paths(&snapshot);
-            let advanced = self.advance(&snapshot, overlays.unwrap_or_default()).await;
-            let again = advanced.as_ref().and_then(|advanced| advanced.again);
-            let next = self.planned(&snapshot, schema, &declared, (&mut told, advanced));
+            let outcome = self.plan_adopted(&snapshot, overlays.unwrap_or_default());
+            let outcome = outcome.unwrap_or_else(|| self.plan_built(&snapshot));
+            let again = outcome.again;
+            let next = self.planned(&snapshot, schema, &declared, &mut told, outcome);
             let next = Arc::new(next);
             let before = planned.send_replace(Some(Arc::clone(&next)));
             self.enqueue(before.as_deref(), &next);
@@ -181,10 +133,7 @@ impl World {
             let wait = if waits { RETRY } else { SWEEP };
             let wait = again.map_or(wait, |again| again.min(wait));
             let (took, ended) = (begun.elapsed(), Instant::now());
-            if tokio::time::timeout(wait, changed.0.notified())
-                .await
-                .is_ok()
-            {
+            if tokio::time::timeout(wait, changed.changed()).await.is_ok() {
                 tokio::time::sleep(settle(took, ended.elapsed())).await;
             }
         }
@@ -305,15 +254,10 @@ impl World {
         snapshot: &Snapshot,
         schema: bool,
         declared: &Declared,
-        (told, advanced): (&mut Told, Option<Advanced>),
+        told: &mut Told,
+        outcome: Outcome,
     ) -> Planned {
-        let (plan, violations, mut unbuilt) = match advanced {
-            None => self.plan_built(snapshot),
-            Some(advanced) => {
-                let plan = self.plan_beside(snapshot, &advanced);
-                (plan, Vec::new(), advanced.unbuilt)
-            }
-        };
+        let (plan, violations, mut unbuilt) = (outcome.plan, outcome.violations, outcome.unbuilt);
         told.broken
             .retain(|of| violations.iter().any(|(owner, _)| owner == of));
         for (owner, violation) in &violations {
@@ -401,83 +345,12 @@ impl World {
             }
         }
     }
-
-    fn enqueue(&self, before: Option<&Planned>, now: &Planned) {
-        let queues = &self.queues;
-        let was = before.map(|planned| &planned.plan);
-        let part = &now.plan;
-        let same_ground = before.is_some_and(|before| {
-            before.nodes == now.nodes
-                && before.chassis == now.chassis
-                && before.schema == now.schema
-                && before.stale == now.stale
-                && before.plan.unknown == part.unknown
-                && before.plan.steps == part.steps
-        });
-        if was.is_none() || !same_ground {
-            queues.north.resync();
-        }
-        for owner in owners(was.map(|plan| &plan.north), &part.north) {
-            queues.north.enqueue(owner);
-        }
-        for name in differing(was.map(|plan| &plan.ports), &part.ports) {
-            queues.port.enqueue(PortKey::Port(name.clone()));
-        }
-        if was.is_none_or(|was| was.south != part.south) {
-            queues.south.enqueue(SouthKey::Chassis);
-        }
-        let same_kernel = |was: &Plan| was.kernel == part.kernel && was.steering == part.steering;
-        if !was.is_some_and(same_kernel) || !same_ground {
-            queues.port.resync();
-        }
-        if was.is_none_or(|was| was.nft != part.nft) || !same_ground {
-            queues.filter.enqueue(FilterKey::Ruleset);
-        }
-        if was.is_none_or(|was| was.flows != part.flows) {
-            queues.bridge.enqueue(BridgeKey::Flows);
-        }
-        for name in differing(was.map(|plan| &plan.learn), &part.learn) {
-            queues.import.enqueue(name.clone());
-        }
-        if before.is_none_or(|before| before.stale != now.stale) {
-            queues.import.resync();
-        }
-        if !same_ground || before.is_none_or(|before| before.unbuilt != now.unbuilt) {
-            queues.api.enqueue(ApiKey::Report);
-        }
-        if was.is_none_or(|was| was.annotations != part.annotations) {
-            queues.api.enqueue(ApiKey::Annotations);
-        }
-    }
 }
 
 /// How long facts are awaited that change together with one that changed, after a pass that took so long and `idle` since its end.
 fn settle(took: Duration, idle: Duration) -> Duration {
     let share = took.saturating_mul(SHARE);
     share.saturating_sub(idle).clamp(SETTLE, RETRY)
-}
-
-/// Owners of rows that are to be looked at.
-fn owners(before: Option<&BTreeMap<Owner, Rows>>, now: &BTreeMap<Owner, Rows>) -> BTreeSet<Owner> {
-    let mut owners: BTreeSet<Owner> = differing(before, now).cloned().collect();
-    if before.is_some_and(|before| !before.keys().eq(now.keys())) {
-        // A network's rows can keep the node's own from being written, and one that left may have.
-        owners.insert(Owner::Node);
-    }
-    owners
-}
-
-/// Keys whose values differ, or that are in one of both only.
-fn differing<'a, K: Ord, V: PartialEq>(
-    before: Option<&'a BTreeMap<K, V>>,
-    now: &'a BTreeMap<K, V>,
-) -> impl Iterator<Item = &'a K> {
-    let changed = now
-        .iter()
-        .filter(move |(key, value)| before.and_then(|before| before.get(key)) != Some(value));
-    let gone = before.into_iter().flatten();
-    let gone = gone.filter(|(key, _)| !now.contains_key(key));
-    changed.chain(gone).map(|(key, _)| key)
 }
 
 fn node_config(node: &NodeName, settings: &Settings) -> NodeConfig {
@@ -499,33 +372,7 @@ fn node_config(node: &NodeName, settings: &Settings) -> NodeConfig {
 
 #[cfg(test)]
 mod tests {
-    use model::nb::{Columns, RowKey, Table};
-
     use super::*;
-
-    #[test]
-    fn rows_of_the_node_are_looked_at_whenever_a_network_comes_or_leaves() {
-        let rows = |name: &str| Rows::from([(RowKey::root(Table::Router, name), Columns::new())]);
-        let (red, blue) = (
-            Owner::Network(NetworkName::from("red")),
-            Owner::Network(NetworkName::from("blue")),
-        );
-        let both = BTreeMap::from([
-            (Owner::Node, rows("cluster")),
-            (red.clone(), rows("red")),
-            (blue.clone(), rows("blue")),
-        ]);
-        let mut without = both.clone();
-        without.remove(&red);
-        let mut other = both.clone();
-        other.insert(blue.clone(), rows("azure"));
-        assert_eq!(owners(Some(&both), &both), [].into());
-        assert_eq!(owners(None, &both), both.keys().cloned().collect());
-        assert_eq!(owners(Some(&both), &other), [blue].into());
-        let moved = BTreeSet::from([Owner::Node, red]);
-        assert_eq!(owners(Some(&both), &without), moved);
-        assert_eq!(owners(Some(&without), &both), moved);
-    }
 
     #[test]
     fn plans_take_a_fifth_of_the_time_at_most_and_facts_wait_a_second_at_most() {

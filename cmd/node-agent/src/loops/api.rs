@@ -36,11 +36,10 @@ use crate::FIELD_MANAGER;
 use crate::keys::ApiKey;
 use crate::loops::import::Reports;
 use crate::loops::import::report::ImportReport;
-use crate::loops::north::Blocked;
 use crate::metrics::ProbeMetrics;
 use crate::paths::PathReport;
+use crate::planned::{Blocked, NodeEntry, Planned};
 use crate::probing::Results;
-use crate::world::{NodeEntry, Planned};
 
 /// So long the routes have to be within the limit until it is said.
 const CALM: Duration = Duration::from_secs(60);

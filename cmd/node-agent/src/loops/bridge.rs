@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use crate::keys::BridgeKey;
 use crate::loops::failing::{Failing, Outcome};
 use crate::metrics::Metrics;
-use crate::world::Planned;
+use crate::planned::Planned;
 
 /// Access to the flows that this loop owns: all except those of the Services component.
 pub(crate) fn control(settings: &Settings) -> BridgeControl {

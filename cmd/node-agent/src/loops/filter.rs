@@ -8,14 +8,16 @@ use std::sync::Arc;
 
 use host::nft::{self, Held, NftError};
 use model::nft::Ruleset;
+use plan_node::adopt::feedback::{Applied, Dropped, HostPart};
+use plan_node::adopt::status::drops_forwarded;
 use reconcile::{Action, Reconciler};
 use telemetry::{Chain, Readiness, WarnOnce};
 use tokio::sync::watch;
 
-use crate::beside::{Applied, Dropped, HostPart, Sight, drops_forwarded};
+use crate::feedback::Feedback;
 use crate::keys::FilterKey;
 use crate::loops::failing::{Failing, Outcome};
-use crate::world::Planned;
+use crate::planned::Planned;
 
 /// Reconciles it.
 pub(crate) struct FilterReconciler {
@@ -25,13 +27,13 @@ pub(crate) struct FilterReconciler {
     warned: WarnOnce<FilterKey>,
     failing: Failing<FilterKey>,
     /// Beside OVN-Kubernetes: who wants to know what came of it.
-    sight: Option<Sight>,
+    feedback: Option<Feedback>,
 }
 
 impl FilterReconciler {
     pub(crate) fn new(
         planned: watch::Receiver<Option<Arc<Planned>>>,
-        sight: Option<Sight>,
+        feedback: Option<Feedback>,
         readiness: Readiness,
     ) -> Self {
         Self {
@@ -39,7 +41,7 @@ impl FilterReconciler {
             written: None,
             warned: WarnOnce::default(),
             failing: Failing::new("filter", readiness),
-            sight,
+            feedback,
         }
     }
 
@@ -47,7 +49,7 @@ impl FilterReconciler {
     async fn dropping(&self, planned: &Planned) -> Result<Dropped, NftError> {
         let plan = &planned.plan;
         let subnets = plan_node::beside::host::between(&plan.nft);
-        if self.sight.is_none() || subnets.is_empty() {
+        if self.feedback.is_none() || subnets.is_empty() {
             return Ok(Dropped::new());
         }
         let mut dropped = Dropped::new();
@@ -135,8 +137,8 @@ impl Reconciler for FilterReconciler {
                     }
                     None => self.warned.clear(key),
                 }
-                if let Some(sight) = &self.sight {
-                    sight.note_dropped(dropped);
+                if let Some(feedback) = &self.feedback {
+                    feedback.note_dropped(dropped);
                 }
                 (Applied::Stands, Outcome::Well, Action::Done)
             }
@@ -152,8 +154,8 @@ impl Reconciler for FilterReconciler {
                 (applied, Outcome::Failed, Action::Requeue)
             }
         };
-        if let Some(sight) = &self.sight {
-            sight.note_host(HostPart::Filter, &planned.plan, applied);
+        if let Some(feedback) = &self.feedback {
+            feedback.note_host(HostPart::Filter, &planned.plan, applied);
         }
         self.failing.note(key, outcome, &BTreeSet::from([*key]));
         action

@@ -24,13 +24,13 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use self::report::{ImportReport, Shown};
-use crate::beside::Sight;
+use crate::feedback::Feedback;
 use crate::importing::{FrrProbe, Import, ImportConfig, ImportError, Passed, SetImport, Sink};
 use crate::kernel_events::KernelEvents;
 use crate::keys::{ApiKey, Queues};
 use crate::loops::failing::{Failing, Outcome};
 use crate::metrics::{Metrics, NetworkMetrics};
-use crate::world::Planned;
+use crate::planned::Planned;
 
 /// Between two reports of a network, at least: they are written once a second at most.
 const REPORT: Duration = Duration::from_secs(1);
@@ -52,7 +52,7 @@ pub(crate) struct Shared {
     pub(crate) metrics: Metrics,
     pub(crate) registry: Registry,
     /// Beside OVN-Kubernetes: who wants to know of routes to pods.
-    pub(crate) sight: Option<Sight>,
+    pub(crate) feedback: Option<Feedback>,
 }
 
 /// Reconciles imports, by network.
@@ -134,8 +134,8 @@ impl ImportReconciler {
         shared.events.set_table(name, inputs.table);
         let stale = planned.stale.contains_key(name);
         let passed = import.pass(&inputs, stale).await;
-        if let (Some(sight), Ok(Passed::Agreed { .. })) = (&shared.sight, &passed) {
-            sight.note_routes(name, import.import.is_routed(&inputs));
+        if let (Some(feedback), Ok(Passed::Agreed { .. })) = (&shared.feedback, &passed) {
+            feedback.note_routes(name, import.import.is_routed(&inputs));
         }
         // Before the router's rows were read nothing is known to be missing.
         let has_looked = matches!(passed, Ok(Passed::Agreed { .. } | Passed::Unfinished(..)));

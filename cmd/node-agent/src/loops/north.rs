@@ -22,12 +22,12 @@ use reconcile::{Action, Reconciler};
 use telemetry::{Chain, Readiness, WarnOnce};
 use tokio::sync::watch;
 
-use crate::beside::Sight;
+use crate::feedback::Feedback;
 use crate::keys::{ApiKey, BridgeKey, Queues};
 use crate::loops::failing::{Failing, Outcome};
 use crate::metrics::{Metrics, ProblemGauge};
+use crate::planned::{Blocked, FactsChanged, Planned};
 use crate::transact::{TransactionFailed, transact};
-use crate::world::{FactsChanged, Planned};
 
 /// Why a pass failed; the world's fault, tried again.
 #[derive(Debug, thiserror::Error)]
@@ -133,15 +133,12 @@ pub(crate) struct NorthReconciler {
     blocked: watch::Sender<Blocked>,
     facts: FactsChanged,
     /// Beside OVN-Kubernetes: who wants to know how much is in force.
-    sight: Option<Sight>,
+    feedback: Option<Feedback>,
     /// How far flows have to have followed the database until rows are in force: access lists and what is not translated, and the policy.
     targets: BTreeMap<Owner, (i64, i64)>,
     /// What this pass had to write was nothing that keeps the management port from tracking and translating.
     lists_stand: bool,
 }
-
-/// Networks whose rows are not written, and why.
-pub(crate) type Blocked = BTreeMap<NetworkName, String>;
 
 impl NorthReconciler {
     pub(crate) fn new(
@@ -166,15 +163,15 @@ impl NorthReconciler {
             failing: Failing::new("topology", readiness),
             blocked,
             facts,
-            sight: None,
+            feedback: None,
             targets: BTreeMap::new(),
             lists_stand: false,
         }
     }
 
     /// The same beside OVN-Kubernetes: it tells how much is in force.
-    pub(crate) fn telling(self, sight: Option<Sight>) -> Self {
-        Self { sight, ..self }
+    pub(crate) fn telling(self, feedback: Option<Feedback>) -> Self {
+        Self { feedback, ..self }
     }
 
     /// Remembers why a network's rows are not written; `None`: they are, or nobody's rows are in the way.
@@ -280,7 +277,7 @@ impl NorthReconciler {
         let stands = transaction.operations().is_empty();
         if !stands {
             self.tell(owner, &wanted, &diff);
-            if self.sight.is_some() {
+            if self.feedback.is_some() {
                 let counted = |replica: &Replica| ovn::in_force::counted(replica, transaction);
                 transaction = self
                     .north
@@ -290,7 +287,7 @@ impl NorthReconciler {
             let written = transact("north", &self.north, &transaction, &self.transactions).await;
             self.lists_stand = !in_force::changes_lists(&diff);
             written?;
-            if self.sight.is_some() {
+            if self.feedback.is_some() {
                 self.note_target(owner, &diff);
             }
         }
@@ -398,7 +395,7 @@ impl NorthReconciler {
         north: &North,
     ) -> Result<Rows, PassError> {
         let is_built = |key: &nb::RowKey| matches!(key.table, Table::Router | Table::Switch);
-        if self.sight.is_some() && north.of(owner).keys().any(is_built) {
+        if self.feedback.is_some() && north.of(owner).keys().any(is_built) {
             return Err(PassError::Blocked(format!(
                 "{owner} has routers or switches that noverlay created in build mode ([ovn] topology = build); adopt mode leaves them unchanged"
             )));

@@ -17,9 +17,9 @@ use tokio::sync::watch;
 
 use crate::keys::PortKey;
 use crate::loops::failing::{Failing, Outcome};
+use crate::planned::Planned;
 use crate::refused_vrfs::RefusedVrfs;
 use crate::transact::{TransactionFailed, transact};
-use crate::world::Planned;
 
 /// Why a pass failed; the world's fault, tried again.
 #[derive(Debug, thiserror::Error)]

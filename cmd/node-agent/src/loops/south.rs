@@ -16,8 +16,8 @@ use tokio::sync::watch;
 
 use crate::keys::SouthKey;
 use crate::loops::failing::{Failing, Outcome};
+use crate::planned::Planned;
 use crate::transact::{TransactionFailed, transact};
-use crate::world::Planned;
 
 /// Why a pass failed; the world's fault, tried again.
 #[derive(Debug, thiserror::Error)]

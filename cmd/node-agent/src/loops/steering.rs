@@ -8,14 +8,16 @@ use std::sync::Arc;
 
 use model::steering::Entries;
 use netlink::steering::{self, SteeringError};
+use plan_node::adopt::feedback::{Applied, HostPart};
+use plan_node::adopt::status::rules_in_use;
 use reconcile::{Action, Reconciler};
 use telemetry::{Chain, Readiness, WarnOnce};
 use tokio::sync::watch;
 
-use crate::beside::{Applied, HostPart, Sight, rules_in_use};
+use crate::feedback::Feedback;
 use crate::keys::PortKey;
 use crate::loops::failing::{Failing, Outcome};
-use crate::world::Planned;
+use crate::planned::Planned;
 
 /// How many changes one pass logs. A failure can add a route for every peer.
 const LOGGED: usize = 20;
@@ -23,7 +25,7 @@ const LOGGED: usize = 20;
 /// Reconciles them.
 pub(crate) struct SteeringReconciler {
     planned: watch::Receiver<Option<Arc<Planned>>>,
-    sight: Sight,
+    feedback: Feedback,
     /// What was last brought about.
     stood: Option<Entries>,
     warned: WarnOnce<()>,
@@ -33,12 +35,12 @@ pub(crate) struct SteeringReconciler {
 impl SteeringReconciler {
     pub(crate) fn new(
         planned: watch::Receiver<Option<Arc<Planned>>>,
-        sight: Sight,
+        feedback: Feedback,
         readiness: Readiness,
     ) -> Self {
         Self {
             planned,
-            sight,
+            feedback,
             stood: None,
             warned: WarnOnce::default(),
             failing: Failing::new("rules", readiness),
@@ -64,7 +66,8 @@ impl SteeringReconciler {
         if stood.as_ref() == Some(wanted) && !steered.done.is_empty() {
             tracing::warn!("noverlay's ip rules or routes were changed externally, repaired them");
         }
-        Ok(rules_in_use(&steered).filter(|_| *wanted != Entries::default()))
+        Ok(rules_in_use(&steered.taken, steered.is_table_taken)
+            .filter(|_| *wanted != Entries::default()))
     }
 }
 
@@ -104,7 +107,7 @@ impl Reconciler for SteeringReconciler {
             (_, Action::Requeue) => Outcome::Failed,
             (_, _) => Outcome::Blocked,
         };
-        self.sight.note_host(HostPart::Rules, plan, applied);
+        self.feedback.note_host(HostPart::Rules, plan, applied);
         self.failing.note(&(), outcome, &BTreeSet::from([()]));
         action
     }

@@ -6,28 +6,24 @@
 use std::collections::BTreeMap;
 
 use model::NetworkName;
-use model::nb::Owner;
-use plan_node::check::Violation;
-use plan_node::{FlowTable, Plan, Snapshot};
+use plan_node::{FlowTable, Plan, Snapshot, Unbuilt};
 
-use super::{Unbuilt, World};
+use super::{Outcome, World};
 
 /// Reason of every network on a node whose external bridge is refused.
 const BRIDGE_NOT_SUPPORTED: &str = "BridgeNotSupported";
 
 impl World {
     /// The plan in build mode, its violations, and the networks that the external bridge keeps from being built.
-    pub(super) fn plan_built(
-        &self,
-        snapshot: &Snapshot,
-    ) -> (
-        Plan,
-        Vec<(Owner, Violation)>,
-        BTreeMap<NetworkName, Unbuilt>,
-    ) {
+    pub(super) fn plan_built(&self, snapshot: &Snapshot) -> Outcome {
         let (mut plan, violations) = plan_node::sound_plan(snapshot.clone());
         let unbuilt = self.check_bridge(snapshot, &mut plan);
-        (plan, violations, unbuilt)
+        Outcome {
+            plan,
+            violations,
+            unbuilt,
+            again: None,
+        }
     }
 
     /// Replaces the plan's flow table if the bridge is not supported. Returns the networks that are then not built.

@@ -10,15 +10,14 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use model::NetworkName;
 use model::intent::Event;
 use model::nb::Owner;
-use plan_node::Plan;
+use plan_node::adopt::LEFT;
+use plan_node::{NOT_LOOKED_AT, Plan, Unbuilt};
 
 use super::ApiReconciler;
 use super::conditions::Words;
-use crate::beside::{LEFT, NOT_LOOKED_AT};
 use crate::loops::import::Reports;
-use crate::loops::north::Blocked;
 use crate::paths::PathReport;
-use crate::world::{Planned, Unbuilt};
+use crate::planned::{Blocked, Planned};
 
 const WORDS: Words = Words {
     kind: BUILT,
@@ -82,6 +81,9 @@ impl ApiReconciler {
         unbuilt: Option<&Unbuilt>,
     ) -> Option<(Condition, Option<Event>)> {
         let existing = self.existing(network, WORDS.kind);
+        if unbuilt.is_some_and(Unbuilt::is_pending) {
+            return existing.map(|existing| (existing.clone(), None));
+        }
         if let Some(existing) = existing.filter(|existing| outlasts(&existing.reason, unbuilt)) {
             return Some((existing.clone(), None));
         }
@@ -97,7 +99,7 @@ impl ApiReconciler {
     }
 }
 
-/// Whether what was reported stands: it tells the next process what this one does not know yet (`beside::given_way`).
+/// Whether what was reported stands: it tells the next process what this one does not know yet (`plan_node::adopt::LEFT`).
 fn outlasts(reported: &str, unbuilt: Option<&Unbuilt>) -> bool {
     reported == LEFT && unbuilt.is_some_and(|why| why.reason == NOT_LOOKED_AT)
 }

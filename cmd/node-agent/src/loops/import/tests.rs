@@ -34,7 +34,7 @@ fn mk() -> Fixture {
         queues: Queues::default(),
         metrics: Metrics::new(&registry).unwrap(),
         registry,
-        sight: None,
+        feedback: None,
     };
     let readiness = Readiness::default();
     readiness.set("import", true);

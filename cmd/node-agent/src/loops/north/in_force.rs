@@ -1,6 +1,6 @@
 //! How much of a network's rows is in force beside OVN-Kubernetes.
 //! In: what was written, how far flows have followed. Out: what loops tell of it. Invariant: what was written last is in force where
-//! every chassis has followed it. Not here: counting (`ovn::in_force`), which step follows (`crate::beside`).
+//! every chassis has followed it. Not here: counting (`ovn::in_force`), which step follows (`plan_node::adopt`).
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use model::nb::{self, Columns, Owner, Table};
 use plan_node::beside::steps::{Part, Step};
 
 use super::NorthReconciler;
-use crate::world::Planned;
+use crate::planned::Planned;
 
 type RowDiff = Diff<nb::RowKey, Columns, ovsdb::Uuid>;
 
@@ -30,7 +30,7 @@ impl NorthReconciler {
     /// Tells how much of a network's rows is in force. Rows that were there count as in force with what was written by then; the access
     /// lists of a network that another process brought further were in force, whatever others have written since.
     pub(super) fn tell_in_force(&mut self, owner: &Owner, planned: &Planned, stands: bool) {
-        let (Some(sight), Owner::Network(name)) = (&self.sight, owner) else {
+        let (Some(feedback), Owner::Network(name)) = (&self.feedback, owner) else {
             return;
         };
         let Some(step) = planned.plan.steps.get(name) else {
@@ -39,7 +39,7 @@ impl NorthReconciler {
         let configured = self.north.with_replica(ovn::in_force::configured);
         let configured = configured.and_then(Result::ok).flatten();
         let Some(configured) = configured.filter(|_| stands || self.lists_stand) else {
-            sight.note_rows(name, *step, Part::Partial, Part::Partial);
+            feedback.note_rows(name, *step, Part::Partial, Part::Partial);
             return;
         };
         let written = configured.written;
@@ -58,7 +58,7 @@ impl NorthReconciler {
         let steering = part(steering, *step >= Step::Steering);
         // A set or a policy that cannot be written now takes nothing from what carries packets.
         let steering = if stands { steering } else { Part::Partial };
-        sight.note_rows(name, *step, untracked, steering);
+        feedback.note_rows(name, *step, untracked, steering);
     }
 
     /// Remembers from where on what was written is in force.

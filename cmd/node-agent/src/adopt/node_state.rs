@@ -1,14 +1,14 @@
 //! This node's FRRNodeState, read only while a rollback waits for FRR and FRR's sockets are not accessible.
 //! In: the API server. Out: a summary of the last read.
 //! Invariant: a failed read is never taken for a missing object; the text of the configuration is not kept; the planner never
-//! waits for a read. Not here: how long to wait (`withdrawal`).
+//! waits for a read. Not here: how long to wait (`plan_node::adopt::withdrawal`).
 
 use std::time::Duration;
 
 use api::frr_state::FRRNodeState;
 use kube::ResourceExt;
 use model::NodeName;
-use plan_node::beside::running_config::RunningConfig;
+use plan_node::adopt::node_state::Report;
 use telemetry::Chain;
 use tokio::sync::watch;
 
@@ -21,41 +21,11 @@ const RETRY: Duration = Duration::from_secs(3);
 /// Each this many bytes of configuration add an interval. All nodes roll back at once, and the object grows with the cluster.
 const BYTES_PER_INTERVAL: usize = 32 << 10;
 
-/// The result of the last read.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Report {
-    /// The first read has not finished.
-    Pending,
-    /// The object or its CRD does not exist, or frr-agent has never seen FRR run.
-    NoFrr,
-    /// The read failed with this error.
-    Unreadable(String),
-    Read {
-        config: RunningConfig,
-        /// frr-k8s updates the status up to 30 seconds after a reload. frr-agent updates it immediately.
-        is_delayed: bool,
-        /// The last reload succeeded. A failed one is retried, so the configuration can change at any time.
-        is_reloaded: bool,
-    },
-}
-
-impl Report {
-    pub(super) fn of(state: &FRRNodeState) -> Self {
-        let writer = state.labels().get("app.kubernetes.io/managed-by");
-        let is_delayed = writer.is_none_or(|writer| writer != "noverlay");
-        let text = running_config(state);
-        // frr-agent keeps the last configuration that it saw. frr-k8s clears it whenever its controller starts.
-        if text.is_empty() && !is_delayed {
-            return Self::NoFrr;
-        }
-        let status = state.status.as_ref();
-        let reload = status.and_then(|status| status.last_reload_result.as_deref());
-        Self::Read {
-            config: RunningConfig::parse(text),
-            is_delayed,
-            is_reloaded: reload == Some("success"),
-        }
-    }
+fn report(state: &FRRNodeState) -> Report {
+    let writer = state.labels().get("app.kubernetes.io/managed-by");
+    let status = state.status.as_ref();
+    let reload = status.and_then(|status| status.last_reload_result.as_deref());
+    Report::of(writer.map(String::as_str), running_config(state), reload)
 }
 
 fn running_config(state: &FRRNodeState) -> &str {
@@ -84,7 +54,7 @@ async fn read(api: &kube::Api<FRRNodeState>, node: &NodeName) -> (Report, Durati
         Ok(Ok(state)) => {
             let intervals = 1 + running_config(&state).len() / BYTES_PER_INTERVAL;
             let intervals = u32::try_from(intervals).unwrap_or(u32::MAX);
-            (Report::of(&state), INTERVAL.saturating_mul(intervals))
+            (report(&state), INTERVAL.saturating_mul(intervals))
         }
         Ok(Err(error)) => (failed(&error), RETRY),
         Err(_) => (Report::Unreadable("timed out".to_owned()), RETRY),
@@ -107,6 +77,17 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn the_report_has_the_writer_the_configuration_and_the_reload_result() {
+        let object = json!({
+            "apiVersion": "frrk8s.metallb.io/v1beta1", "kind": "FRRNodeState",
+            "metadata": {"name": "n1", "labels": {"app.kubernetes.io/managed-by": "noverlay"}}, "spec": {},
+            "status": {"runningConfig": "end", "lastReloadResult": "success"},
+        });
+        let expected = Report::of(Some("noverlay"), "end", Some("success"));
+        assert_eq!(report(&serde_json::from_value(object).unwrap()), expected);
+    }
 
     #[test]
     fn only_not_found_means_that_there_is_no_frr() {

@@ -1,0 +1,71 @@
+//! The values that the planning task shares with the loops and sources.
+//! In: nothing. Out: types. Invariant: this module imports no other module of the node-agent. Not here: planning (`world`).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::node::Node;
+use model::{NetworkName, NodeName};
+use plan_node::{NotYet, Plan, Unbuilt};
+use tokio::sync::Notify;
+
+/// While facts are missing, they are read again after this time.
+pub(crate) const RETRY: Duration = Duration::from_secs(1);
+
+/// Networks whose rows are not written, and why.
+pub(crate) type Blocked = BTreeMap<NetworkName, String>;
+
+/// A Node, and those of its annotations that this agent writes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct NodeEntry {
+    pub(crate) node: Arc<Node>,
+    pub(crate) published: BTreeMap<String, String>,
+    /// Annotation `noverlay.io/release-withdrawals`.
+    pub(crate) release: Option<String>,
+    /// Annotation `noverlay.io/uninstall` is there.
+    pub(crate) uninstall: bool,
+}
+
+/// The last plan, and what it rests on.
+#[derive(Debug)]
+pub(crate) struct Planned {
+    pub(crate) plan: Plan,
+    /// Networks whose part rests on what was known before, or is not known yet: why.
+    pub(crate) stale: BTreeMap<NetworkName, NotYet>,
+    /// Networks that are not built as they are declared: why.
+    pub(crate) unbuilt: BTreeMap<NetworkName, Unbuilt>,
+    /// The Northbound schema was known once: which columns there are is no guess.
+    pub(crate) schema: bool,
+    /// The Nodes by name; `None` until they have been listed.
+    pub(crate) nodes: Option<BTreeSet<NodeName>>,
+    /// `external_ids:system-id`; `None` until it was known.
+    pub(crate) chassis: Option<String>,
+    /// The input of the `[pod-network]` components; `None` if none is enabled, and until the node is known.
+    pub(crate) networks: Option<Arc<pod_network::Networks>>,
+}
+
+impl Planned {
+    /// Whether the network's part waits for what passes with the start of the node; what somebody has to change is in its
+    /// condition, and keeps no other network's node from being ready.
+    pub(crate) fn awaits(&self, network: &NetworkName) -> bool {
+        let why = self.stale.get(network);
+        why.is_some_and(|why| why.reason().is_none())
+    }
+}
+
+/// Asks for the facts to be read again.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct FactsChanged(Arc<Notify>);
+
+impl FactsChanged {
+    /// A fact may be another one now.
+    pub(crate) fn note(&self) {
+        self.0.notify_one();
+    }
+
+    /// Waits for the next [`FactsChanged::note`], or returns at once if there was one since the last call.
+    pub(crate) async fn changed(&self) {
+        self.0.notified().await;
+    }
+}
