@@ -499,7 +499,7 @@ const PENDING: &str = r#"noverlay_cluster_manager_problems{kind="RouteAdvertisem
 /// What the manager that leads says.
 const LEADS: &str = "noverlay_cluster_manager_leader 1";
 /// Series by which alerts of manifests/overlays/monitoring know of faults like these, and their values while there is none.
-const WELL: [(&str, &str); 15] = [
+const WELL: [(&str, &str); 16] = [
     ("noverlay_api_watches_broken", "0"),
     ("noverlay_bgp_sessions{", "0"),
     ("noverlay_cluster_manager_kind_missing{", "0"),
@@ -512,6 +512,7 @@ const WELL: [(&str, &str); 15] = [
     ("noverlay_missing_node_subnets{", "0"),
     ("noverlay_network_built{", "1"),
     ("noverlay_ovsdb_session_up{", "1"),
+    ("noverlay_path_failures{", ""),
     ("noverlay_path_mtu_bytes{", ""),
     ("noverlay_plan_problems", "0"),
     ("noverlay_retained_destinations{", "0"),

@@ -251,7 +251,7 @@ pub(super) fn of_the_mtu(watch: &mut Watch<'_>, node: &str) {
     let carries = |mtu: &str| drop(lab.exec("underlay", &["ip", "link", "set", &port, "mtu", mtu]));
     watch.fault(
         "a switch port with a smaller MTU",
-        &["NoverlayPathMtuNarrow"],
+        &["NoverlayPathMtuNarrow", "NoverlayPathsFailing"],
         &[],
         || carries("1400"),
         || carries("1500"),
