@@ -5,6 +5,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use model::NetworkName;
+use model::route::ForeignRoute;
 use plan_node::Plan;
 use plan_node::adopt::feedback::{Applied, Dropped, Feedback as Results, HostPart};
 use plan_node::adopt::steps::{Part, Step};
@@ -60,6 +61,15 @@ impl Feedback {
     /// Records whether the kernel has BGP routes to other nodes' pods of a network.
     pub(crate) fn note_routes(&self, network: &NetworkName, exist: bool) {
         self.note(|results| results.note_routes(network, exist));
+    }
+
+    /// Records which non-BGP route, if any, diverts traffic for this node's own pods.
+    pub(crate) fn note_conflicting_route(
+        &self,
+        network: &NetworkName,
+        route: Option<&ForeignRoute>,
+    ) {
+        self.note(|results| results.note_conflicting_route(network, route));
     }
 
     /// Forgets deleted networks and returns the rest.

@@ -62,7 +62,15 @@ impl Networks {
                 |object: &DynamicObject| {
                     let cudn = api::read_cudn(object);
                     let created = cudn.created;
-                    let wish = |transport| Wish { created, transport };
+                    let external_access = cudn.external_access().unwrap_or_else(|why| {
+                        tracing::warn!("{why}");
+                        false
+                    });
+                    let wish = |transport| Wish {
+                        created,
+                        transport,
+                        external_access,
+                    };
                     (
                         cudn.network_name(),
                         cudn.annotated.clone().map(wish),

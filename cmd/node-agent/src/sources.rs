@@ -135,8 +135,15 @@ async fn north(sources: Sources, ready: Readiness) {
             let owners = ovn::north::owners(replica).ok()?;
             let translations = is_beside.then(|| ovn::north::translations(replica));
             let by_gateway = ovn::north::by_gateway(replica).ok();
+            let pod_routes = is_beside.then(|| ovn::north::pod_routes(replica).ok());
             let features = ovn::north::features(replica).ok();
-            Some((owners, translations.transpose().ok()?, by_gateway, features))
+            Some((
+                owners,
+                translations.transpose().ok()?,
+                by_gateway,
+                pod_routes,
+                features,
+            ))
         };
         let now = north.with_replica(look).flatten();
         let now = now.map(|now| (now, north.has_conditions()));

@@ -63,6 +63,7 @@ impl Observer {
             asked: objects.asked,
             overlays: objects.overlays,
             allow_unencrypted: settings.allow_unencrypted,
+            external_access: settings.external_access,
             route_advertisements_on: route_advertisements_on(objects.nodes, node),
             northbound: self.northbound(),
             networks,
@@ -93,6 +94,7 @@ impl Observer {
             is_current,
             translations: north::translations(replica).ok(),
             by_gateway: north::by_gateway(replica).ok(),
+            pod_routes: north::pod_routes(replica).ok(),
         };
         let current = (self.north).with_replica_in_step(|replica| read(replica, true));
         let any = || self.north.with_replica(|replica| read(replica, false));

@@ -135,6 +135,9 @@ impl ImportReconciler {
         let stale = planned.stale.contains_key(name);
         let passed = import.pass(&inputs, stale).await;
         if let (Some(feedback), Ok(Passed::Agreed { .. })) = (&shared.feedback, &passed) {
+            let (importer, mut own) = (import.import.importer(), inputs.scope.host_subnets.iter());
+            let route = own.find_map(|subnet| importer.overriding_own_route(subnet));
+            feedback.note_conflicting_route(name, route);
             feedback.note_routes(name, import.import.is_routed(&inputs));
         }
         // Before the router's rows were read nothing is known to be missing.

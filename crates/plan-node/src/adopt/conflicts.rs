@@ -70,8 +70,22 @@ impl KnownFeatures {
             not_forwarding: host.map_or_else(Vec::new, |host| host.not_forwarding.clone()),
         };
         let others = signs::has_others(view, snapshot.machine.claims.get(name));
-        signs::forbids(view, &found, others)
+        signs::forbids(view, &found, others).or_else(|| conflicting_route(view, observed))
     }
+}
+
+/// Peers cannot see a route that diverts their packets on this node, so the node must stop accepting them from the underlay.
+fn conflicting_route(view: NetworkView<'_>, observed: &Observed) -> Option<Problem> {
+    view.no_overlay()?;
+    let route = observed.applied.conflicting_route(view.name())?;
+    let text = format!(
+        "{route} diverts traffic for this node's pods away from the management port; delete the route"
+    );
+    Some(Problem::new(
+        format!("network {}", view.name()),
+        "ConflictingRoute",
+        text,
+    ))
 }
 
 /// Whether OVN-Kubernetes routes or advertises the network itself. Its Address_Set only shows that with strict isolation. For the

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use model::NetworkName;
+use model::route::ForeignRoute;
 
 use crate::adopt::Steps;
 use crate::adopt::steps::{Part, Seen, Step};
@@ -49,6 +50,8 @@ pub struct Feedback {
     /// The step that was applied, the management port's ACLs, and the reroute policy.
     rows: BTreeMap<NetworkName, (Step, Part, Part)>,
     routed: BTreeMap<NetworkName, bool>,
+    /// The non-BGP route that diverts traffic for this node's own pods.
+    conflicting_routes: BTreeMap<NetworkName, ForeignRoute>,
 }
 
 impl Feedback {
@@ -100,10 +103,26 @@ impl Feedback {
         self.routed.insert(network.clone(), exist) != Some(exist)
     }
 
+    /// Records which non-BGP route, if any, diverts traffic for this node's own pods.
+    pub fn note_conflicting_route(
+        &mut self,
+        network: &NetworkName,
+        route: Option<&ForeignRoute>,
+    ) -> bool {
+        let before = self.conflicting_routes.remove(network);
+        (self.conflicting_routes).extend(route.map(|route| (network.clone(), route.clone())));
+        before.as_ref() != route
+    }
+
+    pub(super) fn conflicting_route(&self, network: &NetworkName) -> Option<&ForeignRoute> {
+        self.conflicting_routes.get(network)
+    }
+
     /// Forgets user-defined networks that no longer exist.
     pub fn retain(&mut self, exists: impl Fn(&NetworkName) -> bool) {
         (self.rows).retain(|name, _| name.is_default() || exists(name));
         (self.routed).retain(|name, _| name.is_default() || exists(name));
+        (self.conflicting_routes).retain(|name, _| name.is_default() || exists(name));
     }
 
     /// Whether the kernel has BGP routes to other nodes' pods; `None` before the first import.

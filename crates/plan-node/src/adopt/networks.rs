@@ -22,6 +22,8 @@ pub struct Wish {
     pub created: i64,
     /// The transport, or what is wrong with the annotation.
     pub transport: Result<UserTransport, String>,
+    /// Annotation `noverlay.io/external-access` is `enabled`.
+    pub external_access: bool,
 }
 
 /// Wishes by network; networks without the annotation are not here.

@@ -57,7 +57,9 @@ pub(super) fn internal(network: &NetworkName, family: Family) -> RowKey {
 pub fn keys(network: &NetworkName, node: &NodeName) -> Vec<RowKey> {
     let port = RowKey::root(Table::SwitchPort, network.management_lsp(node));
     let leaves_by = RowKey::root(Table::RouterPort, nb::rtos(&network.switch(node)));
-    let sets = Family::ALL.map(|family| [routed, pods, internal].map(|set| set(network, family)));
+    let sets = Family::ALL.map(|family| {
+        [routed, pods, internal, super::migrated::set].map(|set| set(network, family))
+    });
     [port, leaves_by, port_group(network)]
         .into_iter()
         .chain(sets.into_iter().flatten())

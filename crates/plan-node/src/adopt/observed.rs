@@ -26,6 +26,8 @@ pub struct Observed {
     pub overlays: Overlays,
     /// `[no-overlay] allow-unencrypted`.
     pub allow_unencrypted: bool,
+    /// `[no-overlay] external-access`.
+    pub external_access: bool,
     /// Another node that reports OVN-Kubernetes' own route advertisements as enabled.
     pub route_advertisements_on: Option<NodeName>,
     /// What OVN_Northbound shows for the whole node.
@@ -70,6 +72,8 @@ pub struct Northbound {
     pub translations: Option<BTreeMap<String, Vec<Columns>>>,
     /// The traffic that must leave through gateway routers.
     pub by_gateway: Option<BTreeSet<ByGateway>>,
+    /// The cluster routers' routes for migrated virtual machines.
+    pub pod_routes: Option<super::migrated::PodRoutes>,
 }
 
 /// The reads for one network.
@@ -86,6 +90,16 @@ pub struct ObservedNetwork {
 }
 
 impl Observed {
+    /// Whether the configuration or the network's annotation lets external hosts connect to its pods.
+    pub(super) fn has_external_access(&self, network: &NetworkName) -> bool {
+        if network.is_default() {
+            return self.external_access;
+        }
+        self.asked
+            .get(network)
+            .is_some_and(|asked| asked.external_access)
+    }
+
     /// Whether the node is cordoned and has the drain annotation.
     pub(super) fn is_drained(&self) -> bool {
         let own = self.node.as_ref();

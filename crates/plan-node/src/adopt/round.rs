@@ -96,8 +96,10 @@ impl<'a> Round<'a> {
         (self.routed.overlays).extend(overlay.map(|overlay| (name.clone(), *overlay)));
         // Traffic to a network that OVN-Kubernetes advertises enters through its gateway router, and must leave through it.
         let own_addresses = no_overlay.is_some_and(|options| !options.outbound_snat);
-        let by_gateway = own_addresses && network.is_routed_by_ovn_kubernetes(view);
-        let by_host = overlay.is_some() || (own_addresses && !by_gateway);
+        let is_open = no_overlay.is_some() && observed.has_external_access(name);
+        let by_gateway = (own_addresses || is_open) && network.is_routed_by_ovn_kubernetes(view);
+        let by_host = overlay.is_some() || ((own_addresses || is_open) && !by_gateway);
+        (self.routed.external_access).extend((is_open && by_host).then(|| name.clone()));
         let step = network.step();
         let policies = observed.applied.seen(name, step).steering;
         if network.masquerade.update(self.now, by_host, step, policies) {

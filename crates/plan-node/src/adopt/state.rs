@@ -28,6 +28,8 @@ pub struct State {
     pub(super) uninstall: Uninstall,
     /// The last known traffic that must leave through gateway routers.
     pub(super) by_gateway: BTreeSet<ByGateway>,
+    /// The last known routes for migrated virtual machines.
+    pod_routes: super::migrated::PodRoutes,
     pub(super) ids: RequestId,
 }
 
@@ -108,6 +110,10 @@ impl State {
             self.by_gateway.clone_from(by_gateway);
         }
         round.routed.by_gateway.clone_from(&self.by_gateway);
+        if let Some(routes) = &observed.northbound.pod_routes {
+            self.pod_routes.clone_from(routes);
+        }
+        round.routed.pod_routes.clone_from(&self.pod_routes);
         round.steps.extend(never_started(snapshot, observed));
         if self.uninstall.is_requested() {
             round.is_clean &= remove_without_share(snapshot, observed, &mut round.steps);

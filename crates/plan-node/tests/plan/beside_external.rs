@@ -55,6 +55,19 @@ fn effects(plan: &Plan) -> [bool; 4] {
 }
 
 #[test]
+fn external_access_opens_only_its_own_network_and_only_while_it_is_steered() {
+    let view = mk_view(1);
+    let open = |name: &str, step| {
+        effects(&planned(&view, step, |routed| {
+            routed.external_access.insert(name.into());
+        }))
+    };
+    assert_eq!(open("default", Step::Steering), [true, false, true, true]);
+    assert_eq!(open("default", Step::Host), [false, false, true, false]);
+    assert_eq!(open("red", Step::Steering), [false, false, true, false]);
+}
+
+#[test]
 fn without_an_overlay_pods_keep_their_addresses_where_it_is_asked_for_and_nobody_comes_in() {
     let mut view = mk_view(1);
     assert_eq!(

@@ -283,6 +283,7 @@ fn declared(networks: &[&Network]) -> Declared {
 
 fn wish(name: &NetworkName, transport: Result<UserTransport, String>) -> Asked {
     let wish = Wish {
+        external_access: false,
         created: 0,
         transport,
     };
@@ -392,7 +393,14 @@ fn overlapping() -> (plan_node::Snapshot, [NetworkName; 2]) {
 fn created(red: i64, blue: i64) -> Asked {
     let wish = |name: &str, created| {
         let transport = Ok(ASKED);
-        (NetworkName::from(name), Wish { created, transport })
+        (
+            NetworkName::from(name),
+            Wish {
+                created,
+                transport,
+                external_access: false,
+            },
+        )
     };
     [wish("cluster_udn_red", red), wish("cluster_udn_blue", blue)].into()
 }
