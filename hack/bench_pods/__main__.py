@@ -10,18 +10,10 @@ from pathlib import Path
 from . import cluster
 from .cases import Cases, Sizes
 from .report import Report
-from .system import BenchError
+from .system import BenchError, peer_directory
 
 FULL = Sizes(pods=110, services=(500, 5000), samples=100)
 QUICK = Sizes(pods=10, services=(20, 200), samples=10)
-
-
-def peer_directory(value: str) -> Path:
-    directory = Path(value).absolute()
-    for part in "ovnkube", "ovn-k8s-cni-overlay", "crds", "ovn":
-        if not (directory / part).exists():
-            raise argparse.ArgumentTypeError(f"{directory} does not contain {part}")
-    return directory
 
 
 def sample_count(value: str) -> int:

@@ -1,5 +1,6 @@
-"""Namespaces of threads, and the CPU time and memory of processes."""
+"""Namespaces of threads, the CPU time and memory of processes, and the peer's directory."""
 
+import argparse
 import ctypes
 import os
 import time
@@ -17,6 +18,14 @@ libc = ctypes.CDLL(None, use_errno=True)
 
 class BenchError(Exception):
     """The measurement cannot continue."""
+
+
+def peer_directory(value: str) -> Path:
+    directory = Path(value).absolute()
+    for part in "ovnkube", "ovn-k8s-cni-overlay", "crds", "ovn":
+        if not (directory / part).exists():
+            raise argparse.ArgumentTypeError(f"{directory} does not contain {part}")
+    return directory
 
 
 def check(result: int, call: str) -> None:

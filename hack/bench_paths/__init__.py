@@ -1,0 +1,1 @@
+"""The benchmark `hack/bench dataplane --adopt`."""

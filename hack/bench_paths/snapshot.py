@@ -1,0 +1,140 @@
+"""Copies the forwarding state of a lab's nodes and pods, as input for `ip`, `nft` and OVS.
+
+The copy has no daemons' state and nothing that belongs to the userspace datapath, so `replay` can
+load it on the kernel datapath. It covers IPv4.
+"""
+
+import json
+import re
+from pathlib import Path
+from typing import Any, TypedDict
+
+from .hosts import UPLINK, Host, Pod
+
+# The lab's filter, which hides from the kernel what the userspace datapath receives.
+LAB_TABLE = "table netdev lab"
+OFCTL = "ovs-ofctl", "-O", "OpenFlow15", "--no-names"
+
+
+class Network(TypedDict):
+    # Lines for `ip -batch`.
+    commands: list[str]
+    # Files below /proc/sys, in the order in which to write them.
+    sysctls: dict[str, str]
+    nftables: str
+
+
+class Bridge(TypedDict):
+    tlv_map: str
+    groups: str
+    flows: str
+
+
+class Node(TypedDict):
+    host: Network
+    pod: Network
+    pod_address: str
+    # The node's end of the pod's veth pair.
+    pod_port: str
+    # Arguments of ovs-vsctl that create the bridges and ports.
+    vsctl: list[str]
+    bridges: dict[str, Bridge]
+
+
+def link_commands(links: list[Any]) -> list[str]:
+    """From the output of `ip -json address`."""
+    commands = []
+    for link in links:
+        name = link["ifname"]
+        if name == "lo":
+            commands.append("link set lo up")
+        elif "UP" in link["flags"]:
+            commands.append(f"link set {name} address {link['address']} mtu {link['mtu']} up")
+            for address in link["addr_info"]:
+                if address["family"] == "inet":
+                    prefix = f"{address['local']}/{address['prefixlen']}"
+                    commands.append(f"address add {prefix} dev {name}")
+    return commands
+
+
+def route_commands(routes: str) -> list[str]:
+    """From the output of `ip route`. A route with a gateway needs the route to that gateway."""
+    lines = [line for line in routes.splitlines() if " proto kernel " not in line]
+    lines.sort(key=lambda line: " via " in line)
+    return ["route add " + re.sub(r" nhid \d+", "", line).strip() for line in lines]
+
+
+def rule_commands(rules: str) -> list[str]:
+    """From the output of `ip -details rule`."""
+    pairs = (line.split(":", 1) for line in rules.splitlines() if "proto kernel" not in line)
+    return [f"rule add pref {preference} {rule.strip()}" for preference, rule in pairs]
+
+
+def sysctls(host: Host) -> dict[str, str]:
+    names = "forwarding", "rp_filter", "accept_local", "src_valid_mark", "send_redirects"
+    root = Path("/proc/sys")
+    with host.entered():
+        # Writing to `all` can change the devices' values.
+        devices = sorted((root / "net/ipv4/conf").iterdir(), key=lambda path: path.name != "all")
+        files = [device / name for device in devices for name in names]
+        return {str(file.relative_to(root)): file.read_text() for file in files}
+
+
+def network(host: Host) -> Network:
+    commands = link_commands(host.ip("address"))
+    commands += route_commands(host.run("ip", "-4", "route", "show", "table", "all"))
+    commands += rule_commands(host.run("ip", "-4", "-details", "rule"))
+    for entry in host.ip("-4", "neighbor", "show", "nud", "permanent"):
+        commands.append(f"neighbor add {entry['dst']} lladdr {entry['lladdr']} dev {entry['dev']}")
+    tables = host.run("nft", "list", "tables").splitlines()
+    nftables = "".join(host.run("nft", f"list {table}") for table in tables if table != LAB_TABLE)
+    return {"commands": commands, "sysctls": sysctls(host), "nftables": nftables}
+
+
+def port_arguments(bridge: str, interface: dict[str, Any]) -> list[str]:
+    """From a row of table Interface. The flows refer to ports by number."""
+    name = interface["name"]
+    arguments = ["--", "add-port", bridge, name, "--", "set", "interface", name]
+    arguments += [f"type={json.dumps(interface['type'])}", f"ofport_request={interface['ofport']}"]
+    if interface["type"] == "internal":
+        arguments += [f'mac="{interface["mac_in_use"]}"', f"mtu_request={interface['mtu']}"]
+    return arguments + [f"options:{k}={json.dumps(v)}" for k, v in interface["options"][1]]
+
+
+def tlv_map(dump: str) -> str:
+    """The argument of `add-tlv-map`, from the output of `dump-tlv-map`."""
+    rows = re.findall(r"^ *(0x\w+)\s+(\w+)\s+(\d+)\s+(tun_metadata\d+)", dump, re.MULTILINE)
+    return ",".join("{{class={},type={},len={}}}->{}".format(*row) for row in rows)
+
+
+def bridge_state(node: Host, bridge: str) -> Bridge:
+    groups = node.run(*OFCTL, "dump-groups", bridge).splitlines()
+    return {
+        "tlv_map": tlv_map(node.run(*OFCTL, "dump-tlv-map", bridge)),
+        "groups": "".join(f"{line}\n" for line in groups if "group_id=" in line),
+        "flows": node.run(*OFCTL, "--no-stats", "dump-flows", bridge),
+    }
+
+
+def take(pod: Pod) -> Node:
+    node = pod.node
+    table = json.loads(node.run("ovs-vsctl", "--format=json", "list", "interface"))
+    rows = (dict(zip(table["headings"], row, strict=True)) for row in table["data"])
+    interfaces = {row["name"]: row for row in rows}
+    vsctl, bridges = [], {}
+    for bridge in node.run("ovs-vsctl", "list-br").split():
+        vsctl += ["--", "add-br", bridge, "--", "set", "bridge", bridge, "fail_mode=secure"]
+        vsctl += [f'other_config:hwaddr="{interfaces[bridge]["mac_in_use"]}"']
+        for port in node.run("ovs-vsctl", "list-ports", bridge).split():
+            vsctl += port_arguments(bridge, interfaces[port])
+        bridges[bridge] = bridge_state(node, bridge)
+    veths = {link["ifname"] for link in node.ip("link", "show", "type", "veth")}
+    (pod_port,) = veths - {UPLINK}
+    return {
+        "host": network(node),
+        "pod": network(pod.host),
+        "pod_address": pod.address,
+        "pod_port": pod_port,
+        "vsctl": vsctl,
+        "bridges": bridges,
+    }
