@@ -244,9 +244,8 @@ impl Memory {
         };
         snapshot.refuse_what_never_stood();
         snapshot.problems = snapshot.here().flat_map(|(_, v)| v.problems()).collect();
-        let services = self.unreachable_services(&snapshot);
-        snapshot.problems.extend(services);
-        snapshot.problems.extend(self.mismatches());
+        let services = self.unreachable_services(&snapshot).into_iter();
+        snapshot.problems.extend(services.chain(self.mismatches()));
         snapshot.ignored = self.ignored(&snapshot);
         self.note_addresses_of_pods(&mut snapshot, &facts.networks);
         snapshot
