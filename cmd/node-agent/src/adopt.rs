@@ -101,6 +101,7 @@ impl Controller {
         }
         if let (Some(all), Some(ready)) = (&mut output.plan.annotations, &output.ready) {
             let text = api::underlay_ready(&self.observer.boot, &ready.subnets, &ready.overlays);
+            let text = api::with_direct_macs(text, &ready.direct_macs);
             all.insert(annotation::UNDERLAY_READY.to_owned(), text);
         }
         output

@@ -15,6 +15,7 @@
 
 pub mod check;
 mod conflicts;
+pub mod direct;
 pub mod discovery;
 pub mod external;
 pub mod feedback;

@@ -32,6 +32,8 @@ pub struct NetworkProbes {
     pub preference: PathPreference,
     /// The node of each target.
     pub peers: BTreeMap<Target, NodeName>,
+    /// Why the direct path is allowed but cannot be built on this node.
+    pub no_direct_path: Option<model::Problem>,
 }
 
 /// A management port.
@@ -76,6 +78,7 @@ impl NetworkProbes {
             subnets: subnets.clone(),
             preference,
             peers,
+            no_direct_path: None,
         })
     }
 }

@@ -51,12 +51,15 @@ impl Observer {
 
     pub(super) fn observe(&self, snapshot: &Snapshot, objects: Objects<'_>) -> Observed {
         // The answers come first, so that the direct reads are never older than they are.
-        let (recovery, preflight) = (self.recovery.answers(), self.preflight.answers());
+        let (mut recovery, preflight) = (self.recovery.answers(), self.preflight.answers());
         let networks = snapshot.here().map(|(name, view)| {
             let network = self.network(view, preflight.contains_key(name));
             (name.clone(), network)
         });
         let networks: BTreeMap<_, _> = networks.collect();
+        // A network that began without this read would lose its direct path.
+        let has_site = |name: &_| networks.get(name).is_some_and(|n| n.direct.is_some());
+        recovery.retain(|name, answer| answer.value.is_err() || has_site(name));
         let (node, settings) = (&snapshot.machine.name, objects.settings);
         Observed {
             node: self.own_node(objects.nodes, node),
@@ -125,7 +128,9 @@ impl Observer {
             text.trim().parse().ok()
         };
         let devices = ["all", view.node.gateway.bridge.as_str()];
+        let site = |replica: &Replica| north::direct_site(replica, &view.share.network, node);
         ObservedNetwork {
+            direct: self.north.with_replica_in_step(site).and_then(Result::ok),
             signs: found.and_then(Result::ok),
             occupied: occupied.flatten(),
             not_forwarding: signs::not_forwarding(view, sysctl),

@@ -394,7 +394,10 @@ impl NorthReconciler {
         planned: &Planned,
         north: &North,
     ) -> Result<Rows, PassError> {
-        let is_built = |key: &nb::RowKey| matches!(key.table, Table::Router | Table::Switch);
+        let is_built = |key: &nb::RowKey| {
+            matches!(key.table, Table::Router | Table::Switch)
+                && !model::direct::is_datapath(&key.id)
+        };
         if self.feedback.is_some() && north.of(owner).keys().any(is_built) {
             return Err(PassError::Blocked(format!(
                 "{owner} has routers or switches that noverlay created in build mode ([ovn] topology = build); adopt mode leaves them unchanged"

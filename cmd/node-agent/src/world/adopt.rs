@@ -99,7 +99,13 @@ impl World {
         let names = networks.iter().map(|network| &network.name);
         let names: BTreeSet<&NetworkName> = names.chain(undeclared.waiting.keys()).collect();
         let keys = names.into_iter();
-        let keys = keys.flat_map(|name| plan_node::adopt::north::keys(name, &self.node));
+        let keys = keys.flat_map(|name| {
+            let network = networks.iter().filter(|network| network.name == *name);
+            let subnets: Vec<_> = network.flat_map(Network::prefixes).collect();
+            let mut keys = plan_node::adopt::north::keys(name, &self.node);
+            keys.extend(plan_node::adopt::direct::keys(name, &subnets, &self.node));
+            keys
+        });
         let keys: Vec<RowKey> = keys.collect();
         self.north
             .set_conditions(ovn::north::conditions_beside(&keys));

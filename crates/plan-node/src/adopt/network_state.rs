@@ -34,6 +34,7 @@ pub(super) struct NetworkState {
     pub(super) egress: EgressDelay,
     pub(super) masquerade: MasqueradeHold,
     pub(super) nat: NatHold,
+    pub(super) direct: super::direct::Receiver,
 }
 
 impl NetworkState {

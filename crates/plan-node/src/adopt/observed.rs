@@ -83,6 +83,8 @@ pub struct ObservedNetwork {
     pub signs: Option<Signs>,
     /// What is in the place of its rows, or why that cannot be decoded. Only needed during the preflight check.
     pub occupied: Option<Result<Occupied, String>>,
+    /// What is in the place of its direct path. Known in every round in which `Observed::recovery` has its leftovers.
+    pub direct: Option<model::direct::Site>,
     /// The forwarding sysctls that are off; see `signs::not_forwarding`.
     pub not_forwarding: Vec<String>,
     /// `rp_filter` of `all` and of the external bridge.

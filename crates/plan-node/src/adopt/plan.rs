@@ -37,6 +37,8 @@ pub struct Routed {
     pub overlays: BTreeMap<NetworkName, Overlay>,
     /// Those whose traffic to the outside is to go by the host, or was before their way back began.
     pub by_host: BTreeSet<NetworkName>,
+    /// What is to exist of each network's direct path.
+    pub direct: BTreeMap<NetworkName, super::direct::Decision>,
     /// What has to leave by gateway routers.
     pub by_gateway: BTreeSet<ByGateway>,
     /// The no-overlay networks whose pods external hosts may connect to.
@@ -82,11 +84,18 @@ pub fn plan_observed(
     let internal = external::internal(snapshot, steps);
     for (view, step) in here {
         let external = external_at(view, step, routed, &internal);
-        let selector = Selector::new(snapshot, view, step, observed.probes.as_ref());
+        let direct = routed.direct.get(view.name());
+        let selector = Selector::new(snapshot, view, step, observed.probes.as_ref(), direct);
         if step >= Step::Untracked {
             let translated = translations.get(view.name()).map_or(&[][..], Vec::as_slice);
             let mut rows = rows(snapshot, view, step, translated, observed);
             external::add_rows(view, external, &routed.by_gateway, &mut rows);
+            if let Some(direct) = direct {
+                rows.extend(super::direct::rows(snapshot, view, step, direct));
+                if direct.per_pod_snat && !external.ingress {
+                    rows.extend(super::direct::guard::rows(view, &routed.by_gateway));
+                }
+            }
             rows.extend(super::migrated::rows_at(view, step, &routed.pod_routes));
             plan.north.insert(Owner::Network(view.name().clone()), rows);
         }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use model::node::annotation;
-use model::{NetworkName, Prefix};
+use model::{Mac, NetworkName, Prefix};
 
 use crate::adopt::steps::Step;
 use crate::adopt::{Observed, Routed, State};
@@ -19,6 +19,8 @@ pub struct Ready {
     pub subnets: BTreeMap<NetworkName, Vec<Prefix>>,
     /// Those of the networks that are only advertised and keep their overlay.
     pub overlays: Vec<NetworkName>,
+    /// The MAC address at which the node receives each network's direct path.
+    pub direct_macs: BTreeMap<NetworkName, Mac>,
 }
 
 /// The content of `underlay-ready`; `None` if the node is ready for no network.
@@ -44,7 +46,19 @@ pub(super) fn ready(
     let is_overlay =
         |name: &&NetworkName| routed.overlays.contains_key(*name) || were_overlays.contains(name);
     let overlays = subnets.keys().filter(is_overlay).cloned().collect();
-    (!subnets.is_empty()).then_some(Ready { subnets, overlays })
+    let mac = |name: &NetworkName| match routed.direct.get(name) {
+        Some(decision) => decision.mac,
+        None => own?.node.direct_macs.get(name).copied(),
+    };
+    let direct_macs = subnets
+        .keys()
+        .filter_map(|name| Some((name.clone(), mac(name)?)));
+    let direct_macs = direct_macs.collect();
+    (!subnets.is_empty()).then_some(Ready {
+        subnets,
+        overlays,
+        direct_macs,
+    })
 }
 
 /// Completes the plan's other annotations.

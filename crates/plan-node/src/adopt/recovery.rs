@@ -28,7 +28,10 @@ pub struct Leftovers {
 impl Leftovers {
     /// The parts that exist, or why the network must not be touched.
     pub(super) fn seen(&self) -> Result<Seen, String> {
-        let has = |table: Table| self.rows.iter().any(|key| key.table == table);
+        let is_direct =
+            |key: &&RowKey| model::direct::is_datapath(key.parent_name().unwrap_or(&key.id));
+        let rows = || self.rows.iter().filter(|key| !is_direct(key));
+        let has = |table: Table| rows().any(|key| key.table == table);
         if has(Table::Router) || has(Table::Switch) {
             return Err("OVN_Northbound contains routers or switches that noverlay created in build mode ([ovn] topology = build); adopt mode leaves them unchanged".to_owned());
         }
@@ -41,7 +44,7 @@ impl Leftovers {
             filter: part(self.has_nft_sets),
             rules: part(self.has_ip_rules),
             announced: None,
-            steering: part(self.rows.iter().any(steers)),
+            steering: part(rows().any(steers)),
         })
     }
 }

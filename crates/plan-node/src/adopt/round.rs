@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::NetworkName;
+use model::path::PodPath;
 
 use crate::adopt::intent::{Cause, Conditions, Intent};
 use crate::adopt::node_state::Report;
@@ -15,7 +16,7 @@ use crate::adopt::signs::OVN_KUBERNETES_ROUTES;
 use crate::adopt::state::{Event, State};
 use crate::adopt::steps::{Seen, Step};
 use crate::adopt::timers::{CONFLICT_RECHECK, WITHDRAWAL_RECHECK};
-use crate::adopt::{Observed, Routed, Steps, preflight, status, taken};
+use crate::adopt::{Observed, Routed, Steps, direct, preflight, status, taken};
 use crate::{NetworkView, Snapshot, Unbuilt};
 
 /// The inputs of one call, and what has been decided so far.
@@ -90,6 +91,9 @@ impl<'a> Round<'a> {
     pub(super) fn advance(&mut self, state: &mut State, view: NetworkView<'_>) {
         let (name, observed) = (view.name(), self.observed);
         let network = state.network(name);
+        if let Some(site) = observed.networks.get(name).and_then(|n| n.direct.as_ref()) {
+            network.direct.observe(site);
+        }
         let no_overlay = view.share.network.transport.no_overlay();
         let overlay = observed.overlays.advertised.get(name);
         let overlay = overlay.filter(|_| no_overlay.is_none());
@@ -119,6 +123,7 @@ impl<'a> Round<'a> {
         let step = self.take_step(state, name, wanted, seen);
         self.report(state, name, intent, seen);
         self.note_routes(name, step, seen);
+        self.decide_direct(state, view, wanted && step > Step::Absent);
         let egress = &mut state.network(name).egress;
         match egress.remaining(self.now, step.serves_outside(wanted)) {
             Some(Duration::ZERO) => (self.routed.own).extend((!by_gateway).then(|| name.clone())),
@@ -127,12 +132,31 @@ impl<'a> Round<'a> {
         self.request_preflight(state, view, is_requested);
     }
 
+    /// Decides what exists of the network's direct path. `is_enabled`: the network has begun and is not being rolled back.
+    fn decide_direct(&mut self, state: &mut State, view: NetworkView<'_>, is_enabled: bool) {
+        let (name, own) = (view.name(), self.observed.node.as_ref());
+        let probes = self.observed.probes.as_ref();
+        let is_allowed = probes.is_some_and(|probes| probes.preference.allows(PodPath::Direct));
+        let inputs = direct::Inputs {
+            is_wanted: is_enabled && is_allowed && view.no_overlay().is_some(),
+            is_node_known: own.is_some(),
+            published: own.and_then(|own| own.node.direct_macs.get(name).copied()),
+        };
+        let decision = state.network(name).direct.advance(self.now, view, inputs);
+        self.wake_after(decision.again);
+        self.routed.direct.insert(name.clone(), decision);
+    }
+
     /// What stands against a requested network. Also updates its ownership.
     fn conditions(&self, state: &mut State, view: NetworkView<'_>, by_host: bool) -> Conditions {
         let (name, snapshot, observed) = (view.name(), self.snapshot, self.observed);
         let network = state.networks.entry(name.clone()).or_default();
         let conflict = (network.signs)
             .and_then(|signs| state.features.conflict(snapshot, view, signs, observed));
+        let conflict = conflict.or_else(|| {
+            let is_open = view.no_overlay().is_none() || self.routed.external_access.contains(name);
+            direct::guard::refusal(view, is_open).filter(|_| network.direct.has_per_pod_snat())
+        });
         let reason = conflict.as_ref().map(|problem| problem.reason);
         let is_routed = reason == Some(OVN_KUBERNETES_ROUTES);
         if is_routed {

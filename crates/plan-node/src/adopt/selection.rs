@@ -15,7 +15,7 @@ use model::steering::{Entries, Route, Rule, TABLE, preference};
 use probes::{Target, Verdict, Verdicts};
 
 use super::steps::Step;
-use super::{host, north};
+use super::{direct, host, north};
 use crate::learn::Inputs;
 use crate::probing::NetworkProbes;
 use crate::snapshot::{NetworkView, Snapshot};
@@ -60,6 +60,7 @@ pub(super) struct Selector<'a> {
     view: NetworkView<'a>,
     step: Step,
     probes: Option<&'a Probes>,
+    direct: Option<&'a direct::Decision>,
     /// The paths to ready peers. The host path is always among them, because the host's own traffic takes it.
     candidates: BTreeMap<Target, &'a NodeName>,
 }
@@ -70,10 +71,16 @@ impl<'a> Selector<'a> {
         view: NetworkView<'a>,
         step: Step,
         probes: Option<&'a Probes>,
+        direct: Option<&'a direct::Decision>,
     ) -> Self {
         let mut candidates = BTreeMap::new();
         if step >= Step::Steering && view.no_overlay().is_some() {
+            let is_direct = direct.is_some_and(|direct| direct.mac.is_some());
+            let on_link = is_direct.then(|| direct::peers(snapshot, view));
             for (subnet, node) in ready_peers(snapshot, view) {
+                if on_link.as_ref().is_some_and(|all| all.contains(&subnet)) {
+                    candidates.insert((subnet, PodPath::Direct), node);
+                }
                 candidates.insert((subnet, PodPath::Host), node);
             }
         }
@@ -82,6 +89,7 @@ impl<'a> Selector<'a> {
             view,
             step,
             probes,
+            direct,
             candidates,
         }
     }
@@ -103,7 +111,10 @@ impl<'a> Selector<'a> {
     /// The address set for a path, if the node has one.
     fn set(&self, path: PodPath, family: Family) -> Option<RowKey> {
         match path {
-            PodPath::Direct => None,
+            PodPath::Direct => self
+                .direct
+                .filter(|direct| direct.is_wanted)
+                .map(|_| direct::set(self.view.name(), family)),
             PodPath::Host => Some(north::routed(self.view.name(), family)),
         }
     }
@@ -160,12 +171,10 @@ impl<'a> Selector<'a> {
         let peers = self.candidates.iter();
         let peers = peers.map(|(target, node)| (*target, (*node).clone()));
         let (snapshot, view) = (self.snapshot, self.view);
-        Some(NetworkProbes::new(
-            snapshot,
-            view,
-            probes.preference,
-            peers.collect(),
-        ))
+        let mut probing = NetworkProbes::new(snapshot, view, probes.preference, peers.collect());
+        Arc::make_mut(&mut probing).no_direct_path =
+            self.direct.and_then(|direct| direct.problem.clone());
+        Some(probing)
     }
 
     /// The ip rules and routes from step `Host` on. The host's own traffic takes the tunnel to subnets whose host path has failed,

@@ -63,6 +63,16 @@ impl ApiReconciler {
         let existing = self.existing(&name, PATHS_VERIFIED);
         let results = self.inputs.probes.borrow().networks.get(&name).cloned();
         let status = (results.as_ref()).and_then(|all| status(&name, all, self.has_tunnel()));
+        let probing = plan.probing.get(&name);
+        let no_direct_path = probing.and_then(|probing| probing.no_direct_path.as_ref());
+        let status = match (status, no_direct_path) {
+            (Some(("True", ..)), Some(problem)) => {
+                let has_host_path = settings.preference.allows(model::path::PodPath::Host);
+                let status = if has_host_path { "True" } else { "False" };
+                Some((status, problem.reason, problem.message.clone()))
+            }
+            (status, _) => status,
+        };
         let (status, reason, message) = match (status, existing) {
             (Some(status), _) => status,
             (None, Some(existing)) => {

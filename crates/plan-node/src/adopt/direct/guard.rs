@@ -1,0 +1,99 @@
+//! Keeps external hosts away from pods if OVN-Kubernetes runs with `disable-snat-multiple-gws`.
+//! In: a network's share of the node. Out: ACLs on OVN-Kubernetes' external switch, or why the network is refused.
+//! Invariant: the ACLs are stateless and precede the gateway router's NAT, so Services and replies to SNAT are unaffected.
+//! Not here: the guard for traffic that reaches the host (`host`). With this option, no traffic from the uplink to a pod does.
+
+use std::collections::BTreeSet;
+
+use model::address::Family;
+use model::gateway::GatewayMode;
+use model::names::{NetworkName, NodeName};
+use model::nb::{self, BESIDE, ByGateway, Owner, RowKey, Rows, Table, Value};
+use model::problem::Problem;
+
+use super::{cluster_subnets, constants, own_subnets};
+use crate::adopt::north::{families, identifier};
+use crate::north::rows_builder::{RowsBuilder, text, texts};
+use crate::snapshot::NetworkView;
+
+/// The reason of a network that cannot work with the option.
+pub const PER_POD_SNAT: &str = "PerPodSnatNotSupported";
+
+const DROP: i64 = 1190;
+const ALLOW: i64 = 1191;
+
+/// The external switch's port to OVN-Kubernetes' gateway router.
+pub(super) fn port(network: &NetworkName, node: &NodeName) -> RowKey {
+    RowKey::root(Table::SwitchPort, nb::etor(&network.gateway_router(node)))
+}
+
+/// Why the network cannot work with the option. `is_open`: external hosts may connect to its pods.
+#[must_use]
+pub fn refusal(view: NetworkView<'_>, is_open: bool) -> Option<Problem> {
+    let own_addresses = view.no_overlay().is_some_and(|of| !of.outbound_snat);
+    let why = if view.node.mode == GatewayMode::Local && (is_open || own_addresses) {
+        "in local gateway mode, traffic from external hosts to pod IPs would enter through the gateway router and leave through the host, and OVN would drop it; use shared gateway mode, or keep outbound SNAT enabled and neither advertise the overlay nor enable external access"
+    } else if own_addresses && !is_open {
+        "with outbound SNAT disabled, noverlay could not tell replies from new external connections to pods; set [no-overlay] outbound-snat = enabled, or external-access = enabled to accept such connections"
+    } else {
+        return None;
+    };
+    let text = format!(
+        "OVN-Kubernetes runs with disable-snat-multiple-gws ({} has no SNAT row for the cluster subnet): {why}",
+        view.gateway_router()
+    );
+    Some(Problem::new(
+        format!("network {}", view.name()),
+        PER_POD_SNAT,
+        text,
+    ))
+}
+
+/// Drops packets for the node's pods unless they come from another node's subnet. Pods with external gateways are exempt, because
+/// they use their own addresses outside, and so are the ICMP errors of path MTU discovery.
+#[must_use]
+pub fn rows(view: NetworkView<'_>, by_gateway: &BTreeSet<ByGateway>) -> Rows {
+    let mut builder = RowsBuilder::marked(Owner::Network(view.name().clone()), [BESIDE]);
+    let group = format!("noverlay_guard_{}", identifier(view.name()));
+    let port = port(view.name(), &view.node.name);
+    let to_router = format!("outport == \"{}\"", port.id);
+    let columns = [("name", text(&group)), ("ports", Value::Ref(port))];
+    builder.put(RowKey::root(Table::PortGroup, &group), columns);
+    for family in families(view) {
+        let ip = family.ovn_protocol();
+        let set = format!("{group}_exempt_{}", family.version());
+        let exempt = by_gateway.iter().filter(|of| {
+            of.network == *view.name() && of.port.is_none() && Family::of(of.pod) == family
+        });
+        let columns = [
+            ("name", text(&set)),
+            ("addresses", texts(exempt.map(|of| of.pod))),
+        ];
+        builder.put(RowKey::root(Table::AddressSet, &set), columns);
+        let own = constants(own_subnets(view, family));
+        let cluster = constants(cluster_subnets(view, family));
+        let too_big = match family {
+            Family::V4 => "icmp4.type == 3 && icmp4.code == 4",
+            Family::V6 => "icmp6.type == 2",
+        };
+        for (priority, action, condition) in [
+            (
+                DROP,
+                "drop",
+                format!("{ip}.src != {cluster} || {ip}.src == {own}"),
+            ),
+            (ALLOW, "allow", format!("{ip}.dst == ${set} || ({too_big})")),
+        ] {
+            let matches = format!("{to_router} && {ip}.dst == {own} && ({condition})");
+            let id = nb::acl_id("to-lport", priority, &matches);
+            let columns = [
+                ("direction", text("to-lport")),
+                ("priority", Value::Number(priority)),
+                ("match", text(matches)),
+                ("action", text(action)),
+            ];
+            builder.put(RowKey::child(Table::GroupAcl, &group, id), columns);
+        }
+    }
+    builder.into_rows()
+}
