@@ -17,8 +17,10 @@ use crate::rows::{Row, Rows, changes, comment, items, records};
 pub struct Marks<'a> {
     /// Our transactions' comments begin so.
     pub comment: &'a str,
-    /// Our rows have this key in `external_ids`.
-    pub owner: &'a str,
+    /// Our rows have one of these keys in `external_ids`.
+    pub owners: &'a [&'a str],
+    /// The names of our ports begin with this. A row without `external_ids` is ours if its `logical_port` is.
+    pub ports: &'a str,
     /// Columns that several write by design, such as counters: table and column.
     pub shared: &'a [(&'a str, &'a str)],
 }
@@ -116,7 +118,10 @@ impl Replay<'_> {
             .get("external_ids")
             .and_then(|value| value.pointer("/1"));
         let mut pairs = pairs.and_then(Value::as_array).into_iter().flatten();
-        pairs.any(|pair| pair.get(0).and_then(Value::as_str) == Some(self.marks.owner))
+        let is_owner = |key: &str| self.marks.owners.contains(&key);
+        let port = row.get("logical_port").and_then(Value::as_str);
+        pairs.any(|pair| pair.get(0).and_then(Value::as_str).is_some_and(is_owner))
+            || port.is_some_and(|port| port.starts_with(self.marks.ports))
     }
 
     /// What of a row that is not ours is otherwise, but for references to rows of ours.
@@ -172,7 +177,8 @@ mod tests {
 
     const MARKS: Marks<'static> = Marks {
         comment: "us ",
-        owner: "own",
+        owners: &["own"],
+        ports: "ours_",
         shared: &[("NB_Global", "nb_cfg")],
     };
 

@@ -16,7 +16,8 @@ use crate::test_node::http;
 
 const MARKS: Marks<'static> = Marks {
     comment: "noverlay ",
-    owner: "noverlay.io/owner",
+    owners: &["noverlay.io/owner", "noverlay.io/direct-path"],
+    ports: "noverlay_",
     // The counter of those who wait for flows.
     shared: &[("NB_Global", "nb_cfg")],
 };
