@@ -10,11 +10,11 @@
 pub(crate) mod access;
 pub(crate) mod found;
 pub(crate) mod player;
+pub(crate) mod steering;
 pub(crate) mod survival;
 pub(crate) mod users;
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
@@ -22,9 +22,10 @@ use nix::sys::signal::Signal;
 use serde_json::{Map, Value, json};
 
 use self::found::HOST_MTU;
+use self::steering::{DEFAULT, Steering};
 use crate::apiserver::{get, kubectl};
 use crate::daemons::{self, MANAGERS};
-use crate::look::{Row, entry, members, router_rows, rows, word};
+use crate::look::{Row, entry, router_rows, rows, word};
 use crate::networks;
 use crate::node::ovs::nbctl;
 use crate::objects::items;
@@ -38,6 +39,14 @@ use crate::up::{Steps, own_program};
 pub(crate) const KEEPER: &str = "ovnkube-imitation";
 /// Our marker of rows.
 const OWNER: &str = "noverlay.io/owner";
+/// The marker of the direct path's router and switch, which older node-agents must not take for their own.
+const DIRECT_PATH: &str = "noverlay.io/direct-path";
+
+/// The network for which noverlay wrote a row, if it did.
+fn owner(row: &Row) -> Option<String> {
+    entry(row, "external_ids", OWNER).or_else(|| entry(row, "external_ids", DIRECT_PATH))
+}
+
 /// How long a change of all nodes may take; in an emulated machine several reloads of FRR, a minute each.
 pub(crate) fn patience() -> Duration {
     Duration::from_secs(if slower() > 1 { 400 } else { 90 })
@@ -254,7 +263,7 @@ fn marked(lab: &Lab, node: &Node) -> Result<Option<String>> {
     for table in TABLES {
         let all = rows(lab, &node.name, table, &[])?;
         let ours = all.iter();
-        let ours = ours.filter_map(|row| entry(row, "external_ids", OWNER));
+        let ours = ours.filter_map(owner);
         left.extend(ours.map(|of| format!("a row of {table} of {of}")));
     }
     let namespace = lab.namespace(&node.name);
@@ -287,12 +296,15 @@ fn marked(lab: &Lab, node: &Node) -> Result<Option<String>> {
 /// Whether a node leads nothing past the tunnels and tells nobody that it does. Rules that keep the host's packets in the tunnels,
 /// while BGP's routes to other nodes' pods are there, may be.
 pub(crate) fn is_back(lab: &Lab, node: &Node) -> Result<bool> {
-    for table in ["logical_router_policy", "port_group", "acl", "address_set"] {
+    for table in [
+        "logical_router",
+        "logical_router_policy",
+        "port_group",
+        "acl",
+        "address_set",
+    ] {
         let all = rows(lab, &node.name, table, &[])?;
-        if all
-            .iter()
-            .any(|row| entry(row, "external_ids", OWNER).is_some())
-        {
+        if all.iter().any(|row| owner(row).is_some()) {
             return Ok(false);
         }
     }
@@ -316,7 +328,12 @@ fn annotate(lab: &Lab) -> Result<()> {
         let theirs = all
             .into_iter()
             .filter(|(key, _)| key.starts_with("k8s.ovn.org/"));
-        let theirs: Map<String, Value> = theirs.collect();
+        let mut theirs: Map<String, Value> = theirs.collect();
+        let masquerade = json!({"ipv4": "169.254.0.0/17", "ipv6": "fd69::/112"}).to_string();
+        theirs.insert(
+            "k8s.ovn.org/node-masquerade-subnet".to_owned(),
+            masquerade.into(),
+        );
         let object = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "annotations": theirs}});
         kubectl(lab)
             .words("apply --server-side --validate=false --force-conflicts --field-manager=ovnkube -f -")
@@ -427,26 +444,27 @@ pub(crate) fn unsteered(lab: &Lab) -> Result<Vec<String>> {
 
 /// The subnets that a node leads past the tunnels.
 pub(crate) fn steered(lab: &Lab, node: &str) -> Result<Vec<String>> {
-    let sets = rows(lab, node, "address_set", &[])?;
-    let sets = sets.iter();
-    let ours = sets.filter(|set| word(set, "name").starts_with("noverlay_routed_default_"));
-    Ok(ours.flat_map(|set| members(set, "addresses")).collect())
+    let subnets = Steering::read(lab, node, DEFAULT)?.subnets();
+    Ok(subnets.into_iter().collect())
 }
 
 fn lacking(lab: &Lab, node: &Node) -> Result<Option<String>> {
-    let policies = rows(lab, &node.name, "logical_router_policy", &["priority=1010"])?;
-    let families = lab.values.families().len();
-    let mut text = String::new();
-    if policies.len() != families {
-        write!(text, "{} policies of {families}", policies.len())?;
-    }
-    let subnets = crate::objects::subnets(lab)?;
-    let steered = steered(lab, &node.name)?;
-    let others = subnets.iter().filter(|(name, _)| **name != node.name);
-    for subnet in others.flat_map(|(_, subnets)| subnets) {
-        if !steered.contains(&subnet.to_string()) {
-            write!(text, " {subnet} is missing from the steering address sets")?;
+    let steering = Steering::read(lab, &node.name, DEFAULT)?;
+    let (path, families) = (lab.outward.path.as_deref(), lab.values.families().len());
+    let mut problems = Vec::new();
+    for (priority, is_needed) in [
+        ("priority=1010", path != Some("direct")),
+        ("priority=1011", steering.has_direct_path()),
+    ] {
+        let condition = [priority, "external_ids:noverlay.io/owner=default"];
+        let policies = rows(lab, &node.name, "logical_router_policy", &condition)?.len();
+        if is_needed && policies != families {
+            problems.push(format!("{policies} of {families} policies with {priority}"));
         }
     }
-    Ok((!text.is_empty()).then(|| format!("{}: {}", node.name, text.trim())))
+    let subnets = crate::objects::subnets(lab)?;
+    let others = subnets.iter().filter(|(name, _)| **name != node.name);
+    let remote = others.flat_map(|(_, subnets)| subnets);
+    problems.extend(remote.filter_map(|subnet| steering.problem(path, &subnet.to_string())));
+    Ok((!problems.is_empty()).then(|| format!("{}: {}", node.name, problems.join(", "))))
 }

@@ -14,6 +14,8 @@ mod frr_stop;
 mod outages;
 mod outcome;
 mod outside;
+mod path_faults;
+mod paths;
 mod pinger;
 mod reflector;
 mod router;
@@ -53,7 +55,7 @@ const BFD_PATIENCE: Duration = Duration::from_secs(30);
 const AFTER: Duration = Duration::from_secs(8);
 
 /// The scenarios and their descriptions. Only the first two run by default.
-const SCENARIOS: [(&str, &str); 12] = [
+const SCENARIOS: [(&str, &str); 13] = [
     ("bgpd", "kill a node's bgpd and restart it"),
     ("cut", "silently disconnect a node's uplink"),
     (
@@ -87,6 +89,10 @@ const SCENARIOS: [(&str, &str); 12] = [
         "adopt-outages",
         "long outages of the agents, FRR and a node in adopt mode",
     ),
+    (
+        "adopt-paths",
+        "faults that only probes detect, such as an underlay that filters pod addresses",
+    ),
 ];
 
 /// Parses a scenario's name; `beside` is an alias of `adopt` in each.
@@ -107,11 +113,13 @@ pub(crate) fn help() -> String {
     let scenarios = SCENARIOS.map(|(name, text)| format!("  {name:14} {text}\n"));
     format!(
         "Scenarios (beside is an alias of adopt):\n{}\n{}
+Events of adopt-paths:\n{}
 Examples:
   hack/lab failover --only bgpd
   hack/lab failover --only adopt --events rollback,agents-killed --state-only",
         scenarios.concat(),
-        beside::help()
+        beside::help(),
+        paths::help()
     )
 }
 
@@ -121,7 +129,7 @@ pub(crate) struct Wanted {
     /// The scenario to run (default: bgpd, then cut).
     #[arg(long, value_name = "SCENARIO", value_parser = scenario)]
     only: Option<String>,
-    /// For adopt and adopt-users: run only these events, separated by commas. rollback and migrate always run together.
+    /// For adopt, adopt-users and adopt-paths: run only these events, separated by commas. rollback and migrate always run together.
     #[arg(long, value_delimiter = ',')]
     events: Vec<String>,
     /// For change and the adopt scenarios: report outages without judging them. SNAT, broken connections, changed rows and lasting unreachability still fail.
@@ -145,12 +153,12 @@ const FIRST: Duration = Duration::from_secs(10);
 pub(crate) fn demonstrate(lab: &Lab, wanted: &Wanted) -> Result<bool> {
     let (only, node) = (wanted.only.as_deref(), wanted.node.as_deref());
     frr_stop::check(wanted.rounds, wanted.routes)?;
-    if !wanted.events.is_empty() && !matches!(only, Some("adopt" | "adopt-users")) {
-        bail!("--events needs --only adopt or --only adopt-users");
+    if !wanted.events.is_empty() && !matches!(only, Some("adopt" | "adopt-users" | "adopt-paths")) {
+        bail!("--events needs --only adopt, adopt-users or adopt-paths");
     }
     if wanted.state_only && !only.is_some_and(|name| name == "change" || name.starts_with("adopt"))
     {
-        bail!("--state-only needs --only change, adopt, adopt-users or adopt-outages");
+        bail!("--state-only needs --only change, adopt, adopt-users, adopt-outages or adopt-paths");
     }
     if only == Some("router") {
         tell(&format!(
@@ -189,6 +197,7 @@ pub(crate) fn demonstrate(lab: &Lab, wanted: &Wanted) -> Result<bool> {
         Some("adopt") => beside::demonstrate(lab, node, false, wanted),
         Some("adopt-users") => beside::demonstrate(lab, node, true, wanted),
         Some("adopt-outages") => outages::demonstrate(lab, node, wanted.state_only),
+        Some("adopt-paths") => paths::demonstrate(lab, node, wanted),
         Some("topology") => topology::demonstrate(lab),
         Some("auto") => auto::demonstrate(lab),
         Some("reflector") => reflector::demonstrate(lab),

@@ -95,9 +95,12 @@ pub fn in_lab(limit: u32, script: &str) -> Option<String> {
     }
     let tools = tools.unwrap();
     let manifests = std::fs::canonicalize("../../manifests/overlays/standalone").unwrap();
-    // An emulated machine pauses for longer than BFD's default detection time.
+    // An emulated machine pauses for longer than the default detection times of BFD and of path probes.
     let script = script
-        .replace("LAB up ", "LAB up --bfd-interval 5000 ")
+        .replace(
+            "LAB up ",
+            "LAB up --bfd-interval 5000 --probe-interval 5000 ",
+        )
         .replace("LAB", &format!("{} --name vm", lab().display()));
     let done = vm()
         .args(["--timeout", &limit.to_string(), "--memory", LAB_MEMORY])

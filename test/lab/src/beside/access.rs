@@ -209,6 +209,11 @@ fn of_default(lab: &Lab, network: &Members, form: Form) -> Result<()> {
     let pods = (&paths::pods(&ends)[..], form);
     hold(lab, &form.shown(), &plain, pods)?;
     for feature in Feature::ALL {
+        // With per-pod SNAT an EgressIP replaces the pod's NAT row, which the simulator would restore.
+        let is_simulated = lab.ovn_kubernetes.is_none();
+        if feature == Feature::EgressIp && is_simulated && lab.outward.disable_snat_multiple_gws {
+            continue;
+        }
         feature.set(lab, &ends, true)?;
         let paths = feature.paths(lab, &ends, form)?;
         hold(lab, &format!("{}, {feature}", form.shown()), &paths, pods)?;

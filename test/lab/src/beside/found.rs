@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 
 use anyhow::{Context, Result};
 
+use super::{DIRECT_PATH, OWNER, owner};
 use crate::apiserver::get;
 use crate::look;
 use crate::node::ovs::{nbctl, vsctl};
@@ -16,13 +17,23 @@ use crate::run::tool;
 use crate::state::{Lab, Node, text, write_whole};
 
 const NORTH: &str = "OVN_Northbound";
+const SWITCH: &str = "Open_vSwitch";
 const RULES: &str = "rules";
 const ROUTES: &str = "routes";
+/// How the names of our rows begin.
+const OWN_NAME: &str = "noverlay_";
 const OWN_TABLE: &str = "table inet noverlay";
 const NODE: &str = "annotations of the Node";
 
-/// Tables that change by themselves: how often was written, who is connected; and routers, which are looked at by columns.
-const APART: [&str; 3] = ["NB_Global", "Connection", "Logical_Router"];
+/// Tables that change by themselves: how often was written, who is connected; and routers and switches, which are looked at by columns.
+const APART: [&str; 4] = [
+    "NB_Global",
+    "Connection",
+    "Logical_Router",
+    "Logical_Switch",
+];
+/// The columns of a switch except its ports, which are listed one by one.
+const OF_SWITCH: &str = "--columns=_uuid,name,acls,qos_rules,load_balancer,load_balancer_group,dns_records,forwarding_groups,copp,other_config,external_ids";
 /// Columns of a router but its policies, which are told one by one.
 const OF_ROUTER: &str = "--columns=_uuid,name,enabled,ports,static_routes,nat,load_balancer,load_balancer_group,copp,options,external_ids";
 /// What an agent that runs says of its host, whatever it leads where.
@@ -74,13 +85,16 @@ pub(crate) fn but_for_running_agents(difference: Difference) -> Difference {
     kept.filter(|(_, lines)| !lines.is_empty()).collect()
 }
 
-/// What is otherwise and not by us: our rows bear our marker, our rules and routes our protocol, and BGP's routes are FRR's. Of others'
-/// rows the cluster router's alone refers to ours, by more policies than it had.
+/// What is otherwise and not by us: our rows bear our marker, our rules and routes our protocol, and BGP's routes are FRR's. Rows without
+/// `external_ids` (MAC bindings) and patch ports, which ovn-controller creates, contain the name of one of our ports.
 pub(crate) fn strangers(difference: &Difference) -> Vec<String> {
     let is_ours = |part: &str, line: &str| match part {
         NORTH => {
-            line.contains("noverlay.io/owner") || line.starts_with("+ policy of ovn_cluster_router")
+            line.contains(OWNER)
+                || line.contains(DIRECT_PATH)
+                || (line.starts_with("+ ") && line.contains(OWN_NAME))
         }
+        SWITCH => line.starts_with("+ ") && line.contains(&format!("-{OWN_NAME}")),
         RULES => line.starts_with("+ ") && line.contains("proto 78"),
         ROUTES => {
             let words = ["proto 78", "proto bgp", "nexthop via"];
@@ -134,7 +148,7 @@ fn look(lab: &Lab, node: &Node) -> Result<Lines> {
     let (own, others) = split_table(&filter);
     let parts = [
         (NORTH, databases(lab, node)?),
-        ("Open_vSwitch", switches(lab, node)?),
+        (SWITCH, switches(lab, node)?),
         ("links and addresses", shell("ip -o link; ip -o address")?),
         (RULES, shell("ip rule show; ip -6 rule show")?),
         (
@@ -169,22 +183,45 @@ fn databases(lab: &Lab, node: &Node) -> Result<String> {
         "NB_Global",
     ];
     let global = nbctl(lab, &node.name).args(global).run()?;
-    let router = [
-        "--format=csv",
-        "--no-headings",
-        OF_ROUTER,
-        "list",
-        "logical_router",
-    ];
-    let router = nbctl(lab, &node.name).args(router).run()?;
-    let mut policies = String::new();
-    for router in look::rows(lab, &node.name, "logical_router", &[])? {
-        let name = look::word(&router, "name");
-        for policy in look::members(&router, "policies") {
-            writeln!(policies, "policy of {name}: {policy}")?;
+    let mut all = vec![rows(&north.run()?), global];
+    for (table, columns, references) in [
+        (
+            "logical_router",
+            OF_ROUTER,
+            ("policies", "logical_router_policy"),
+        ),
+        (
+            "logical_switch",
+            OF_SWITCH,
+            ("ports", "logical_switch_port"),
+        ),
+    ] {
+        let list = ["--format=csv", "--no-headings", columns, "list", table];
+        all.push(nbctl(lab, &node.name).args(list).run()?);
+        all.push(reference_lines(lab, node, table, references)?);
+    }
+    Ok(all.join("\n"))
+}
+
+/// One line for each reference in a column of a table. References to our rows are marked.
+fn reference_lines(
+    lab: &Lab,
+    node: &Node,
+    table: &str,
+    (column, target): (&str, &str),
+) -> Result<String> {
+    let targets = look::rows(lab, &node.name, target, &[])?;
+    let ours = targets.iter().filter(|row| owner(row).is_some());
+    let ours: Vec<String> = ours.map(|row| look::word(row, "_uuid")).collect();
+    let mut lines = String::new();
+    for row in look::rows(lab, &node.name, table, &[])? {
+        let name = look::word(&row, "name");
+        for uuid in look::members(&row, column) {
+            let mark = if ours.contains(&uuid) { OWNER } else { "" };
+            writeln!(lines, "{column} of {name}: {uuid} {mark}")?;
         }
     }
-    Ok([rows(&north.run()?), router, policies, global].join("\n"))
+    Ok(lines)
 }
 
 /// Of the switch what does not count.
@@ -194,12 +231,18 @@ fn switches(lab: &Lab, node: &Node) -> Result<String> {
         let columns = match table {
             "Open_vSwitch" => "--columns=external_ids,other_config",
             // Without external_ids, where ovn-controller keeps its conntrack zones.
-            "Bridge" => "--columns=name,ports,controller,fail_mode,other_config",
+            "Bridge" => "--columns=name,controller,fail_mode,other_config",
             "Port" => "--columns=name,interfaces,tag,external_ids,other_config",
             _ => "--columns=name,type,options,external_ids,other_config",
         };
         let words = ["--format=csv", "--no-headings", columns, "list", table];
         all.push_str(&vsctl(lab, &node.name).args(words).run()?);
+    }
+    for bridge in ["br-int", "br-ex"] {
+        let ports = vsctl(lab, &node.name).args(["list-ports", bridge]).run()?;
+        for port in ports.lines() {
+            writeln!(all, "port of {bridge}: {port}")?;
+        }
     }
     Ok(all)
 }
@@ -274,9 +317,12 @@ mod tests {
         let mut difference = Difference::new();
         for (part, line) in [
             (NORTH, "+ 1,10,noverlay.io/owner=default"),
-            (NORTH, "+ policy of ovn_cluster_router: 2"),
-            (NORTH, "- policy of ovn_cluster_router: 4"),
-            (NORTH, "+ policy of GR_n1: 5"),
+            (NORTH, "+ ports of join: 2 noverlay.io/owner"),
+            (NORTH, "+ 6,169.254.128.2,noverlay_rtoe"),
+            (NORTH, "- policies of ovn_cluster_router: 4"),
+            (NORTH, "+ policies of ovn_cluster_router: 5"),
+            (SWITCH, "+ port of br-ex: patch-noverlay_physnet-to-br-int"),
+            (SWITCH, "+ port of br-ex: eth1"),
             (NORTH, "- 3,ovn_cluster_router,8"),
             (RULES, "+ 2898: from all lookup main proto 78"),
             (RULES, "+ 100: from all lookup main"),
@@ -293,8 +339,8 @@ mod tests {
             lines.push(line.to_owned());
         }
         let strange = strangers(&difference);
-        assert_eq!(strange.len(), 9, "{strange:#?}");
-        let ours = ["noverlay", "+ policy of ovn_c", "2898", "bgp", "chain raw"];
+        assert_eq!(strange.len(), 10, "{strange:#?}");
+        let ours = ["noverlay", "2898", "bgp", "chain raw"];
         let is_ours = |line: &&String| ours.iter().any(|word| line.contains(word));
         assert_eq!(strange.iter().find(is_ours), None);
     }

@@ -10,9 +10,10 @@ use std::net::IpAddr;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use super::{OWNER, player, wait};
+use super::steering::Steering;
+use super::{OWNER, owner, player, wait};
 use crate::apiserver::{get, kubectl};
-use crate::look::{Row, entry, members, router_rows, rows, word};
+use crate::look::{Row, entry, router_rows, rows, word};
 use crate::networks::{self, UserNetwork, Way};
 use crate::node::link::BRIDGE;
 use crate::node::ovs::nbctl;
@@ -186,28 +187,15 @@ fn unled(lab: &Lab) -> Result<Vec<String>> {
             if !subnets.contains_key(&node.name) {
                 missing.push(format!("{}: no subnet of {}", node.name, network.name));
             }
-            let led = steered(lab, node, network)?;
+            let steering = Steering::read(lab, &node.name, &network.network())?;
             let others = subnets.iter().filter(|(name, _)| **name != node.name);
             for subnet in others.flat_map(|(_, subnets)| subnets) {
-                if !led.contains(&subnet.to_string()) {
-                    missing.push(format!(
-                        "{}: {subnet} is missing from the steering address sets",
-                        node.name
-                    ));
-                }
+                let problem = steering.problem(lab.outward.path.as_deref(), &subnet.to_string());
+                missing.extend(problem.map(|problem| format!("{}: {problem}", node.name)));
             }
         }
     }
     Ok(missing)
-}
-
-/// The subnets of a network that a node leads past the tunnels.
-fn steered(lab: &Lab, node: &Node, network: &UserNetwork) -> Result<Vec<String>> {
-    let sets = rows(lab, &node.name, "address_set", &[])?;
-    let name = format!("noverlay_routed_{}_", network.network());
-    let ours = sets.iter();
-    let ours = ours.filter(|set| word(set, "name").starts_with(&name));
-    Ok(ours.flat_map(|set| members(set, "addresses")).collect())
 }
 
 /// What is left of them on a node, in words.
@@ -215,6 +203,8 @@ fn left(lab: &Lab, node: &Node) -> Result<Vec<String>> {
     let mut left = Vec::new();
     let of_users = |marker: &str| marker.starts_with("cluster_udn_");
     for table in [
+        "logical_router",
+        "logical_switch",
         "logical_router_policy",
         "port_group",
         "acl",
@@ -224,7 +214,7 @@ fn left(lab: &Lab, node: &Node) -> Result<Vec<String>> {
         let all = rows(lab, &node.name, table, &[])?;
         let ours = all
             .iter()
-            .filter(|row| entry(row, "external_ids", OWNER).is_some_and(|m| of_users(&m)));
+            .filter(|row| owner(row).is_some_and(|m| of_users(&m)));
         left.extend(ours.map(|_| format!("a row of {table}")));
     }
     let namespace = lab.namespace(&node.name);

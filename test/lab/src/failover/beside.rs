@@ -18,6 +18,7 @@ use super::stream::{serve, ways};
 use super::traffic::Traffic;
 use crate::apiserver::{get, kubectl};
 use crate::beside::player::{self, replace_flows};
+use crate::beside::steering::{DEFAULT, Steering};
 use crate::beside::{KEEPER, follow, found, is_back, unsteered, users, wait};
 use crate::daemons::configure_node_agent;
 use crate::family::Family;
@@ -71,8 +72,8 @@ const EVENTS: [Event; 13] = [
     ),
     (
         "policy-deleted",
-        "a node's steering policy deleted by hand",
-        |lab, node| by_hand(lab, node, "logical_router_policy", "priority=1010"),
+        "a node's steering policies deleted by hand",
+        policies,
     ),
     (
         "acls-deleted",
@@ -312,7 +313,7 @@ pub(super) fn demonstrate(lab: &Lab, node: &Node, of_users: bool, wanted: &Wante
 fn steering_rows(lab: &Lab) -> Result<Vec<String>> {
     let query = json!([
         "OVN_Northbound",
-        {"op": "select", "table": "Logical_Router_Policy", "where": [["priority", "==", 1010]], "columns": ["_version", "match"]},
+        {"op": "select", "table": "Logical_Router_Policy", "where": [["priority", ">=", 1010], ["priority", "<=", 1011]], "columns": ["_version", "match"]},
         {"op": "select", "table": "Address_Set", "where": [], "columns": ["_version", "name"]},
     ]);
     let mut all = Vec::new();
@@ -326,9 +327,9 @@ fn steering_rows(lab: &Lab) -> Result<Vec<String>> {
             .iter()
             .filter_map(|table| table.get("rows")?.as_array())
             .flatten();
-        let ours = rows
-            .map(Value::to_string)
-            .filter(|row| row.contains("noverlay_routed_default_"));
+        let ours = rows.map(Value::to_string).filter(|row| {
+            row.contains("noverlay_routed_default_") || row.contains("noverlay_direct_default_")
+        });
         all.extend(ours.map(|row| format!("{name}: {row}")));
     }
     all.sort();
@@ -526,6 +527,17 @@ fn address(lab: &Lab, node: &Node) -> Result<()> {
     ip("del")?;
     std::thread::sleep(Duration::from_secs(2));
     Ok(())
+}
+
+/// Deletes the steering policy of each path in use, one after the other.
+fn policies(lab: &Lab, node: &Node) -> Result<()> {
+    if Steering::read(lab, &node.name, DEFAULT)?.has_direct_path() {
+        by_hand(lab, node, "logical_router_policy", "priority=1011")?;
+    }
+    if lab.outward.path.as_deref() == Some("direct") {
+        return Ok(());
+    }
+    by_hand(lab, node, "logical_router_policy", "priority=1010")
 }
 
 /// Takes a row away and waits until there is another one.

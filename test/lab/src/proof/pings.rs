@@ -10,6 +10,7 @@ use anyhow::Result;
 
 use super::capture::{Capture, GENEVE, echo_request, is_geneve};
 use super::{Failure, Layer, Verdict, World, diagnose, in_families, listed, lonely};
+use crate::beside::steering::{DEFAULT, Steering};
 use crate::family::Family;
 use crate::node::link::BRIDGE;
 use crate::reach::{Attached, attached};
@@ -30,8 +31,10 @@ pub(super) struct Pings {
     sent: usize,
     /// Echo requests with pod source and pod destination on the underlay, as tcpdump shows them.
     plain: Vec<String>,
-    /// Geneve packets on the underlay, as tcpdump shows them.
+    /// Geneve packets on the underlay, except path probes, as tcpdump shows them.
     geneve: Vec<String>,
+    /// Adopt mode: how many echo requests between pods crossed a management port.
+    through_host: usize,
 }
 
 /// So many of the packets that were counted are printed.
@@ -116,6 +119,14 @@ pub(super) fn underlay(world: &mut World<'_>) -> Result<Verdict> {
     } else {
         geneve == 0 && plain >= pings.sent
     };
+    if right && pings.sent > 0 && lab.is_steered() {
+        let path = match adopted_path(lab, pings)? {
+            Ok(path) => path,
+            Err(failure) => return Ok(Err(failure)),
+        };
+        world.details.insert("path".to_owned(), path.into());
+        return Ok(Ok(format!("{path} path, {remark}{}", first(&pings.plain))));
+    }
     if right && pings.sent > 0 {
         return Ok(Ok(remark + &first(&pings.plain)));
     }
@@ -133,6 +144,42 @@ pub(super) fn underlay(world: &mut World<'_>) -> Result<Verdict> {
     };
     let seen = format!("{remark}; {why}");
     Ok(Err(Failure::new(layer, expected, seen)))
+}
+
+/// The path that the pings took in adopt mode, if it is the one that the nodes selected.
+fn adopted_path(lab: &Lab, pings: &Pings) -> Result<std::result::Result<&'static str, Failure>> {
+    let mut is_direct = true;
+    for node in &lab.nodes {
+        is_direct &= Steering::read(lab, &node.name, DEFAULT)?.has_direct_path();
+    }
+    let (crossed, sent) = (pings.through_host, pings.sent);
+    let expected = match is_direct {
+        true if crossed == 0 => return Ok(Ok("direct")),
+        false if crossed >= sent => return Ok(Ok("host")),
+        true => "no ping between pods crosses a management port on the direct path",
+        false => "every ping between pods crosses a management port on the host path",
+    };
+    let seen = format!("{crossed} crossings for {sent} pings");
+    Ok(Err(Failure::new(Layer::Packets, expected, seen)))
+}
+
+/// Starts a capture on each node's management port, in adopt mode.
+fn capture_management_ports(lab: &Lab, filter: &str) -> Result<Vec<Capture>> {
+    if !lab.is_steered() {
+        return Ok(Vec::new());
+    }
+    let start =
+        |node: &Node| Capture::start(&lab.namespace(&node.name), "ovn-k8s-mp0", &["-p"], filter);
+    each(&lab.nodes, start).into_iter().collect()
+}
+
+/// Whether a line shows a path probe or its reply. Older node-agents answer probes through the tunnel.
+fn is_probe(line: &str, pods: &[Attached]) -> bool {
+    let all = pods.iter().flat_map(|(_, pod)| &pod.addresses);
+    all.map(PodAddress::gateway).any(|router| {
+        (line.contains("echo request") && line.contains(&format!("> {router}: ")))
+            || (line.contains("echo reply") && line.contains(&format!(" {router} > ")))
+    })
 }
 
 /// The first packet of those that were counted.
@@ -168,6 +215,7 @@ fn ping(lab: &Lab) -> Result<Pings> {
     })
     .into_iter()
     .collect::<Result<_>>()?;
+    let hosts = capture_management_ports(lab, &echo)?;
     let pinged = each(&pods, |from| pinged_from(lab, &pods, from));
     let lost = pinged.into_iter().flatten().collect();
     let seen: Vec<BTreeSet<IpAddr>> = inner
@@ -209,7 +257,12 @@ fn ping(lab: &Lab) -> Result<Pings> {
         let lines = wire.lines().filter(|line| wanted(line));
         lines.map(str::to_owned).collect::<Vec<String>>()
     };
-    let (mut plain, geneve) = (counted(&plain), counted(&is_geneve));
+    let mut through_host = 0;
+    for capture in hosts {
+        through_host += capture.stop()?.lines().filter(|line| plain(line)).count();
+    }
+    let geneve = counted(&|line| is_geneve(line) && !is_probe(line, &pods));
+    let mut plain = counted(&plain);
     // A pair without answers sends more requests, which must not make up for those of another pair.
     let mut per_pair = BTreeMap::new();
     plain.retain(|line| {
@@ -226,6 +279,7 @@ fn ping(lab: &Lab) -> Result<Pings> {
         sent,
         plain,
         geneve,
+        through_host,
     })
 }
 

@@ -38,17 +38,59 @@ const SIMULATED: [&str; 7] = [
     "two-writers",
 ];
 
-/// Runs events in a new lab, then checks the network and that no writer touched the other's rows.
+/// The events that affect the host path differently from the direct path.
+const OF_HOST_PATH: [&str; 10] = [
+    "rollback",
+    "migrate",
+    "rolling",
+    "agents-killed",
+    "policy-deleted",
+    "acls-deleted",
+    "ip-rule-deleted",
+    "nftables-flushed",
+    "drain",
+    "simulator-killed",
+];
+
+/// Runs events on the default path.
 fn events_pass(options: &[&str], events: &[&str]) {
+    if able() {
+        run_events(options, events, "direct");
+    }
+}
+
+/// Runs events on the host path, then checks who reaches the pods.
+fn host_path_holds(options: &[&str]) {
     if !able() {
         return;
     }
+    let options = [options, &["--path", "host"]].concat();
+    let _lab = run_events(&options, &OF_HOST_PATH, "host");
+    let access = call(&["check-access", "--only", "no-overlay,no-overlay-no-snat"]);
+    access.assert_all_hold();
+    assert_eq!(access.passed("access").len(), 8);
+}
+
+/// Runs events in a new lab, then checks the network and that no writer touched the other's rows.
+fn run_events(options: &[&str], events: &[&str], path: &str) -> Standing {
     let lab = Standing::up_with_default_bfd(options);
     let said = call(&["failover", "--only", "adopt", "--events", &events.join(",")]);
     assert_untranslated(&said, events.len());
-    lab.prove(&["--only", "pod-to-pod,encapsulation,source-addresses,routes"])
-        .assert_all_hold();
+    let checks = lab.prove(&["--only", "pod-to-pod,encapsulation,source-addresses,routes"]);
+    checks.assert_all_hold();
+    assert_eq!(checks.check("encapsulation").detail("/path"), path);
     beside_writers::nobody_writes_what_is_anothers(&lab);
+    lab
+}
+
+#[test]
+fn the_host_path_is_hitless_and_guarded_in_shared_gateway_mode() {
+    host_path_holds(SHARED_IPV4);
+}
+
+#[test]
+fn the_host_path_is_hitless_and_guarded_in_local_gateway_mode() {
+    host_path_holds(LOCAL_IPV6);
 }
 
 #[test]

@@ -83,7 +83,8 @@ fn settled(node: &TestNode<'_>) -> [String; 5] {
 
 /// Which source and destination an echo request has where it arrives, sent to this address; `None` where it does not.
 pub(crate) fn seen((from, bind): (&str, Option<&str>), to: &str, at: &str) -> Option<String> {
-    let filter = "icmp[icmptype] == icmp-echo";
+    // Path probes go to the first address of a pod subnet.
+    let filter = "icmp[icmptype] == icmp-echo and not (dst net 10.0.0.0/8 and ip[19] & 127 == 1)";
     let words = [
         "timeout", "4", "tcpdump", "-n", "-l", "-Q", "in", "-c", "1", "-i", "any", filter,
     ];

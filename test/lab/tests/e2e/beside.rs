@@ -24,6 +24,7 @@ fn all_checks_pass(lab: &Standing) {
     let said = lab.prove(&["--quiet", "10"]);
     said.assert_all_hold();
     assert_eq!(said.passed("check").len(), 8, "{}", said.text);
+    assert_eq!(said.check("encapsulation").detail("/path"), "direct");
 }
 
 #[test]
@@ -92,9 +93,9 @@ fn a_node_rolls_back_while_ovn_kubernetes_advertises() {
 }
 
 /// Local gateway mode, both families, and no outbound SNAT.
-fn local_without_snat() -> Standing {
+fn local_without_snat(path: &str) -> Standing {
     let mode = ["--adopt", "--gateway-mode", "local", "--families", "dual"];
-    Standing::up(&[&mode[..], &["--outbound-snat", "disabled"]].concat())
+    Standing::up(&[&mode[..], &["--outbound-snat", "disabled", "--path", path]].concat())
 }
 
 #[test]
@@ -102,7 +103,7 @@ fn local_gateway_mode_both_families_and_pods_with_their_own_addresses_outside() 
     if !able() {
         return;
     }
-    let lab = local_without_snat();
+    let lab = local_without_snat("host");
     // Pods have their own addresses outside when others have had the time to learn the routes.
     std::thread::sleep(Duration::from_secs(16));
     lab.prove(&["--only", PATHS]).assert_all_hold();
@@ -115,7 +116,7 @@ fn a_node_waits_for_its_flows_and_for_conflicts_to_be_removed() {
     if !able() {
         return;
     }
-    let lab = local_without_snat();
+    let lab = local_without_snat("auto");
     what_is_written_counts_when_flows_have_followed(&lab);
     nothing_is_written_where_something_is_in_the_way(&lab, &lab.node(0));
     beside_features::ipsec_is_refused_unless_allowed(&lab, &lab.node(0));

@@ -152,7 +152,8 @@ pub(crate) fn run(command: &mut Command, mut on_record: impl FnMut(&Record)) -> 
 pub(crate) struct Standing;
 
 impl Standing {
-    /// Starts a lab that must be healthy. Its BFD interval is 2 s, so that a busy machine does not end its sessions.
+    /// Starts a lab that must be healthy. Its BFD and probe intervals are 2 s, so that a busy machine neither ends its
+    /// sessions nor fails its paths.
     pub(crate) fn up(more: &[&str]) -> Self {
         let has_own_bfd = ["--example", "--profile", "--bfd-interval"]
             .iter()
@@ -162,7 +163,15 @@ impl Standing {
         } else {
             &["--bfd-interval", "2000"]
         };
-        Self::up_with_default_bfd(&[more, slow].concat())
+        let has_own_probes = ["--example", "--overlay", "--probe-interval"]
+            .iter()
+            .any(|option| more.contains(option));
+        let probes: &[&str] = if has_own_probes {
+            &[]
+        } else {
+            &["--probe-interval", "2000"]
+        };
+        Self::up_with_default_bfd(&[more, slow, probes].concat())
     }
 
     /// Starts a lab that must be healthy, for tests of BFD or of failover times.

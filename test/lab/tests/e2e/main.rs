@@ -14,6 +14,7 @@
 )]
 
 mod adopt_failover;
+mod adopt_paths;
 mod advertised;
 mod beside;
 mod beside_features;

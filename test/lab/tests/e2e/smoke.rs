@@ -12,12 +12,16 @@ const DEADLINE: Duration = Duration::from_secs(30);
 
 /// Runs every check that applies to a lab without user-defined networks. Returns the result of `steady-state` for the caller to
 /// assert last: it is known to fail on FRR 10, and that must not hide the later steps.
-fn run_checks(lab: &Standing) -> Said {
+/// `path` is the path that pod traffic must take in adopt mode.
+fn run_checks(lab: &Standing, path: Option<&str>) -> Said {
     let names = "pod-to-pod,encapsulation,source-addresses,bulk-tcp,routes,node-join,withdrawal";
     let checks = lab.prove(&["--only", names, "--patience", "90"]);
     checks.assert_all_hold();
     assert_eq!(checks.passed("check").join(","), names);
     assert_eq!(checks.check("pod-to-pod").detail("/families"), 2);
+    if let Some(path) = path {
+        assert_eq!(checks.check("encapsulation").detail("/path"), path);
+    }
     lab.prove(&["--only", "steady-state", "--quiet", "5"])
 }
 
@@ -27,7 +31,7 @@ fn build_mode_routes_pods_and_repairs_its_state() {
         return;
     }
     let lab = Standing::up(&["--families", "dual", "--seed", &seed().to_string()]);
-    let steady_state = run_checks(&lab);
+    let steady_state = run_checks(&lab, None);
     repairs::rows::broken_by_hand(&lab, DEADLINE);
     repairs::kernel_broken_by_hand(&lab, DEADLINE);
     unsupported_bridge::is_refused_and_keeps_its_flows(&lab, DEADLINE);
@@ -55,7 +59,7 @@ fn adopt_mode_migrates_rolls_back_and_uninstalls() {
         return;
     }
     let lab = Standing::up(&["--adopt", "--families", "dual"]);
-    let steady_state = run_checks(&lab);
+    let steady_state = run_checks(&lab, Some("direct"));
     without_sockets::the_agent_reports_that_it_cannot_query_frr(&lab);
     let events = "rollback,agents-killed,policy-deleted,acls-deleted";
     // The rollback is followed by a migration, which is a fifth event.

@@ -13,7 +13,7 @@ const LIMIT: u32 = 3000;
 /// Without BFD: an emulated machine pauses for longer than the detection time.
 const UP: &str = r#"
 export NOVERLAY_SLOWER=10
-LAB up --nodes 2 --no-prove --wait 400 --adopt --profile compat --datapath kernel --gateway-mode MODE --families dual --network red=geneve:10.150.0.0/16/24+fd00:150::/48/64,blue=geneve:10.151.0.0/16/24+fd00:151::/48/64
+LAB up --nodes 2 --no-prove --wait 400 --adopt --profile compat --datapath kernel --gateway-mode MODE --path POD_PATH --families dual --network red=geneve:10.150.0.0/16/24+fd00:150::/48/64,blue=geneve:10.151.0.0/16/24+fd00:151::/48/64
 "#;
 
 const EVENTS: &str = "
@@ -55,8 +55,10 @@ LAB kubectl delete clusteruserdefinednetwork blue || exit 1
 LAB --json transport geneve || exit 1
 "#;
 
-fn run(mode: &str, script: &str) -> Option<String> {
-    let text = in_lab(LIMIT, &(UP.replace("MODE", mode) + script))?;
+/// The four tests cover each gateway mode with each path.
+fn run((mode, path): (&str, &str), script: &str) -> Option<String> {
+    let up = UP.replace("MODE", mode).replace("POD_PATH", path);
+    let text = in_lab(LIMIT, &(up + script))?;
     let steps = records(&text, "step");
     let is_restored = steps.iter().any(|step| step.name == "restored");
     assert!(
@@ -66,16 +68,16 @@ fn run(mode: &str, script: &str) -> Option<String> {
     Some(text)
 }
 
-fn migration_and_rollback(mode: &str) {
-    let Some(text) = run(mode, EVENTS) else {
+fn migration_and_rollback(mode: &str, path: &str) {
+    let Some(text) = run((mode, path), EVENTS) else {
         return;
     };
     assert_eq!(passed(&text, "check").len(), 3);
     assert_eq!(passed(&text, "event").len(), 6);
 }
 
-fn access(mode: &str) {
-    let Some(text) = run(mode, ACCESS) else {
+fn access(mode: &str, path: &str) {
+    let Some(text) = run((mode, path), ACCESS) else {
         return;
     };
     assert_eq!(passed(&text, "check"), ["network-isolation"; 2]);
@@ -105,20 +107,20 @@ fn access(mode: &str) {
 
 #[test]
 fn migration_and_rollback_in_shared_gateway_mode() {
-    migration_and_rollback("shared");
+    migration_and_rollback("shared", "auto");
 }
 
 #[test]
 fn migration_and_rollback_in_local_gateway_mode() {
-    migration_and_rollback("local");
+    migration_and_rollback("local", "host");
 }
 
 #[test]
 fn access_in_shared_gateway_mode() {
-    access("shared");
+    access("shared", "host");
 }
 
 #[test]
 fn access_in_local_gateway_mode() {
-    access("local");
+    access("local", "auto");
 }

@@ -24,7 +24,7 @@ for network in red blue; do
         sleep 1
     done
     red=$(answered n2 red) blue=$(answered n2 blue)
-    LAB exec underlay timeout 60 tcpdump -n -l -i br-$network -c 2 'icmp[icmptype] == icmp-echo' 2>/dev/null | sed -n "s/.* IP \([0-9.]*\) > .*/wire $network \1/p" &
+    LAB exec underlay timeout 60 tcpdump -n -l -i br-$network -c 2 "icmp[icmptype] == icmp-echo and dst host $(pod n2 $network)" 2>/dev/null | sed -n "s/.* IP \([0-9.]*\) > .*/wire $network \1/p" &
     sleep 5
     LAB exec n1-pod-$network ping -n -q -c 5 -W 2 $(pod n2 $network) | sed -n "s/.* \([0-9]*\) received.*/pings $network \1/p"
     wait
