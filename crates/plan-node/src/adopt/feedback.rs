@@ -265,7 +265,15 @@ mod tests {
             None,
             "the policy is to come"
         );
-        // On the way back loops have not looked yet.
+    }
+
+    #[test]
+    fn a_rollback_waits_for_feedback_on_each_lower_step() {
+        let (mut feedback, default) = (Feedback::default(), NetworkName::default_network());
+        for part in [HostPart::Filter, HostPart::Rules] {
+            note(&mut feedback, part, Step::Host, Applied::Stands);
+        }
+        feedback.note_rows(&default, Step::Host, Part::Whole, Part::Gone);
         assert_eq!(feedback.seen(&default, Step::Filtered).rules, None);
         assert_eq!(feedback.seen(&default, Step::Untracked).filter, None);
         assert_eq!(feedback.seen(&default, Step::Absent).untracked, None);
