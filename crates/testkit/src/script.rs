@@ -35,7 +35,15 @@ pub trait Scenario {
 /// # Panics
 /// When there is none, a command is not understood, or a golden text differs.
 pub fn run_all<S: Scenario>(new: impl Fn() -> S) {
-    let folder = Path::new("tests/scripts");
+    run_all_in("tests/scripts", new);
+}
+
+/// Runs every script in a folder of the crate under test.
+///
+/// # Panics
+/// As [`run_all`].
+pub fn run_all_in<S: Scenario>(folder: &str, new: impl Fn() -> S) {
+    let folder = Path::new(folder);
     let entries = std::fs::read_dir(folder).unwrap();
     let mut scripts: Vec<_> = entries
         .map(|entry| entry.unwrap().path())
