@@ -120,7 +120,7 @@ const OPEN: &[&str] = &[
 const DEV_ARROWS: &[(&str, &[&str])] = &[
     ("plan-cluster", &["testkit"]),
     ("plan-services", &["testkit"]),
-    ("offline", &["testkit"]),
+    ("offline", &["plan-node", "probes", "testkit"]),
     ("plan-node", &["import", "testkit"]),
     ("import", &["plan-node", "testkit"]),
     ("frr", &["api"]),
