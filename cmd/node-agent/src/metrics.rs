@@ -18,7 +18,7 @@ use prometheus::{
 
 pub use self::paths::PathMetrics;
 pub use self::probes::ProbeMetrics;
-pub(crate) use self::probes::Series;
+pub(crate) use self::probes::GaugeValues;
 
 /// Those of the import of routes; cheap to clone.
 #[derive(Debug, Clone)]

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
 
 /// Values by their labels.
-pub(crate) type Series = BTreeMap<Vec<String>, i64>;
+pub(crate) type GaugeValues = BTreeMap<Vec<String>, i64>;
 
 /// Cheap to clone.
 #[derive(Debug, Clone)]
@@ -37,7 +37,7 @@ impl Gauges {
     }
 
     /// Unlike a reset, this lets no scrape miss a series that stays.
-    pub(crate) fn replace(&self, series: Series) {
+    pub(crate) fn replace(&self, series: GaugeValues) {
         let mut labels = self.labels.lock().unwrap_or_else(PoisonError::into_inner);
         for (labels, value) in &series {
             self.gauges.with_label_values(labels).set(*value);

@@ -139,7 +139,8 @@ fn a_failure_is_detected_within_one_round_and_five_timeouts() {
 
 #[test]
 fn a_failure_of_all_targets_takes_five_probes_each() {
-    for (peers, limit) in [(8, 2.5), (20, 3.0), (1000, 103.0)] {
+    // The rate limit confirms 15 targets in the 1.5 s that five timeouts take.
+    for (peers, limit) in [(15, 2.5), (30, 4.0), (1000, 103.0)] {
         let mut simulation = Simulation::new(1, peers);
         simulation.until(target(peers - 1), Verdict::Working, &healthy);
         simulation.run(seconds(limit), &filtered);

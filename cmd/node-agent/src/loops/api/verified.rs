@@ -15,7 +15,7 @@ use settings::OvnTopology;
 
 use super::ApiReconciler;
 use super::conditions::stated;
-use crate::metrics::Series;
+use crate::metrics::GaugeValues;
 use crate::probing::NetworkResults;
 
 /// How many failures the report lists, and how many nodes the message names.
@@ -26,7 +26,7 @@ const FAILING: &str = "PathsFailing";
 impl ApiReconciler {
     /// Updates the gauges. They do not depend on the API server, which may be unreachable for the same cause.
     pub(super) fn export_paths(&self) {
-        let (mut subnets, mut failures) = (Series::new(), Series::new());
+        let (mut subnets, mut failures) = (GaugeValues::new(), GaugeValues::new());
         let (results, reports) = (self.inputs.probes.borrow(), self.inputs.reports.borrow());
         for (name, results) in &results.networks {
             let expected = reports.get(name).map_or(0, |report| report.routes.expected);
