@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use api::cluster_user_defined_network::ClusterUserDefinedNetwork;
 use api::frr_state::{BGPSessionState, FRRNodeState};
 use api::nad::NetworkAttachmentDefinition;
-use api::node_routes::{NetworkRoutes, NodeRoutes, NodeRoutesStatus, Paths};
+use api::node_routes::{NetworkRoutes, NodeRoutes, NodeRoutesStatus};
 use api::route_advertisements::RouteAdvertisements;
 use daemon::crds::Lacking;
 use k8s_openapi::api::core::v1::{Node as KubeNode, Pod};
@@ -67,9 +67,6 @@ pub struct NodeLine {
     pub in_ovn: Option<i32>,
     /// The first that are missing.
     pub missing: Vec<String>,
-    /// The paths to other nodes' pods, by network. A network is absent if it is not probed.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub paths: BTreeMap<String, Paths>,
     /// Annotations that cannot be read, and conditions of its NodeRoutes that are False.
     pub problems: Vec<String>,
     /// What is as it should be and worth knowing: routes that are retained, those that are left out, and conditions of its
@@ -278,7 +275,6 @@ fn node_line(
         in_kernel: report.map(|r| r.in_kernel),
         in_ovn: report.map(|r| r.in_ovn),
         missing: report.map(|r| r.missing.clone()).unwrap_or_default(),
-        paths: paths::by_network(routes),
         problems: faults.into_iter().flatten().chain(with("False")).collect(),
         notes: no_pods
             .into_iter()

@@ -78,7 +78,9 @@ impl NetworkResults {
             } = failure;
             if has_failed {
                 let (cause, why) = (failure.cause.as_str(), failure.cause.explanation());
-                tracing::warn!(%network, %node, %subnet, %path, cause, "path failed: {why}");
+                let is_first = self.summary.failures.first() == Some(failure);
+                let detail = self.detail.as_deref().filter(|_| is_first);
+                tracing::warn!(%network, %node, %subnet, %path, cause, detail, "path failed: {why}");
             } else {
                 tracing::info!(%network, %node, %subnet, %path, "path recovered");
             }

@@ -1,18 +1,9 @@
 //! `noverlay status`: the paths that pod traffic takes.
-//! In: a node's NodeRoutes. Out: its probe results, and notes on failed paths.
+//! In: a node's NodeRoutes. Out: notes on failed paths.
 //! Invariant: a failed path is shown even if `PathsVerified` is True.
 //! Not here: the node's state, which any False condition decides.
 
-use std::collections::BTreeMap;
-
 use api::node_routes::{NetworkRoutes, NodeRoutesStatus, PATHS_VERIFIED, Paths};
-
-pub(super) fn by_network(routes: Option<&NodeRoutesStatus>) -> BTreeMap<String, Paths> {
-    let networks = routes.into_iter().flat_map(|status| &status.networks);
-    networks
-        .filter_map(|network| Some((network.name.clone(), network.paths.clone()?)))
-        .collect()
-}
 
 pub(super) fn notes(routes: Option<&NodeRoutesStatus>) -> impl Iterator<Item = String> {
     let networks = routes.into_iter().flat_map(|status| &status.networks);
