@@ -207,6 +207,7 @@ const NO_METADATA: &[&str] = &[
     "noverlay.io/addresses",
     "noverlay.io/component",
     "noverlay.io/container-id",
+    "noverlay.io/direct-path",
     "noverlay.io/ifname",
     "noverlay.io/owner",
     "noverlay.io/peers",
