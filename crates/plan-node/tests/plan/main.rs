@@ -9,6 +9,7 @@
     reason = "a test"
 )]
 
+mod adopt_state;
 mod annotations;
 mod beside;
 mod beside_external;
@@ -18,6 +19,7 @@ mod beside_users;
 mod check;
 mod claims;
 mod declared;
+mod direct;
 mod discovery;
 mod facts;
 mod golden;
