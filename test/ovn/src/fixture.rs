@@ -202,7 +202,7 @@ impl Fixture {
     /// Every row without our owner marker, by table and uuid, as text.
     #[must_use]
     pub fn others(&self) -> BTreeMap<(&'static str, Uuid), String> {
-        let marker = Atom::from(OWNER);
+        let markers = [OWNER, model::direct::OWNER].map(Atom::from);
         let north = self.decode();
         let owned = north.owned.values().flat_map(BTreeMap::values).flatten();
         let ours: BTreeSet<Uuid> = owned.map(|(uuid, _)| *uuid).collect();
@@ -213,7 +213,7 @@ impl Fixture {
                     // Where there is no marker, what is ours the decoded rows say.
                     let is_ours = record.datum("external_ids").map_or_else(
                         || ours.contains(uuid),
-                        |ids| ids.value_of(&marker).is_some(),
+                        |ids| markers.iter().any(|key| ids.value_of(key).is_some()),
                     );
                     if !is_ours {
                         let columns: Vec<_> = record.columns().collect();
@@ -328,7 +328,8 @@ pub fn owner_of(rows: &Rows) -> Owner {
         let Some(Value::Entries(ids)) = columns.get("external_ids") else {
             return None;
         };
-        Some(Owner::of(ids.get(OWNER)?, key.table, &key.id))
+        let marker = ids.get(OWNER).or(ids.get(model::direct::OWNER))?;
+        Some(Owner::of(marker, key.table, &key.id))
     });
     let default = Owner::Network(NetworkName::default_network());
     owners.max().unwrap_or(default)

@@ -576,7 +576,7 @@ async fn what_others_write_of_pods_is_not_followed() {
     assert_eq!(after, before, "no update came");
     // The control: what is followed does come.
     fixture
-        .nbctl(&["set", "Logical_Switch", "n1", "external_ids:a=b"])
+        .nbctl(&["set", "Logical_Switch_Port", "k8s-n1", "external_ids:a=b"])
         .await;
     assert_ne!(look().0, before);
 }

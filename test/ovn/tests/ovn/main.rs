@@ -3,6 +3,7 @@
 mod beside;
 mod beside_users;
 mod cuts;
+mod direct;
 mod discovery;
 mod egress;
 mod features;
