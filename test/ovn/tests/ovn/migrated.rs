@@ -27,7 +27,14 @@ fn migrate(northd: &Northd) {
     let n3 = "0a:58:64:58:00:04 100.88.0.4 fd97::4";
     northd.nbctl(&["lsp-set-addresses", "tstor-n3", n3]);
     let add = "lr-route-add ovn_cluster_router";
+    let router = "external_ids:name=ovn_cluster_router";
+    let router = northd.found("Datapath_Binding", "_uuid", router);
     for address in VM_HERE {
+        // The address is outside the router port's subnet, so the router learns it by ARP or neighbor discovery.
+        let learned = format!(
+            "create MAC_Binding logical_port=rtos-n1 datapath={router} ip=\"{address}\" mac=\"0a:58:0a:80:02:32\""
+        );
+        northd.sbctl(&learned.split(' ').collect::<Vec<_>>());
         nbctl(northd, &format!("{add} {address} {address} rtos-n1"));
     }
     for (address, n3) in VM_ON_N3.into_iter().zip(["100.88.0.4", "fd97::4"]) {
