@@ -43,6 +43,15 @@ pub struct External<'a> {
 }
 
 impl External<'_> {
+    /// The part that passes the host. With per-pod SNAT, external connections enter through the gateway router, and OVN drops
+    /// replies that leave another way.
+    pub(super) fn through_host(self, per_pod_snat: bool) -> Self {
+        Self {
+            ingress: self.ingress && !per_pod_snat,
+            ..self
+        }
+    }
+
     fn is_by_host(self) -> bool {
         self.ingress || self.own_addresses
     }

@@ -89,7 +89,9 @@ pub fn plan_observed(
         if step >= Step::Untracked {
             let translated = translations.get(view.name()).map_or(&[][..], Vec::as_slice);
             let mut rows = rows(snapshot, view, step, translated, observed);
-            external::add_rows(view, external, &routed.by_gateway, &mut rows);
+            let per_pod_snat = direct.is_some_and(|direct| direct.per_pod_snat);
+            let by_host = external.through_host(per_pod_snat);
+            external::add_rows(view, by_host, &routed.by_gateway, &mut rows);
             if let Some(direct) = direct {
                 rows.extend(super::direct::rows(snapshot, view, step, direct));
                 if direct.per_pod_snat && !external.ingress {

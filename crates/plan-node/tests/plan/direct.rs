@@ -187,7 +187,7 @@ fn with_per_pod_snat_the_node_receives_at_its_own_address_or_refuses() {
     for (mode, outbound_snat, is_open, is_refused) in [
         (GatewayMode::Shared, true, false, false),
         (GatewayMode::Shared, true, true, false),
-        (GatewayMode::Shared, false, true, false),
+        (GatewayMode::Shared, false, true, true),
         (GatewayMode::Shared, false, false, true),
         (GatewayMode::Local, true, false, false),
         (GatewayMode::Local, true, true, true),

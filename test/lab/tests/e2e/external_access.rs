@@ -3,10 +3,13 @@
 //! In: a lab in either gateway mode. Out: pods are closed by default, open while the key is enabled, and see the client's address.
 //! Not here: NetworkPolicies, which the simulator does not implement.
 
+use std::io::Read;
+use std::process::Stdio;
 use std::time::Duration;
 
 use crate::advertised::{is_seen, seen};
 use crate::harness::{Standing, able, wait};
+use crate::test_node::tool_in;
 
 const LIMIT: Duration = Duration::from_secs(30);
 
@@ -19,11 +22,28 @@ fn configure(lab: &Standing, node: &str, original: &str, value: &str) {
     std::fs::rename(new, file).unwrap();
 }
 
-fn opens_and_closes(mode: &str) {
+/// The source address that the first node's pod sees on a TCP connection from the external host; empty if it fails.
+fn tcp_source(lab: &Standing) -> String {
+    const SERVER: &str = "import socket\ns = socket.create_server(('', 8099))\nprint(flush=True)\n\
+        c, peer = s.accept()\nc.send(peer[0].encode())";
+    const CLIENT: &str = "import socket, sys\n\
+        print(socket.create_connection((sys.argv[1], 8099), 5).recv(64).decode())";
+    let mut server = tool_in(&format!("{}-pod", lab.node(0)), &["python3", "-c", SERVER]);
+    let mut server = server.stdout(Stdio::piped()).spawn().unwrap();
+    let listens = server.stdout.as_mut().unwrap().read_exact(&mut [0]);
+    let client = ["python3", "-c", CLIENT, &lab.pod(0).to_string()];
+    let source = lab.try_exec("outside", &client).text;
+    server.kill().unwrap();
+    server.wait().unwrap();
+    listens.unwrap();
+    source.trim().to_owned()
+}
+
+fn opens_and_closes(options: &[&str]) {
     if !able() {
         return;
     }
-    let lab = Standing::up(&["--adopt", "--nodes", "2", "--gateway-mode", mode]);
+    let lab = Standing::up(&[&["--adopt", "--nodes", "2"], options].concat());
     let (node, pod, client) = (lab.node(0), lab.pod(0).to_string(), lab.host(100));
     let (pods, peer_pods) = (format!("{node}-pod"), format!("{}-pod", lab.node(1)));
     let (subnet, address) = (lab.subnet(0), lab.address(0));
@@ -41,21 +61,25 @@ fn opens_and_closes(mode: &str) {
     let original = std::fs::read_to_string(lab.config(&node, "node-agent")).unwrap();
     configure(&lab, &node, &original, "enabled");
     is_seen(("outside", None), &pod, &pods, &client);
+    assert_eq!(tcp_source(&lab), client);
     other_traffic_is_unchanged();
 
     configure(&lab, &node, &original, "disabled");
-    let is_removed = || !ruleset().contains("@internal-");
-    assert!(wait(LIMIT, is_removed), "{}", ruleset());
-    assert!(is_closed(), "still open: {}", ruleset());
+    assert!(wait(LIMIT, is_closed), "still open: {}", ruleset());
     other_traffic_is_unchanged();
 }
 
 #[test]
 fn pods_are_reachable_only_while_enabled_in_shared_gateway_mode() {
-    opens_and_closes("shared");
+    opens_and_closes(&[]);
 }
 
 #[test]
 fn pods_are_reachable_only_while_enabled_in_local_gateway_mode() {
-    opens_and_closes("local");
+    opens_and_closes(&["--gateway-mode", "local"]);
+}
+
+#[test]
+fn pods_are_reachable_only_while_enabled_with_per_pod_snat() {
+    opens_and_closes(&["--disable-snat-multiple-gws"]);
 }

@@ -33,8 +33,8 @@ pub fn refusal(view: NetworkView<'_>, is_open: bool) -> Option<Problem> {
     let own_addresses = view.no_overlay().is_some_and(|of| !of.outbound_snat);
     let why = if view.node.mode == GatewayMode::Local && (is_open || own_addresses) {
         "in local gateway mode, traffic from external hosts to pod IPs would enter through the gateway router and leave through the host, and OVN would drop it; use shared gateway mode, or keep outbound SNAT enabled and neither advertise the overlay nor enable external access"
-    } else if own_addresses && !is_open {
-        "with outbound SNAT disabled, noverlay could not tell replies from new external connections to pods; set [no-overlay] outbound-snat = enabled, or external-access = enabled to accept such connections"
+    } else if own_addresses {
+        "with outbound SNAT disabled, external traffic would leave through the host and return through the gateway router, and OVN would drop it; set [no-overlay] outbound-snat = enabled"
     } else {
         return None;
     };
