@@ -49,7 +49,7 @@ spec:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           runAsUser: 0
-          # NET_RAW: echo requests to other nodes where the host's net.ipv4.ping_group_range permits none.
+          # NET_RAW: probes of the paths to other nodes' pods, and of the path MTU.
           capabilities: {drop: [ALL], add: [NET_ADMIN, NET_RAW]}
         volumeMounts:
         - {name: config, mountPath: /etc/noverlay, readOnly: true}
