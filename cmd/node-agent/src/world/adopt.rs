@@ -98,10 +98,16 @@ impl World {
         // Also of those that wait, and are as they were.
         let names = networks.iter().map(|network| &network.name);
         let names: BTreeSet<&NetworkName> = names.chain(undeclared.waiting.keys()).collect();
+        // `networks` has the configuration file's cluster subnets, which need not be those of OVN-Kubernetes' SNAT rows.
+        let rows = (self.north).with_replica(|replica| ovn::north::discover(replica, &self.node));
+        let routed = rows.and_then(Result::ok).unwrap_or_default().routed;
         let keys = names.into_iter();
         let keys = keys.flat_map(|name| {
             let network = networks.iter().filter(|network| network.name == *name);
-            let subnets: Vec<_> = network.flat_map(Network::prefixes).collect();
+            let subnets: Vec<_> = network
+                .flat_map(Network::prefixes)
+                .chain(routed.iter().copied())
+                .collect();
             let mut keys = plan_node::adopt::north::keys(name, &self.node);
             keys.extend(plan_node::adopt::direct::keys(name, &subnets, &self.node));
             keys

@@ -98,9 +98,14 @@ fn lacks_cluster_snat(
     let Some(router) = named(replica, Table::Router, router.as_str())? else {
         return Ok(false);
     };
+    // The configuration file may have a wider subnet than OVN-Kubernetes.
+    let mut subnets = super::discover(replica, node)?.routed;
+    subnets.extend(network.prefixes());
     for row in children(replica, Some(router), Table::Nat)? {
         let source = row.get::<&str>("logical_ip")?.parse::<Prefix>().ok();
-        if row.get::<&str>("type")? == "snat" && network.prefixes().any(|all| Some(all) == source) {
+        if row.get::<&str>("type")? == "snat"
+            && source.is_some_and(|source| subnets.contains(&source))
+        {
             return Ok(false);
         }
     }

@@ -362,6 +362,18 @@ async fn with_per_pod_snat_the_external_switch_admits_only_pods() {
         return;
     };
     assert!(!node.site().per_pod_snat);
+    let mut wider = node.view.share.network.clone();
+    wider.subnets = vec!["10.128.0.0/14/24".parse().unwrap()];
+    let read = |replica: &_| ovn::north::direct_site(replica, &wider, &node.view.node.name);
+    assert!(
+        !node
+            .fixture
+            .client
+            .with_replica(read)
+            .unwrap()
+            .unwrap()
+            .per_pod_snat
+    );
     node.fixture
         .nbctl(&["lr-nat-del", "GR_n1", "snat", "10.128.0.0/16"])
         .await;
