@@ -94,8 +94,13 @@ pub fn plan_observed(
             external::add_rows(view, by_host, &routed.by_gateway, &mut rows);
             if let Some(direct) = direct {
                 rows.extend(super::direct::rows(snapshot, view, step, direct));
-                if direct.per_pod_snat && !external.ingress {
-                    rows.extend(super::direct::guard::rows(view, &routed.by_gateway));
+                if per_pod_snat {
+                    let internal = external.ingress.then_some(&internal);
+                    rows.extend(super::direct::guard::rows(
+                        view,
+                        &routed.by_gateway,
+                        internal,
+                    ));
                 }
             }
             rows.extend(super::migrated::rows_at(view, step, &routed.pod_routes));

@@ -4,6 +4,7 @@
 //! Invariant: removing the rows restores the database. Not here: real packets, and the bridge's flows.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test")]
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::direct::{Existing, Names, Site};
@@ -393,26 +394,41 @@ async fn with_per_pod_snat_the_external_switch_admits_only_pods() {
         POD,
         "the control"
     );
-    let with_guard = |exempt: &[ByGateway]| {
+    let with_guard = |exempt: &[ByGateway], internal: Option<&BTreeSet<Prefix>>| {
         let mut rows = node.rows();
         rows.extend(guard::rows(
             node.view.get(),
             &exempt.iter().cloned().collect(),
+            internal,
         ));
         rows
     };
-    node.write(&with_guard(&[])).await;
+    node.write(&with_guard(&[], None)).await;
     for family in Family::ALL {
         assert_eq!(arrives(family, &address(family, 2, 9)), POD);
         assert_eq!(arrives(family, &outsider(family)), DROPPED);
         assert_eq!(arrives(family, &address(family, 1, 2)), DROPPED);
+    }
+    let internal = ["10.128.0.0/16", "172.30.0.2/32"].map(|text| text.parse().unwrap());
+    node.write(&with_guard(&[], Some(&internal.into()))).await;
+    for (from, expected) in [
+        ("192.0.2.1", POD),
+        ("10.128.2.9", POD),
+        ("10.128.1.2", DROPPED),
+        ("172.30.0.2", DROPPED),
+    ] {
+        assert_eq!(
+            arrives(Family::V4, from),
+            expected,
+            "with external access, from {from}"
+        );
     }
     let exempt = ByGateway {
         network: node.view.share.network.name.clone(),
         pod: "10.128.1.5".parse().unwrap(),
         port: None,
     };
-    node.write(&with_guard(&[exempt])).await;
+    node.write(&with_guard(&[exempt], None)).await;
     assert_eq!(
         arrives(Family::V4, &outsider(Family::V4)),
         POD,

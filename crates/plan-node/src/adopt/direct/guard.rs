@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use model::address::Family;
+use model::address::{Family, Prefix};
 use model::gateway::GatewayMode;
 use model::names::{NetworkName, NodeName};
 use model::nb::{self, BESIDE, ByGateway, Owner, RowKey, Rows, Table, Value};
@@ -51,8 +51,14 @@ pub fn refusal(view: NetworkView<'_>, is_open: bool) -> Option<Problem> {
 
 /// Drops packets for the node's pods unless they come from another node's subnet. Pods with external gateways are exempt, because
 /// they use their own addresses outside, and so are the ICMP errors of path MTU discovery.
+///
+/// If external hosts may connect, `internal` has the cluster's own addresses, and only sources among those are dropped.
 #[must_use]
-pub fn rows(view: NetworkView<'_>, by_gateway: &BTreeSet<ByGateway>) -> Rows {
+pub fn rows(
+    view: NetworkView<'_>,
+    by_gateway: &BTreeSet<ByGateway>,
+    internal: Option<&BTreeSet<Prefix>>,
+) -> Rows {
     let mut builder = RowsBuilder::marked(Owner::Network(view.name().clone()), [BESIDE]);
     let group = format!("noverlay_guard_{}", identifier(view.name()));
     let port = port(view.name(), &view.node.name);
@@ -71,17 +77,24 @@ pub fn rows(view: NetworkView<'_>, by_gateway: &BTreeSet<ByGateway>) -> Rows {
         ];
         builder.put(RowKey::root(Table::AddressSet, &set), columns);
         let own = constants(own_subnets(view, family));
-        let cluster = constants(cluster_subnets(view, family));
+        let cluster = cluster_subnets(view, family);
+        let refused = if let Some(internal) = internal {
+            let set = format!("{group}_internal_{}", family.version());
+            let others = internal.iter().filter(|prefix| {
+                prefix.family() == family && !cluster.iter().any(|pods| pods.overlaps(prefix))
+            });
+            let columns = [("name", text(&set)), ("addresses", texts(others))];
+            builder.put(RowKey::root(Table::AddressSet, &set), columns);
+            format!("{ip}.src == ${set}")
+        } else {
+            format!("{ip}.src != {}", constants(cluster))
+        };
         let too_big = match family {
             Family::V4 => "icmp4.type == 3 && icmp4.code == 4",
             Family::V6 => "icmp6.type == 2",
         };
         for (priority, action, condition) in [
-            (
-                DROP,
-                "drop",
-                format!("{ip}.src != {cluster} || {ip}.src == {own}"),
-            ),
+            (DROP, "drop", format!("{refused} || {ip}.src == {own}")),
             (ALLOW, "allow", format!("{ip}.dst == ${set} || ({too_big})")),
         ] {
             let matches = format!("{to_router} && {ip}.dst == {own} && ({condition})");
