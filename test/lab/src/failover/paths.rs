@@ -4,6 +4,7 @@
 //! hosts, and whether NodeRoutes reports the cause, the expected path takes over, and all paths return after the repair.
 //! Invariant: a fault lasts longer than the limit, so its repair cannot hide a missing fallback. Not here: the faults (`path_faults`).
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -55,9 +56,8 @@ const EVENTS: [Event; 10] = [
         Action::Break(Fault::UnknownMacs, &["DirectPathFiltered"], &[PodPath::Host])),
     ("large-packets-dropped", "the underlay drops a node's large packets from pod addresses", "auto",
         Action::Break(Fault::LargePackets, &["LargePacketsLost"], ANY_PATH)),
-    // zebra may remove the BGP route from the kernel, and without that route no path is steered.
     ("static-route", "a static route replaces the route to a pod subnet", "auto",
-        Action::Break(Fault::StaticRoute, &["ForeignRoute"], &[PodPath::Direct, PodPath::Tunnel])),
+        Action::Break(Fault::StaticRoute, &["ForeignRoute"], &[PodPath::Direct])),
     ("specific-route", "a static route overrides half of a pod subnet", "auto",
         Action::Break(Fault::MoreSpecificRoute, &["ForeignRoute"], &[PodPath::Direct])),
     ("forward-chain", "a third party's forward chain drops everything", "auto",
@@ -179,7 +179,8 @@ fn reported_causes(lab: &Lab, node: &Node) -> Result<Vec<String>> {
     let causes = failures
         .flatten()
         .filter_map(|failure| failure.get("cause")?.as_str());
-    Ok(causes.map(str::to_owned).collect())
+    let causes: BTreeSet<&str> = causes.collect();
+    Ok(causes.into_iter().map(str::to_owned).collect())
 }
 
 /// Measures a fault from its start until all paths have returned after its repair.

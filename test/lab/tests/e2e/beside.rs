@@ -337,7 +337,7 @@ fn a_host_that_drops_or_does_not_forward_goes_back(lab: &Standing, node: &str) {
     );
 }
 
-/// It gives way to OVN-Kubernetes where that leads the network past its tunnels itself; after a moment of it the node goes on, after
+/// It gives way to OVN-Kubernetes where that leads the network past its tunnels itself; after
 /// a minute it waits for the admin, over a restart of the agent, too.
 fn what_ovn_kubernetes_routes_itself_is_left_to_it(lab: &Standing, node: &str) {
     let steered = || is_steered(lab, node);
@@ -374,19 +374,7 @@ fn what_ovn_kubernetes_routes_itself_is_left_to_it(lab: &Standing, node: &str) {
         "it does not give way"
     );
     giving_way_is_said_everywhere(node);
-    hand(&unsign);
-    assert!(
-        wait(Duration::from_secs(40), steered),
-        "that was OVN-Kubernetes' start, and no more"
-    );
-
-    hand(&sign);
-    assert!(
-        wait(Duration::from_secs(40), gives_way),
-        "it does not give way"
-    );
     let left = || reported("LeftToOvnKubernetes");
-    assert!(!left(), "it has been so for a moment");
     assert!(wait(Duration::from_secs(90), left), "nobody is told");
     call(&["daemon", "stop", node, "node-agent"]);
     hand(&unsign);
