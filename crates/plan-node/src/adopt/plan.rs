@@ -92,17 +92,7 @@ pub fn plan_observed(
             let per_pod_snat = direct.is_some_and(|direct| direct.per_pod_snat);
             let by_host = external.through_host(per_pod_snat);
             external::add_rows(view, by_host, &routed.by_gateway, &mut rows);
-            if let Some(direct) = direct {
-                rows.extend(super::direct::rows(snapshot, view, step, direct));
-                if per_pod_snat {
-                    let internal = external.ingress.then_some(&internal);
-                    rows.extend(super::direct::guard::rows(
-                        view,
-                        &routed.by_gateway,
-                        internal,
-                    ));
-                }
-            }
+            rows.extend(direct_rows(snapshot, view, step, external, routed));
             rows.extend(super::migrated::rows_at(view, step, &routed.pod_routes));
             plan.north.insert(Owner::Network(view.name().clone()), rows);
         }
@@ -167,6 +157,29 @@ fn rows(
     let mut rows = north::plan(view, step >= Step::Steering, translated);
     if observed.probes.is_some() {
         rows.extend(super::probe_policies::rows(view));
+    }
+    rows
+}
+
+/// The direct path's rows, and the guard for per-pod SNAT, which is needed whichever path is used.
+fn direct_rows(
+    snapshot: &Snapshot,
+    view: NetworkView<'_>,
+    step: Step,
+    external: External<'_>,
+    routed: &Routed,
+) -> Rows {
+    let Some(direct) = routed.direct.get(view.name()) else {
+        return Rows::new();
+    };
+    let mut rows = super::direct::rows(snapshot, view, step, direct);
+    if direct.per_pod_snat {
+        let internal = external.ingress.then_some(external.internal);
+        rows.extend(super::direct::guard::rows(
+            view,
+            &routed.by_gateway,
+            internal,
+        ));
     }
     rows
 }
