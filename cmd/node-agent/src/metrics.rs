@@ -17,8 +17,8 @@ use prometheus::{
 };
 
 pub use self::paths::PathMetrics;
-pub use self::probes::ProbeMetrics;
 pub(crate) use self::probes::GaugeValues;
+pub use self::probes::ProbeMetrics;
 
 /// Those of the import of routes; cheap to clone.
 #[derive(Debug, Clone)]

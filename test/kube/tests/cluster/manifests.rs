@@ -74,8 +74,8 @@ const OVERLAYS: [(&str, &[(&str, usize)]); 9] = [
     (
         "components/admission",
         &[
-            ("ValidatingAdmissionPolicy", 3),
-            ("ValidatingAdmissionPolicyBinding", 3),
+            ("ValidatingAdmissionPolicy", 4),
+            ("ValidatingAdmissionPolicyBinding", 4),
         ],
     ),
 ];
