@@ -358,7 +358,7 @@ async fn the_rows_follow_ovn_kubernetes_localnet_port_and_yield_to_third_party_r
 }
 
 #[tokio::test]
-async fn with_per_pod_snat_the_external_switch_admits_only_pods() {
+async fn per_pod_snat_is_detected_by_the_missing_snat_row() {
     let Some(node) = Node::start(mk_dual_view(1)).await else {
         return;
     };
@@ -379,6 +379,15 @@ async fn with_per_pod_snat_the_external_switch_admits_only_pods() {
         .nbctl(&["lr-nat-del", "GR_n1", "snat", "10.128.0.0/16"])
         .await;
     assert!(node.site().per_pod_snat);
+}
+
+#[tokio::test]
+async fn with_per_pod_snat_the_external_switch_admits_only_pods() {
+    let Some(node) = Node::start(mk_dual_view(1)).await else {
+        return;
+    };
+    node.northd
+        .nbctl(&["lr-nat-del", "GR_n1", "snat", "10.128.0.0/16"]);
     let arrives = |family, from: &str| {
         let addresses = (from, address(family, 1, 5));
         node.trace(
