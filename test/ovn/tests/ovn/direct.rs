@@ -398,11 +398,7 @@ async fn with_per_pod_snat_the_external_switch_admits_only_pods() {
         )
     };
     node.write(&node.rows()).await;
-    assert_eq!(
-        arrives(Family::V4, &outsider(Family::V4)),
-        POD,
-        "the control"
-    );
+    assert_eq!(arrives(Family::V4, "192.0.2.1"), POD, "the control");
     let with_guard = |exempt: &[ByGateway], internal: Option<&BTreeSet<Prefix>>| {
         let mut rows = node.rows();
         rows.extend(guard::rows(
