@@ -135,8 +135,8 @@ pub struct Resolved {
 
 /// Combines the keys that the file sets with what OVN-Kubernetes uses.
 ///
-/// A configured subnet agrees if it contains the observed one, and then stays in effect. Host prefix lengths are not compared. After
-/// a contradiction the observed value is in effect, so that the rollback is planned for the real network.
+/// A configured subnet agrees if it contains the observed one; host prefix lengths are not compared. Observed cluster subnets are
+/// always in effect. So is any observed value after a contradiction, so that the rollback is planned for the real network.
 #[must_use]
 pub fn resolve(file: &Parameters, observed: &Parameters) -> Resolved {
     let mut found = Comparison::default();
@@ -146,6 +146,8 @@ pub fn resolve(file: &Parameters, observed: &Parameters) -> Resolved {
     };
     let subnets = [file, observed].map(|of| Subnets::known(&of.cluster_subnets));
     let subnets = found.pick(Key::ClusterSubnets, subnets, covers);
+    // Probe policies need the real host prefix lengths.
+    let subnets = Subnets::known(&observed.cluster_subnets).or(subnets);
     let mtu = found.pick(Key::Mtu, [file.mtu, observed.mtu], PartialEq::eq);
     let modes = [file, observed].map(|of| of.mode.map(Mode));
     let mode = found.pick(Key::Mode, modes, |file, observed| file.0 == observed.0);

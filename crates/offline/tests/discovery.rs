@@ -99,7 +99,7 @@ fn wider_subnets_other_host_lengths_and_unused_families_contradict_nothing() {
                 [gateway]\nv4-masquerade-subnet = 169.254.0.0/16\nv6-join-subnet = fd55::/64\n";
     let world = world(file, &[usual(), usual()]);
     assert_eq!(world.mismatches, []);
-    assert_eq!(subnets(&world), "10.244.0.0/15/23,10.9.0.0/16/24");
+    assert_eq!(subnets(&world), SUBNET);
 }
 
 #[test]

@@ -74,8 +74,7 @@ async fn recorded_rows_give_the_settings_that_ovn_kubernetes_ran_with() {
     }
     let node = NodeName::from("n1");
     for name in RECORDINGS {
-        let root = env!("CARGO_MANIFEST_DIR");
-        let path = format!("{root}/../../crates/plan-node/tests/ovnk/{name}.rows");
+        let path = format!("../../crates/plan-node/tests/ovnk/{name}.rows");
         let recording = std::fs::read_to_string(path).unwrap();
         let tables = monitor_beside(&keys(&NetworkName::default_network(), &node));
         let fixture = Fixture::following(tables).await;
