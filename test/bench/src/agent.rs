@@ -108,6 +108,7 @@ async fn serve(arguments: &AgentArguments) -> Result<()> {
             owners: Subnets::default(),
             release: None,
             sets,
+            selection: plan_node::adopt::selection::Selection::default(),
         },
         frr: Some(Frr::new(
             arguments.vty_socket.clone(),
