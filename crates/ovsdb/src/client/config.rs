@@ -61,8 +61,8 @@ impl ClientConfig {
 pub struct MonitorTable {
     /// The table.
     pub table: Name,
-    /// Columns that the server must know; the connection is refused otherwise. Without any, the table itself is optional: if the
-    /// server lacks it, so does the replica. Such a table must not have changing conditions.
+    /// Columns that the server must know; the connection is refused otherwise. A table with only `optional` columns is itself
+    /// optional: if the server lacks it, so does the replica. Such a table must not have changing conditions.
     pub columns: Vec<Name>,
     /// Columns that are left out where the server's schema lacks them; see `Schema::has_column`.
     pub optional: Vec<Name>,

@@ -245,7 +245,8 @@ impl<'a> Follower<'a> {
         let mut layouts = Vec::new();
         let mut requests = BTreeMap::new();
         for table in &config.tables {
-            if table.columns.is_empty() && !schema.has_table(&table.table) {
+            let is_optional = table.columns.is_empty() && !table.optional.is_empty();
+            if is_optional && !schema.has_table(&table.table) {
                 continue;
             }
             layouts.push(layout(&schema, table)?);
