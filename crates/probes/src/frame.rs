@@ -28,9 +28,10 @@ pub struct Request {
     pub source: (Mac, IpAddr),
     /// The next hop's MAC address and the target's IP address.
     pub destination: (Mac, IpAddr),
-    /// The ICMP identifier, which [`filter`] selects.
+    /// Marks this prober's frames for [`filter`]. It is sent in the ICMP sequence number field.
     pub identifier: u16,
-    /// The probe's sequence number, which is the start of the payload.
+    /// The probe's sequence number, which is the start of the payload. Its low bits are the ICMP identifier, so each probe is a new
+    /// connection: no earlier conntrack entry decides its fate, and none is hit after it expired, which aborts ovs-vswitchd 3.1.
     pub sequence: u64,
     /// The size of the IP packet in bytes. It is raised to [`SMALL`].
     pub size: u16,
@@ -67,7 +68,7 @@ impl Request {
     fn message(&self, icmp_type: u8, length: u16, pseudo_header: &[u8]) -> Vec<u8> {
         let sequence = self.sequence.to_be_bytes();
         let [.., high, low] = sequence;
-        let mut rest = [&self.identifier.to_be_bytes()[..], &[high, low], &sequence].concat();
+        let mut rest = [&[high, low][..], &self.identifier.to_be_bytes(), &sequence].concat();
         rest.resize(usize::from(length) - 4, 0);
         let start = [icmp_type, 0];
         [
@@ -120,12 +121,12 @@ pub fn filter(identifier: u16) -> [(u16, u8, u8, u32); 13] {
         (JUMP_IF_EQUAL, 0, 4, IPV4.into()),
         (LOAD_8, 0, 0, ip(9)),
         (JUMP_IF_EQUAL, 0, 8, ICMP.into()),
-        (LOAD_16, 0, 0, ip(IPV4_HEADER + 4)),
+        (LOAD_16, 0, 0, ip(IPV4_HEADER + 6)),
         (JUMP, 0, 0, 4),
         (JUMP_IF_EQUAL, 0, 5, IPV6.into()),
         (LOAD_8, 0, 0, ip(6)),
         (JUMP_IF_EQUAL, 0, 3, ICMPV6.into()),
-        (LOAD_16, 0, 0, ip(IPV6_HEADER + 4)),
+        (LOAD_16, 0, 0, ip(IPV6_HEADER + 6)),
         (JUMP_IF_EQUAL, 0, 1, identifier.into()),
         (RETURN, 0, 0, ip(SMALL)),
         (RETURN, 0, 0, 0),
@@ -162,6 +163,12 @@ mod tests {
     fn the_checksum_matches_the_example_in_rfc_1071() {
         let bytes = [0x00, 0x01, 0xf2, 0x03, 0xf4, 0xf5, 0xf6, 0xf7];
         assert_eq!(checksum(&[&bytes]), [0x22, 0x0d]);
+    }
+
+    #[test]
+    fn the_icmp_identifier_follows_the_probes_sequence_number() {
+        let v4 = frame("10.128.0.0", "10.128.1.1", 0).unwrap();
+        assert_eq!(v4[38..42], [0xff, 0xfe, 0, 7]);
     }
 
     #[test]
