@@ -76,6 +76,14 @@ pub async fn connect_gated(
     connected(kubeconfig, Some(leadership)).await
 }
 
+/// Makes a client from a configuration that the caller has loaded. The configuration is not read again.
+///
+/// # Errors
+/// If the TLS or proxy settings cannot be used.
+pub fn from_config(config: kube::Config) -> Result<kube::Client, ClientError> {
+    built(config, None)
+}
+
 async fn connected(
     kubeconfig: Option<&Path>,
     gate: Option<Leadership>,
