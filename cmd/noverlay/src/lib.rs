@@ -6,8 +6,10 @@
 mod conf;
 mod convert;
 mod examples;
+mod output;
 mod pages;
 mod plan;
+mod snapshot;
 mod status;
 mod uninstall;
 
