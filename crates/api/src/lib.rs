@@ -23,6 +23,7 @@ mod encode_frr;
 pub mod features;
 pub mod frr_configuration;
 pub mod frr_state;
+pub mod heartbeat;
 pub mod nad;
 pub mod node_routes;
 pub mod operator_network;

@@ -18,7 +18,16 @@ use serde::{Deserialize, Serialize};
     status = "NodeRoutesStatus",
     printcolumn = r#"{"name":"Expected","type":"integer","jsonPath":".status.networks[0].expected"}"#,
     printcolumn = r#"{"name":"Kernel","type":"integer","jsonPath":".status.networks[0].inKernel"}"#,
-    printcolumn = r#"{"name":"OVN","type":"integer","jsonPath":".status.networks[0].inOvn"}"#
+    printcolumn = r#"{"name":"OVN","type":"integer","jsonPath":".status.networks[0].inOvn"}"#,
+    printcolumn = r#"{"name":"Ready","type":"string","jsonPath":".status.conditions[?(@.type==\"Ready\")].status"}"#,
+    printcolumn = r#"{"name":"Reason","type":"string","jsonPath":".status.conditions[?(@.type==\"Ready\")].reason"}"#,
+    printcolumn = r#"{"name":"Mode","type":"string","jsonPath":".status.mode","priority":1}"#,
+    printcolumn = r#"{"name":"Direct","type":"integer","jsonPath":".status.networks[0].paths.direct","priority":1}"#,
+    printcolumn = r#"{"name":"Host","type":"integer","jsonPath":".status.networks[0].paths.host","priority":1}"#,
+    printcolumn = r#"{"name":"Tunnel","type":"integer","jsonPath":".status.networks[0].paths.tunnel","priority":1}"#,
+    printcolumn = r#"{"name":"Unreachable","type":"integer","jsonPath":".status.networks[0].paths.unreachable","priority":1}"#,
+    printcolumn = r#"{"name":"Version","type":"string","jsonPath":".status.version","priority":1}"#,
+    printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#
 )]
 pub struct NodeRoutesSpec {}
 
@@ -31,7 +40,47 @@ pub struct NodeRoutesStatus {
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub networks: Vec<NetworkRoutes>,
+    /// The node-agent's mode, adopt or build.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<String>,
+    /// The node-agent's version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// The node's conditions AgentReady, OvnApplied and Ready.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
+    pub conditions: Vec<Condition>,
 }
+
+/// A value of `status.mode`.
+pub const MODE_ADOPT: &str = "adopt";
+/// A value of `status.mode`.
+pub const MODE_BUILD: &str = "build";
+
+/// A node condition: False while the node-agent lacks a database session or is not ready for another reason.
+pub const AGENT_READY: &str = "AgentReady";
+/// A reason of [`AGENT_READY`]: no session with the OVN Northbound database.
+pub const NORTHBOUND_DOWN: &str = "NorthboundDown";
+/// A reason of [`AGENT_READY`]: no session with the OVN Southbound database.
+pub const SOUTHBOUND_DOWN: &str = "SouthboundDown";
+/// A reason of [`AGENT_READY`]: no session with the Open vSwitch database.
+pub const SWITCH_DATABASE_DOWN: &str = "SwitchDatabaseDown";
+/// A reason of [`AGENT_READY`]: the message has the reasons of `/readyz`.
+pub const NOT_READY: &str = "NotReady";
+
+/// A node condition: False while OVN does not process the node-agent's writes, and Unknown without the databases.
+pub const OVN_APPLIED: &str = "OvnApplied";
+/// A reason of [`OVN_APPLIED`]: `sb_cfg` is behind `nb_cfg` and does not advance.
+pub const NORTHD_STALLED: &str = "NorthdStalled";
+/// A reason of [`OVN_APPLIED`]: ovn-controller is behind `sb_cfg` and does not advance.
+pub const CONTROLLER_STALLED: &str = "ControllerStalled";
+
+/// A node condition: False if another condition in the object is False, a route is missing, or a subnet is unreachable.
+pub const READY: &str = "Ready";
+/// A reason of [`READY`]: a subnet of another node has no route.
+pub const ROUTE_MISSING: &str = "RouteMissing";
+/// A reason of [`READY`]: probes show that pods cannot reach a subnet of another node.
+pub const PEERS_UNREACHABLE: &str = "PeersUnreachable";
 
 /// A condition's type: False while routes are retained because too many would go at once.
 pub const WITHDRAWALS_PROCESSED: &str = "WithdrawalsProcessed";
@@ -123,6 +172,12 @@ pub struct Paths {
     /// The first ten failed paths.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failures: Vec<PathFailure>,
+    /// Number of subnets that pods cannot reach by the path in effect.
+    #[serde(default)]
+    pub unreachable: i32,
+    /// The first ten nodes with an unreachable subnet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unreachable_nodes: Vec<String>,
 }
 
 /// A path that failed its probes.

@@ -21,6 +21,39 @@ spec:
     - jsonPath: .status.networks[0].inOvn
       name: OVN
       type: integer
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .status.mode
+      name: Mode
+      priority: 1
+      type: string
+    - jsonPath: .status.networks[0].paths.direct
+      name: Direct
+      priority: 1
+      type: integer
+    - jsonPath: .status.networks[0].paths.host
+      name: Host
+      priority: 1
+      type: integer
+    - jsonPath: .status.networks[0].paths.tunnel
+      name: Tunnel
+      priority: 1
+      type: integer
+    - jsonPath: .status.networks[0].paths.unreachable
+      name: Unreachable
+      priority: 1
+      type: integer
+    - jsonPath: .status.version
+      name: Version
+      priority: 1
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -32,6 +65,60 @@ spec:
           status:
             description: The routes of each network on this node.
             properties:
+              conditions:
+                description: The node's conditions AgentReady, OvnApplied and Ready.
+                items:
+                  description: >-
+                    Condition contains details for one aspect of the current state of this API
+                    Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: >-
+                        lastTransitionTime is the last time the condition transitioned from one status
+                        to another. This should be when the underlying condition changed.  If that is not
+                        known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: >-
+                        message is a human readable message indicating details about the transition.
+                        This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: >-
+                        observedGeneration represents the .metadata.generation that the condition was
+                        set based upon. For instance, if .metadata.generation is currently 12, but the
+                        .status.conditions[x].observedGeneration is 9, the condition is out of date with
+                        respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: >-
+                        reason contains a programmatic identifier indicating the reason for the
+                        condition's last transition. Producers of specific condition types may define expected
+                        values and meanings for this field, and whether the values are considered a
+                        guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              mode:
+                description: The node-agent's mode, adopt or build.
+                type: string
               networks:
                 default: []
                 description: One entry per network.
@@ -166,6 +253,16 @@ spec:
                           description: Number of subnets reached through the tunnel.
                           format: int32
                           type: integer
+                        unreachable:
+                          default: 0
+                          description: Number of subnets that pods cannot reach by the path in effect.
+                          format: int32
+                          type: integer
+                        unreachableNodes:
+                          description: The first ten nodes with an unreachable subnet.
+                          items:
+                            type: string
+                          type: array
                       required:
                       - direct
                       - failed
@@ -214,6 +311,9 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              version:
+                description: The node-agent's version.
+                type: string
             type: object
         required:
         - spec

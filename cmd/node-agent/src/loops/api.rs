@@ -182,7 +182,11 @@ impl ApiReconciler {
             events.extend(self.report_paths(routes, &planned.plan));
         }
         networks.sort_by(|a, b| a.name.cmp(&b.name));
-        let mut action = self.write(&own.uid, NodeRoutesStatus { networks }).await?;
+        let status = NodeRoutesStatus {
+            networks,
+            ..NodeRoutesStatus::default()
+        };
+        let mut action = self.write(&own.uid, status).await?;
         let is_calm = |name: &NetworkName, report: &ImportReport| {
             report.over > 0 || self.over.get(name).is_none_or(|at| at.elapsed() >= CALM)
         };

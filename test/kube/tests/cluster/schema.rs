@@ -57,7 +57,7 @@ fn a_report_whose_last_network_goes_is_taken(api: &ApiServer) {
         let count = networks.len();
         let object = serde_json::json!({
             "apiVersion": "noverlay.io/v1alpha1", "kind": "NodeRoutes", "metadata": {"name": "n1"},
-            "status": NodeRoutesStatus { networks },
+            "status": NodeRoutesStatus { networks, ..NodeRoutesStatus::default() },
         });
         let file = folder.path().join("status.json");
         std::fs::write(&file, object.to_string()).unwrap();
