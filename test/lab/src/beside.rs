@@ -448,8 +448,8 @@ pub(crate) fn steered(lab: &Lab, node: &str) -> Result<Vec<String>> {
     Ok(subnets.into_iter().collect())
 }
 
-fn lacking(lab: &Lab, node: &Node) -> Result<Option<String>> {
-    let steering = Steering::read(lab, &node.name, DEFAULT)?;
+/// The reroute policies that a node should have and lacks.
+fn missing_policies(lab: &Lab, node: &Node, steering: &Steering) -> Result<Vec<String>> {
     let (path, families) = (lab.outward.path.as_deref(), lab.values.families().len());
     let mut problems = Vec::new();
     for (priority, is_needed) in [
@@ -462,6 +462,13 @@ fn lacking(lab: &Lab, node: &Node) -> Result<Option<String>> {
             problems.push(format!("{policies} of {families} policies with {priority}"));
         }
     }
+    Ok(problems)
+}
+
+fn lacking(lab: &Lab, node: &Node) -> Result<Option<String>> {
+    let steering = Steering::read(lab, &node.name, DEFAULT)?;
+    let path = lab.outward.path.as_deref();
+    let mut problems = missing_policies(lab, node, &steering)?;
     let subnets = crate::objects::subnets(lab)?;
     let others = subnets.iter().filter(|(name, _)| **name != node.name);
     let remote = others.flat_map(|(_, subnets)| subnets);

@@ -18,7 +18,8 @@ use serde_json::json;
 use self::lines::{Group, Line};
 use self::scene::Scene;
 use super::player::{Done, done};
-use super::{KEEPER, found, unsteered};
+use super::steering::{DEFAULT, Steering};
+use super::{KEEPER, found, missing_policies, unsteered, wait};
 use crate::process;
 use crate::report;
 use crate::run::{each, tell, tool, until};
@@ -52,6 +53,9 @@ pub(crate) fn demonstrate(lab: &Lab) -> Result<bool> {
         count += lines;
         wrong += failed;
     }
+    wait("noverlay's steering is incomplete", || {
+        Ok(unsteered(lab)?.is_empty())
+    })?;
     tell(&format!(
         "checked {count} third-party or modified rows, rules and routes; {wrong} differ from the recording"
     ));
@@ -98,10 +102,11 @@ fn under(lab: &Lab, node: &Node, lines: &[Line]) -> Result<Vec<String>> {
         for (line, seen) in lines.iter().zip(&mut seen) {
             seen.push(is_there(lab, node, line)?);
         }
-        let missing = unsteered(lab)?;
+        // The address sets follow the probes, which fail while a node lacks OVN-Kubernetes' routes.
+        let missing = missing_policies(lab, node, &Steering::read(lab, &node.name, DEFAULT)?)?;
         if !missing.is_empty() {
             bail!(
-                "{name}: noverlay's steering is incomplete: {}",
+                "{name}: noverlay's policies are incomplete: {}",
                 missing.join("; ")
             );
         }
