@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::address::Prefix;
-use model::hash;
 use model::names::NodeName;
+use model::{hash, route_digest};
 
 /// How many gaps are named.
 const NAMED: usize = 10;
@@ -68,7 +68,7 @@ pub fn evaluate(
             coverage.expected += 1;
             coverage.in_kernel += usize::from(state.0);
             coverage.in_ovn += usize::from(state.1);
-            identity.push_str(&format!("{node} {subnet} {} {}\n", state.0, state.1));
+            identity.push_str(&route_digest::line(node, subnet, state));
             let gap = match state {
                 (true, true) => continue,
                 (true, false) => "in kernel, not in OVN",

@@ -24,6 +24,7 @@ pub mod path;
 pub mod prefixes;
 pub mod problem;
 pub mod route;
+pub mod route_digest;
 pub mod sb;
 pub mod scope;
 pub mod selector;
