@@ -27,6 +27,9 @@ spec:
     - jsonPath: .status.bfdStatus
       name: BFD
       type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
     name: v1beta1
     schema:
       openAPIV3Schema:

@@ -11,7 +11,14 @@ spec:
     singular: frrconfiguration
   scope: Namespaced
   versions:
-  - name: v1beta1
+  - additionalPrinterColumns:
+    - jsonPath: .spec.nodeSelector.matchLabels.kubernetes\.io/hostname
+      name: Node
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1beta1
     schema:
       openAPIV3Schema:
         description: Auto-generated derived type for FRRConfigurationSpec via `CustomResource`

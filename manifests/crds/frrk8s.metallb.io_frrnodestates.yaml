@@ -11,7 +11,17 @@ spec:
     singular: frrnodestate
   scope: Cluster
   versions:
-  - name: v1beta1
+  - additionalPrinterColumns:
+    - jsonPath: .status.lastConversionResult
+      name: Conversion
+      type: string
+    - jsonPath: .status.lastReloadResult
+      name: Reload
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1beta1
     schema:
       openAPIV3Schema:
         description: Auto-generated derived type for FRRNodeStateSpec via `CustomResource`

@@ -13,7 +13,24 @@ spec:
     singular: clusteruserdefinednetwork
   scope: Cluster
   versions:
-  - name: v1
+  - additionalPrinterColumns:
+    - jsonPath: .spec.network.topology
+      name: Topology
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="NetworkCreated")].status
+      name: Created
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="RoutesReady")].status
+      name: Ready
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[?(@.type=="RoutesReady")].message
+      name: Routes
+      priority: 1
+      type: string
+    name: v1
     schema:
       openAPIV3Schema:
         description: >-

@@ -17,6 +17,19 @@ spec:
     - jsonPath: .status.status
       name: Status
       type: string
+    - jsonPath: .status.conditions[?(@.type=="RoutesReady")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="SessionsUp")].reason
+      name: Sessions
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[?(@.type=="RoutesReady")].message
+      name: Routes
+      priority: 1
+      type: string
     name: v1
     schema:
       openAPIV3Schema:

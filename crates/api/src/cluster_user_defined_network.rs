@@ -23,7 +23,12 @@ use crate::user_defined_network::{
     plural = "clusteruserdefinednetworks",
     singular = "clusteruserdefinednetwork",
     shortname = "cudn",
-    status = "NetworkStatus"
+    status = "NetworkStatus",
+    printcolumn = r#"{"name":"Topology","type":"string","jsonPath":".spec.network.topology"}"#,
+    printcolumn = r#"{"name":"Created","type":"string","jsonPath":".status.conditions[?(@.type==\"NetworkCreated\")].status"}"#,
+    printcolumn = r#"{"name":"Ready","type":"string","jsonPath":".status.conditions[?(@.type==\"RoutesReady\")].status"}"#,
+    printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#,
+    printcolumn = r#"{"name":"Routes","type":"string","jsonPath":".status.conditions[?(@.type==\"RoutesReady\")].message","priority":1}"#
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(

@@ -20,7 +20,9 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     plural = "frrconfigurations",
     singular = "frrconfiguration",
     namespaced,
-    status = "FRRConfigurationStatus"
+    status = "FRRConfigurationStatus",
+    printcolumn = r#"{"name":"Node","type":"string","jsonPath":".spec.nodeSelector.matchLabels.kubernetes\\.io/hostname"}"#,
+    printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#
 )]
 #[serde(rename_all = "camelCase")]
 pub struct FRRConfigurationSpec {

@@ -20,7 +20,10 @@ pub const LABEL_VRF: &str = "frrk8s.metallb.io/vrf";
     kind = "FRRNodeState",
     plural = "frrnodestates",
     singular = "frrnodestate",
-    status = "FRRNodeStateStatus"
+    status = "FRRNodeStateStatus",
+    printcolumn = r#"{"name":"Conversion","type":"string","jsonPath":".status.lastConversionResult"}"#,
+    printcolumn = r#"{"name":"Reload","type":"string","jsonPath":".status.lastReloadResult"}"#,
+    printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#
 )]
 pub struct FRRNodeStateSpec {}
 
@@ -53,7 +56,8 @@ pub struct FRRNodeStateStatus {
     printcolumn = r#"{"name":"Peer","type":"string","jsonPath":".status.peer"}"#,
     printcolumn = r#"{"name":"VRF","type":"string","jsonPath":".status.vrf"}"#,
     printcolumn = r#"{"name":"BGP","type":"string","jsonPath":".status.bgpStatus"}"#,
-    printcolumn = r#"{"name":"BFD","type":"string","jsonPath":".status.bfdStatus"}"#
+    printcolumn = r#"{"name":"BFD","type":"string","jsonPath":".status.bfdStatus"}"#,
+    printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#
 )]
 pub struct BGPSessionStateSpec {}
 

@@ -17,7 +17,11 @@ use serde::{Deserialize, Serialize};
     singular = "routeadvertisements",
     shortname = "ra",
     status = "RouteAdvertisementsStatus",
-    printcolumn = r#"{"name":"Status","type":"string","jsonPath":".status.status"}"#
+    printcolumn = r#"{"name":"Status","type":"string","jsonPath":".status.status"}"#,
+    printcolumn = r#"{"name":"Ready","type":"string","jsonPath":".status.conditions[?(@.type==\"RoutesReady\")].status"}"#,
+    printcolumn = r#"{"name":"Sessions","type":"string","jsonPath":".status.conditions[?(@.type==\"SessionsUp\")].reason"}"#,
+    printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#,
+    printcolumn = r#"{"name":"Routes","type":"string","jsonPath":".status.conditions[?(@.type==\"RoutesReady\")].message","priority":1}"#
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(

@@ -129,7 +129,8 @@ fn every_schema_is_frr_k8s_own() {
         }
         let columns = version["additionalPrinterColumns"].as_array();
         let columns = columns.cloned().unwrap_or_default();
-        assert_eq!(Value::from(columns), theirs["additionalPrinterColumns"]);
+        let upstream = theirs["additionalPrinterColumns"].as_array().unwrap();
+        assert!(columns.starts_with(upstream), "{plural}: {columns:?}");
         let schema = &version["schema"]["openAPIV3Schema"];
         compare(plural, &theirs["schema"], schema, &mut differences);
     }
