@@ -12,6 +12,13 @@ pub fn seconds(text: &str) -> Result<u64, String> {
         .ok_or_else(|| format!("{text:?} is not a duration such as 9s or 1m30s"))
 }
 
+/// Reads a duration without rounding, or returns `None` if the text is not one.
+#[must_use]
+pub fn exact(text: &str) -> Option<std::time::Duration> {
+    let nanoseconds = u64::try_from(nanoseconds(text)?).ok()?;
+    Some(std::time::Duration::from_nanos(nanoseconds))
+}
+
 fn nanoseconds(text: &str) -> Option<u128> {
     if text == "0" {
         return Some(0);

@@ -9,6 +9,7 @@ mod limits;
 mod operator;
 mod read;
 mod reader;
+mod reduce;
 mod selector;
 
 use std::collections::BTreeSet;
@@ -25,6 +26,7 @@ use model::{Asn, LabelSelector, Network, NetworkName, ObjectKey, Prefix};
 pub use in_force::Kept;
 pub use operator::{File, InForce};
 pub use read::{load, parse, parse_for, parse_over};
+pub use reduce::known_keys_only;
 
 /// A daemon that reads the file. All three run in a host's network, so each has its own address for metrics and probes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

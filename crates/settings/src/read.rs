@@ -110,7 +110,17 @@ fn settings(
     Keys(Reader::new(file, Syntax::of(file), &table)).settings(daemon, metrics)
 }
 
-fn table(file: &str, text: &str) -> Result<toml::Table, SettingsError> {
+/// The sections and keys that reading a valid file looks up, in alphabetical order.
+pub(crate) fn known_keys(
+    file: &str,
+    table: &toml::Table,
+) -> Result<Vec<(&'static str, &'static str)>, SettingsError> {
+    let mut keys = Keys(Reader::new(file, Syntax::of(file), table));
+    keys.settings(None, Daemon::ClusterManager.metrics_default())?;
+    Ok(keys.0.seen().collect())
+}
+
+pub(crate) fn table(file: &str, text: &str) -> Result<toml::Table, SettingsError> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     match Syntax::of(file) {
         Syntax::Toml => text.parse::<toml::Table>().map_err(|err| err.to_string()),
@@ -130,7 +140,7 @@ struct Keys<'a>(Reader<'a>);
 
 impl Keys<'_> {
     fn settings(
-        mut self,
+        &mut self,
         daemon: Option<Daemon>,
         metrics: SocketAddr,
     ) -> Result<Settings, SettingsError> {

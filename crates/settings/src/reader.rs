@@ -48,6 +48,11 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// The sections and keys that were looked up.
+    pub(crate) fn seen(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
+        self.seen.iter().copied()
+    }
+
     pub(crate) fn has_section(&self, section: &str) -> bool {
         self.table
             .get(section)
