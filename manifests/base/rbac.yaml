@@ -260,6 +260,21 @@ rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get]
+# noverlay why and bundle: the nodes and addresses of pods.
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [list]
+# noverlay check --pre and bundle: how OVN-Kubernetes and frr-k8s are configured.
+- apiGroups: [apps]
+  resources: [daemonsets, deployments]
+  verbs: [list]
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [validatingwebhookconfigurations]
+  verbs: [list]
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [frr-startup, frr-k8s-frr-startup, metallb-frr-k8s-frr-startup]
+  verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -284,11 +299,14 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [list]
-# What OpenShift's operator object said the last time.
+# The agents' heartbeats.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [list]
+# The configuration, whose name ends in a hash, and the last settings of OpenShift's operator object.
 - apiGroups: [""]
   resources: [configmaps]
-  resourceNames: [noverlay-operator]
-  verbs: [get]
+  verbs: [get, list]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
