@@ -65,10 +65,10 @@ rules:
 - apiGroups: [k8s.cni.cncf.io]
   resources: [network-attachment-definitions]
   verbs: [list, watch, create, patch, delete]
-# Reports of nodes that are gone.
+# For the condition RoutesReady, and to delete the reports of nodes that are gone.
 - apiGroups: [noverlay.io]
   resources: [noderoutes]
-  verbs: [list, delete]
+  verbs: [list, watch, delete]
 - apiGroups: [frrk8s.metallb.io]
   resources: [frrnodestates]
   # One is read whether a new route reflector has loaded its configuration.
@@ -104,9 +104,10 @@ metadata:
   name: noverlay-leader
   namespace: noverlay-system
 rules:
+# The leader's Lease, and the node-agents' heartbeats.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
-  verbs: [get, create, update]
+  verbs: [get, list, watch, create, update]
 # What OpenShift's operator object asks for, for the other daemons.
 - apiGroups: [""]
   resources: [configmaps]
