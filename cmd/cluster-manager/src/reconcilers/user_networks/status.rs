@@ -132,8 +132,7 @@ pub(super) fn problems<'a>(
 
 /// Reasons of events are from a closed set.
 fn event_reason(reason: &str) -> &'static str {
-    const KNOWN: [&str; 12] = [
-        plan_cluster::transport::TRANSPORT_IGNORED,
+    const KNOWN: [&str; 11] = [
         SYNC_ERROR,
         "NoOverlayAnnotationInvalid",
         "SubnetsInUse",
