@@ -35,7 +35,8 @@ impl Readiness {
     }
 
     /// One line for each of these conditions that has a cause.
-    pub(crate) fn causes(&self, names: &[&'static str]) -> String {
+    #[must_use]
+    pub fn causes(&self, names: &[&'static str]) -> String {
         let causes = self.1.lock().unwrap_or_else(PoisonError::into_inner);
         let line = |name: &&'static str| Some(format!("{name}: {}\n", causes.get(name)?));
         names.iter().filter_map(line).collect()

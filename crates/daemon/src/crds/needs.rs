@@ -116,7 +116,7 @@ pub fn advice(need: &Need) -> &'static str {
 pub const NODE_AGENT: &[Need] = &[Need {
     version: "noverlay.io/v1alpha1",
     kind: "NodeRoutes",
-    fields: &["status.networks.conditions"],
+    fields: &["status.networks.conditions", "status.conditions"],
 }];
 
 /// What the frr-agent needs.
