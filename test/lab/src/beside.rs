@@ -116,6 +116,7 @@ fn hand_over(lab: &mut Lab, steps: Steps) -> Result<()> {
         player::disable_route_advertisements(lab, node)?;
         mark_tunnels(lab, node)?;
         users::translate(lab, node)?;
+        users::no_tunnel::hand_over(lab, node)?;
         keep(lab, node)
     }) {
         stopped?;

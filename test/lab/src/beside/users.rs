@@ -3,14 +3,16 @@
 //! In: a lab that came up with `--adopt` and such networks. Out: their rows in OVN-Kubernetes' forms; annotations, and how far nodes
 //! have followed; how the underlay carries what goes between their pods. Not here: what it costs (`failover`).
 
+pub(crate) mod no_tunnel;
+
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::net::IpAddr;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::steering::Steering;
+use super::steering::{PodPath, Steering};
 use super::{OWNER, owner, player, wait};
 use crate::apiserver::{get, kubectl};
 use crate::look::{Row, entry, router_rows, rows, word};
@@ -242,37 +244,110 @@ fn of_any(said: &str) -> bool {
 /// How the underlay carries echo requests between the pods of each: on the wire as they are, and in no tunnel, or the other way
 /// round.
 pub(crate) fn carried(lab: &Lab, past: bool) -> Result<()> {
-    for network in over_tunnels(lab) {
-        let filter = format!("icmp or icmp6 or {GENEVE}");
-        let capture = Capture::start(&lab.namespace("underlay"), BRIDGE, &[], &filter)?;
-        let pods = networks::attached(lab, network);
-        let mut sent = 0;
-        for (from, _) in &pods {
-            let namespace = network.namespace(lab, &from.name);
-            let others = pods.iter().filter(|(node, _)| node != from);
-            for own in others.flat_map(|(_, pod)| &pod.addresses) {
-                let words = format!("-c 3 -i 0.3 -W 5 {}", own.address);
-                tool("ping").words(&words).inside(&namespace).run()?;
-                sent += 3;
-            }
+    let mut all = over_tunnels(lab).into_iter();
+    all.try_for_each(|network| carried_by(lab, network, past, None))
+}
+
+/// The same for one network. `size`: the size of the IP packets, which must not be fragmented.
+fn carried_by(lab: &Lab, network: &UserNetwork, past: bool, size: Option<u32>) -> Result<()> {
+    let filter = format!("icmp or icmp6 or {GENEVE}");
+    let (sent, plain, tunneled) = captured(lab, network, &filter, size)?;
+    let is_so = if past {
+        plain >= sent && tunneled == 0
+    } else {
+        tunneled >= sent && plain == 0
+    };
+    let mut words = String::new();
+    write!(
+        words,
+        "network {}: of {sent} echo requests, {plain} were unencapsulated and {tunneled} used Geneve",
+        network.name
+    )?;
+    ensure!(is_so, "{words}");
+    crate::run::tell(&format!("    {words}"));
+    Ok(())
+}
+
+/// Pings between all of a network's pods. Returns the number of requests, and how many of them the filter captured on the underlay
+/// unencapsulated and in Geneve.
+fn captured(
+    lab: &Lab,
+    network: &UserNetwork,
+    filter: &str,
+    size: Option<u32>,
+) -> Result<(usize, usize, usize)> {
+    let capture = Capture::start(&lab.namespace("underlay"), BRIDGE, &[], filter)?;
+    let pods = networks::attached(lab, network);
+    let mut sent = 0;
+    for (from, _) in &pods {
+        let namespace = network.namespace(lab, &from.name);
+        let others = pods.iter().filter(|(node, _)| node != from);
+        for own in others.flat_map(|(_, pod)| &pod.addresses) {
+            let headers = if own.address.is_ipv4() { 28 } else { 48 };
+            let size = size.map(|size| format!("-M do -s {} ", size - headers));
+            let words = format!(
+                "-c 3 -i 0.3 -W 5 {}{}",
+                size.unwrap_or_default(),
+                own.address
+            );
+            tool("ping").words(&words).inside(&namespace).run()?;
+            sent += 3;
         }
-        let said = capture.stop()?;
-        let all = pods.iter().flat_map(|(_, pod)| &pod.addresses);
-        let (plain, tunneled) = counted(&said, &all.map(|own| own.address).collect());
-        let is_so = if past {
-            plain >= sent && tunneled == 0
-        } else {
-            tunneled >= sent && plain == 0
-        };
-        let mut words = String::new();
-        write!(
-            words,
-            "network {}: of {sent} echo requests, {plain} were unencapsulated and {tunneled} used Geneve",
-            network.name
-        )?;
-        ensure!(is_so, "{words}");
-        crate::run::tell(&format!("    {words}"));
     }
+    ensure!(sent > 0, "network {} has fewer than two pods", network.name);
+    let said = capture.stop()?;
+    let all = pods.iter().flat_map(|(_, pod)| &pod.addresses);
+    let (plain, tunneled) = counted(&said, &all.map(|own| own.address).collect());
+    Ok((sent, plain, tunneled))
+}
+
+/// Checks that the networks over Geneve have switched to the direct path.
+pub(crate) fn take_direct_path(lab: &Lab) -> Result<()> {
+    let mut all = over_tunnels(lab).into_iter();
+    all.try_for_each(|network| takes_direct_path(lab, network))
+}
+
+/// Waits until every node steers a network onto the direct path, and checks that its pods' frames have the MAC addresses that the
+/// nodes publish. With `path = host`, it only waits for the host path.
+fn takes_direct_path(lab: &Lab, network: &UserNetwork) -> Result<()> {
+    let (name, subnets) = (network.network(), networks::subnets(lab, network)?);
+    let path = match lab.outward.path.as_deref() {
+        Some("host") => PodPath::Host,
+        _ => PodPath::Direct,
+    };
+    for node in &lab.nodes {
+        let others = subnets.iter().filter(|(other, _)| **other != node.name);
+        let remote: Vec<_> = others.flat_map(|(_, subnets)| subnets).collect();
+        wait(
+            &format!("{}: {name} is not on path {path:?}", node.name),
+            || {
+                let steering = Steering::read(lab, &node.name, &name)?;
+                Ok((remote.iter()).all(|subnet| steering.path_to(&subnet.to_string()) == path))
+            },
+        )?;
+        // The flows follow the address sets.
+        nbctl(lab, &node.name).words("--wait=hv sync").run()?;
+    }
+    if path == PodPath::Host {
+        return Ok(());
+    }
+    let mut sources = Vec::new();
+    for node in &lab.nodes {
+        let object = get(lab, &format!("/api/v1/nodes/{}", node.name))?;
+        let ready = object.pointer("/metadata/annotations/noverlay.io~1underlay-ready");
+        let ready: Value = serde_json::from_str(ready.and_then(Value::as_str).unwrap_or("{}"))?;
+        let mac = ready.pointer(&format!("/direct/{name}"));
+        let mac = mac.and_then(Value::as_str);
+        let mac = mac.with_context(|| format!("{} has no MAC address for {name}", node.name))?;
+        sources.push(format!("ether src {mac}"));
+    }
+    let (sent, direct, _) = captured(lab, network, &sources.join(" or "), None)?;
+    let words = format!(
+        "network {}: {direct} of {sent} echo requests took the direct path",
+        network.name
+    );
+    ensure!(direct >= sent, "{words}");
+    crate::run::tell(&format!("    {words}"));
     Ok(())
 }
 

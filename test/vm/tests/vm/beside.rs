@@ -13,8 +13,11 @@ const LIMIT: u32 = 3000;
 /// Without BFD: an emulated machine pauses for longer than the detection time.
 const UP: &str = r#"
 export NOVERLAY_SLOWER=10
-LAB up --nodes 2 --no-prove --wait 400 --adopt --profile compat --datapath kernel --gateway-mode MODE --path POD_PATH --families dual --network red=geneve:10.150.0.0/16/24+fd00:150::/48/64,blue=geneve:10.151.0.0/16/24+fd00:151::/48/64
+LAB up --nodes 2 --no-prove --wait 400 --adopt --profile compat --datapath kernel --gateway-mode MODE --path POD_PATH --families dual --network red=geneve:10.150.0.0/16/24+fd00:150::/48/64,blue=geneve:10.151.0.0/16/24+fd00:151::/48/64MORE
 "#;
+
+/// A third network, with `transport: NoOverlay` in its spec.
+const NO_TUNNEL: &str = ",green=10.152.0.0/16/24+fd00:152::/48/64";
 
 const EVENTS: &str = "
 LAB --json prove --only 1,2,3 || exit 1
@@ -55,9 +58,10 @@ LAB kubectl delete clusteruserdefinednetwork blue || exit 1
 LAB --json transport geneve || exit 1
 "#;
 
-/// The four tests cover each gateway mode with each path.
-fn run((mode, path): (&str, &str), script: &str) -> Option<String> {
+/// The four tests cover each gateway mode with each path. `more` is appended to the list of networks.
+fn run((mode, path): (&str, &str), more: &str, script: &str) -> Option<String> {
     let up = UP.replace("MODE", mode).replace("POD_PATH", path);
+    let up = up.replace("MORE", more);
     let text = in_lab(LIMIT, &(up + script))?;
     let steps = records(&text, "step");
     let is_restored = steps.iter().any(|step| step.name == "restored");
@@ -68,16 +72,18 @@ fn run((mode, path): (&str, &str), script: &str) -> Option<String> {
     Some(text)
 }
 
-fn migration_and_rollback(mode: &str, path: &str) {
-    let Some(text) = run((mode, path), EVENTS) else {
+fn migration_and_rollback(mode: &str, path: &str, more: &str) {
+    let Some(text) = run((mode, path), more, EVENTS) else {
         return;
     };
     assert_eq!(passed(&text, "check").len(), 3);
-    assert_eq!(passed(&text, "event").len(), 6);
+    let events = passed(&text, "event");
+    let has_no_tunnel = more == NO_TUNNEL;
+    assert_eq!(events.len(), 6 + usize::from(has_no_tunnel), "{events:?}");
 }
 
 fn access(mode: &str, path: &str) {
-    let Some(text) = run((mode, path), ACCESS) else {
+    let Some(text) = run((mode, path), "", ACCESS) else {
         return;
     };
     assert_eq!(passed(&text, "check"), ["network-isolation"; 2]);
@@ -107,12 +113,12 @@ fn access(mode: &str, path: &str) {
 
 #[test]
 fn migration_and_rollback_in_shared_gateway_mode() {
-    migration_and_rollback("shared", "auto");
+    migration_and_rollback("shared", "auto", NO_TUNNEL);
 }
 
 #[test]
 fn migration_and_rollback_in_local_gateway_mode() {
-    migration_and_rollback("local", "host");
+    migration_and_rollback("local", "host", "");
 }
 
 #[test]
