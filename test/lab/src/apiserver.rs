@@ -118,6 +118,10 @@ fn server(lab: &Lab) -> Result<Start> {
         "--audit-log-mode=blocking".to_owned(),
     ];
     let mut argv = argv.to_vec();
+    if lab.outward.adopt {
+        // A few ports outside the default range, which are only allocated on request.
+        argv.push("--service-node-port-range=29990-32767".to_owned());
+    }
     if lab.outward.kubelets {
         argv.extend([
             "--allow-privileged=true".to_owned(),

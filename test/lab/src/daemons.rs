@@ -81,7 +81,7 @@ pub(crate) struct Outward {
     #[arg(long, value_parser = ["strict", "loose"], default_value = "strict", conflicts_with = "example")]
     #[serde(default)]
     pub(crate) isolation: String,
-    /// Run noverlay in adopt mode with the OVN-Kubernetes simulator. User-defined networks must use Geneve (NAME=geneve:SUBNET/HOST).
+    /// Run noverlay in adopt mode with the OVN-Kubernetes simulator. User-defined networks must be NAME=geneve:SUBNET/HOST or NAME=SUBNET/HOST.
     #[arg(long, conflicts_with_all = ["example", "transport"])]
     #[serde(default)]
     pub(crate) adopt: bool,
@@ -414,20 +414,29 @@ pub(crate) fn answers(lab: &Lab, node: &str, path: &str) -> Vec<(&'static str, O
         _ => AGENTS.into(),
     };
     each(&all, |(daemon, port)| {
-        let said = inside(&lab.namespace(node), || {
-            let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, *port))?;
-            stream.set_read_timeout(Some(Duration::from_secs(2)))?;
-            stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
-            let mut answer = String::new();
-            stream.read_to_string(&mut answer)?;
-            Ok(answer)
-        });
-        let body = said.ok().and_then(|answer| {
-            let (_, body) = answer.split_once("\r\n\r\n")?;
-            Some(body.trim().to_owned())
-        });
-        (*daemon, body)
+        (*daemon, fetch(lab, node, *port, path))
     })
+}
+
+/// The metrics of a node's node-agent, if it answers.
+pub(crate) fn node_agent_metrics(lab: &Lab, node: &str) -> Option<String> {
+    let [(_, port), _] = AGENTS;
+    fetch(lab, node, port, "/metrics")
+}
+
+/// The body of the response to an HTTP GET on a node's loopback address.
+fn fetch(lab: &Lab, node: &str, port: u16, path: &str) -> Option<String> {
+    let response = inside(&lab.namespace(node), || {
+        let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
+        stream.set_read_timeout(Some(Duration::from_secs(2)))?;
+        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
+        let mut response = String::new();
+        stream.read_to_string(&mut response)?;
+        Ok(response)
+    });
+    let response = response.ok()?;
+    let (_, body) = response.split_once("\r\n\r\n")?;
+    Some(body.trim().to_owned())
 }
 
 /// Those of our daemons of a node, or of the underlay, that are not ready, and what they say of it.
@@ -517,6 +526,11 @@ fn no_overlay_section(outward: &Outward, transport: &str) -> String {
 /// What the cluster-manager makes sessions between nodes of; nothing where an administrator does for the only network.
 fn fabric_section(lab: &Lab) -> String {
     if !lab.outward.is_managed() && lab.networks.is_empty() {
+        return String::new();
+    }
+    // The simulator must receive a network without a tunnel unrouted, as OVN-Kubernetes builds it.
+    let is_before_handover = lab.outward.adopt && lab.adopted.is_none();
+    if is_before_handover && !crate::beside::users::no_tunnel::all(lab).is_empty() {
         return String::new();
     }
     let bfd = lab.bfd_interval.map(|ms| format!("bfd-interval = {ms}\n"));

@@ -297,13 +297,13 @@ fn tell_each_other(lab: &Lab, network: &UserNetwork) -> Result<()> {
     Ok(())
 }
 
-/// A network has addresses of families that the nodes have, and no others. `adopt`: it is handed over to somebody else, who has it
-/// over tunnels.
+/// A network has addresses of families that the nodes have, and no others. `adopt`: it is handed over to OVN-Kubernetes or its
+/// simulator.
 pub(crate) fn check(networks: &[UserNetwork], values: &Values, adopt: bool) -> Result<()> {
     for network in networks {
-        if adopt && network.way != Way::Tunnels {
+        if adopt && !matches!(network.way, Way::Tunnels | Way::Routed) {
             anyhow::bail!(
-                "--network {}: with --adopt and --ovn-kubernetes it has to be over tunnels; allowed: {0}=geneve:SUBNET/HOST",
+                "--network {}: with --adopt and --ovn-kubernetes it must be a Layer 3 network in the default VRF; allowed: {0}=geneve:SUBNET/HOST, {0}=SUBNET/HOST",
                 network.name
             );
         }

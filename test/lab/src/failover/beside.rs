@@ -146,13 +146,19 @@ const OF_OVN_KUBERNETES: [Event; 2] = [
 const STARTED: Duration = Duration::from_secs(20);
 
 /// With networks of users over tunnels.
-const OF_USERS: [Event; 7] = [
+const OF_USERS: [Event; 8] = [
+    (
+        "no-tunnel",
+        "networks with transport NoOverlay carry full-size packets, and are deleted",
+        |lab, _| users::no_tunnel::check_and_delete(lab),
+    ),
     (
         "migrate",
         "user-defined networks switch to no-overlay",
         |lab, _| {
             users::carried(lab, false)?;
             users::lead(lab, true)?;
+            users::take_direct_path(lab)?;
             users::carried(lab, true)
         },
     ),
@@ -276,8 +282,12 @@ pub(super) fn demonstrate(lab: &Lab, node: &Node, of_users: bool, wanted: &Wante
             "this scenario needs a user-defined network over Geneve; start the lab with --network red=geneve:10.150.0.0/16/24"
         );
     }
-    let events = select(lab.ovn_kubernetes.is_some(), of_users, &wanted.events)?;
-    let ways = &ways(&networks::members(lab));
+    let mut events = select(lab.ovn_kubernetes.is_some(), of_users, &wanted.events)?;
+    events.retain(|event| event.0 != "no-tunnel" || !users::no_tunnel::all(lab).is_empty());
+    // Only a tunnel can keep these events from interrupting traffic.
+    let mut members = networks::members(lab);
+    members.retain(|network| network.name == networks::DEFAULT || network.has_tunnels);
+    let ways = &ways(&members);
     serve(ways)?;
     let traffic = Traffic {
         lab,
