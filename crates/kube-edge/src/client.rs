@@ -110,11 +110,7 @@ fn built(mut config: kube::Config, gate: Option<&Leadership>) -> Result<kube::Cl
     let proxy = Proxy::select(&config.cluster_url, configured.as_ref(), |name| {
         std::env::var(name).ok()
     })?;
-    let client = match (gate, proxy) {
-        (None, None) => kube::Client::try_from(config),
-        (gate, proxy) => connector::client(&config, gate.cloned(), proxy),
-    };
-    client.map_err(ClientError::Build)
+    connector::client(&config, gate.cloned(), proxy).map_err(ClientError::Build)
 }
 
 async fn from_file(path: &Path, gate: Option<&Leadership>) -> Result<kube::Client, ClientError> {
