@@ -188,7 +188,8 @@ fn holder() -> Option<String> {
     let said = command(&[
         "kubectl",
         "get",
-        "leases",
+        "lease",
+        "noverlay-cluster-manager",
         "-n",
         "noverlay-system",
         "-o",
@@ -196,8 +197,8 @@ fn holder() -> Option<String> {
     ])
     .output()
     .ok()?;
-    let list: Value = serde_json::from_slice(&said.stdout).ok()?;
-    let holder = list.pointer("/items/0/spec/holderIdentity")?.as_str()?;
+    let lease: Value = serde_json::from_slice(&said.stdout).ok()?;
+    let holder = lease.pointer("/spec/holderIdentity")?.as_str()?;
     (!holder.is_empty()).then(|| holder.to_owned())
 }
 
