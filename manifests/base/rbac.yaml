@@ -178,6 +178,31 @@ subjects:
   name: node-agent
   namespace: noverlay-system
 ---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: noverlay-node-agent-heartbeat
+  namespace: noverlay-system
+rules:
+# The component admission restricts this to the agent's own Lease.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [create, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: noverlay-node-agent-heartbeat
+  namespace: noverlay-system
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: noverlay-node-agent-heartbeat
+subjects:
+- kind: ServiceAccount
+  name: node-agent
+  namespace: noverlay-system
+---
 # Where the API server is: pods always reach it with their node's address.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

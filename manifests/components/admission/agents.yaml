@@ -19,6 +19,10 @@ spec:
       apiVersions: ["*"]
       operations: [CREATE, UPDATE, DELETE]
       resources: [frrnodestates, frrnodestates/status, bgpsessionstates, bgpsessionstates/status]
+    - apiGroups: [coordination.k8s.io]
+      apiVersions: ["*"]
+      operations: [CREATE, UPDATE, DELETE]
+      resources: [leases]
   matchConditions:
   - name: agent
     expression: >-
@@ -30,13 +34,15 @@ spec:
     expression: >-
       has(request.userInfo.extra) && 'authentication.kubernetes.io/node-name' in request.userInfo.extra
       ? request.userInfo.extra['authentication.kubernetes.io/node-name'][0] : ''
-  # A BGPSessionState is NODE-DIGEST; the others have their node's name.
+  # A BGPSessionState is NODE-DIGEST, and a Lease is ACCOUNT-NODE; the others have their node's name.
   - name: session
     expression: "request.resource.resource == 'bgpsessionstates'"
   - name: its
     expression: >-
       variables.session
       ? request.name.startsWith(variables.node + '-') && !request.name.substring(size(variables.node) + 1).contains('-')
+      : request.resource.resource == 'leases'
+      ? request.name == request.userInfo.username.split(':')[3] + '-' + variables.node
       : request.name == variables.node
   - name: before
     expression: "oldObject.metadata.?annotations.orValue({})"

@@ -65,6 +65,31 @@ subjects:
   name: frr-agent
   namespace: noverlay-system
 ---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: noverlay-frr-agent-heartbeat
+  namespace: noverlay-system
+rules:
+# The component admission restricts this to the agent's own Lease.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  verbs: [create, patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: noverlay-frr-agent-heartbeat
+  namespace: noverlay-system
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: noverlay-frr-agent-heartbeat
+subjects:
+- kind: ServiceAccount
+  name: frr-agent
+  namespace: noverlay-system
+---
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
