@@ -207,6 +207,14 @@ impl Fixture {
         self.agent.as_ref().unwrap().get(path, deadline)
     }
 
+    /// The agent's writes to the API server, except its heartbeat.
+    #[must_use]
+    pub fn reports_written(&self) -> Vec<String> {
+        let mut writes = self.api.writes("frr-agent");
+        writes.retain(|write| !write.contains(" leases/frr-agent-"));
+        writes
+    }
+
     /// Sends a signal (`STOP`, `CONT`) to the API server, which then accepts connections and does not answer.
     pub fn signal_api(&self, signal: &str) {
         // The folder of its certificates is its own.

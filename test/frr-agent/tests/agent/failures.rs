@@ -183,7 +183,7 @@ fn a_restart_of_the_agent_reloads_nothing(fixture: &mut Fixture, since: Since) {
     // What came of it has been reported.
     std::thread::sleep(Duration::from_secs(2));
     fixture.kill_agent();
-    let writes = fixture.api.writes("frr-agent").len();
+    let writes = fixture.reports_written().len();
     fixture.start_agent();
     until("its first pass is done", 10, || {
         let at = fixture.metric("noverlay_frr_last_applied_timestamp_seconds", "");
@@ -198,7 +198,7 @@ fn a_restart_of_the_agent_reloads_nothing(fixture: &mut Fixture, since: Since) {
         reloads(fixture).abs() < 0.5,
         "the same text was loaded again"
     );
-    let after = fixture.api.writes("frr-agent");
+    let after = fixture.reports_written();
     assert_eq!(after.len(), writes, "{:?}", after.get(writes..));
     fixture.far_is_undisturbed(since);
 }

@@ -93,7 +93,7 @@ fn tenant<'a>(api: &'a ApiServer, name: &str, more: [&str; 2]) -> Account<'a> {
 
 /// kubectl reads what it changes, which the agents do not.
 const READS: &str = "apiVersion: rbac.authorization.k8s.io/v1\nkind: ClusterRole\nmetadata: {name: reads}\nrules:\n\
-    - {apiGroups: ['', noverlay.io, frrk8s.metallb.io], resources: [nodes, pods/status, noderoutes, frrnodestates, bgpsessionstates], verbs: [get]}\n---\n\
+    - {apiGroups: ['', noverlay.io, frrk8s.metallb.io, coordination.k8s.io], resources: [nodes, leases, pods/status, noderoutes, frrnodestates, bgpsessionstates], verbs: [get]}\n---\n\
     apiVersion: rbac.authorization.k8s.io/v1\nkind: ClusterRoleBinding\nmetadata: {name: reads}\n\
     roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: reads}\n\
     subjects: [{apiGroup: rbac.authorization.k8s.io, kind: Group, name: 'system:serviceaccounts:noverlay-system'}]\n";
@@ -257,6 +257,34 @@ fn and_the_reports_that_are_their_nodes(api: &ApiServer) {
     own.may_not(&APPLY, &routes("n2"), "may not write noderoutes n2");
     api.apply(&routes("n2"));
     own.may_not(&STATUS, &status("n2"), "may not write noderoutes n2");
+}
+
+fn agents_renew_only_their_own_leases(api: &ApiServer) {
+    let lease = |name: &str| {
+        format!(
+            "{{apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {{name: {name}, namespace: {SYSTEM}}}, spec: {{leaseDurationSeconds: 9}}}}"
+        )
+    };
+    api.apply(&lease("node-agent-n2"));
+    for (account, other) in [("node-agent", "frr-agent"), ("frr-agent", "node-agent")] {
+        let own = agent(api, account, Some("n1"));
+        let created = lease(&format!("{account}-n1"));
+        own.may(&APPLY, &created);
+        own.may(&APPLY, &created.replace(": 9", ": 12"));
+        let force = [&APPLY[..], &["--force-conflicts"]].concat();
+        let others = [format!("{account}-n2"), format!("{other}-n1")];
+        for name in others
+            .iter()
+            .map(String::as_str)
+            .chain(["noverlay-cluster-manager"])
+        {
+            own.may_not(
+                &force,
+                &lease(name),
+                &format!("may not write leases {name}"),
+            );
+        }
+    }
 }
 
 fn and_the_states_of_their_nodes_frr(api: &ApiServer) {
@@ -433,6 +461,7 @@ fn what_rbac_cannot_keep_apart_admission_does() {
     agents_leave_allocations_and_administrators_annotations_alone(&api);
     and_the_reports_that_are_their_nodes(&api);
     and_the_states_of_their_nodes_frr(&api);
+    agents_renew_only_their_own_leases(&api);
     pods::agents_annotate_only_their_own_pods(&api);
     tenants_neither_advertise_nor_write_frrs_language(&api);
     the_manager_does_its_work(&api);

@@ -169,12 +169,20 @@ fn writes(lab: &Lab) -> Result<Vec<String>> {
     Ok(written.filter_map(|event| write(&event)).collect())
 }
 
-/// A write as one line; `None` for the leases that leader and API server renew all the time.
+/// Whether this user renews this Lease all the time.
+fn is_own_lease(user: &str, name: &str) -> bool {
+    match user.strip_prefix(USERS) {
+        Some(agent @ ("node-agent" | "frr-agent")) => name.starts_with(&format!("{agent}-")),
+        Some(daemon) => daemon == "cluster-manager",
+        None => user == "system:apiserver",
+    }
+}
+
+/// A write as one line; `None` for the Leases of the leader, the agents and the API server.
 fn write(event: &Value) -> Option<String> {
     let part = |path: &str| event.pointer(path).and_then(Value::as_str).unwrap_or("");
     let (user, resource) = (part("/user/username"), part("/objectRef/resource"));
-    let manager = format!("{USERS}cluster-manager");
-    if resource == "leases" && (user == manager || user == "system:apiserver") {
+    if resource == "leases" && is_own_lease(user, part("/objectRef/name")) {
         return None;
     }
     let line = format!(
@@ -348,17 +356,21 @@ mod tests {
     }
 
     #[test]
-    fn a_write_counts_whoever_made_it_but_for_the_two_leases() {
+    fn every_write_counts_except_the_renewal_of_an_own_lease() {
         let event = |user: &str, resource: &str| {
             write(&json!({
                 "user": {"username": user}, "verb": "patch",
-                "objectRef": {"resource": resource, "name": "x"},
+                "objectRef": {"resource": resource, "name": "node-agent-n1"},
             }))
         };
         let manager = format!("{USERS}cluster-manager");
         assert_eq!(event(&manager, "leases"), None);
         assert_eq!(event("system:apiserver", "leases"), None);
+        let [agent, frr_agent] = ["node-agent", "frr-agent"].map(|name| format!("{USERS}{name}"));
+        assert_eq!(event(&agent, "leases"), None);
         for (user, resource) in [
+            (agent.as_str(), "noderoutes"),
+            (frr_agent.as_str(), "leases"),
             (manager.as_str(), "nodes"),
             ("lab-admin", "nodes"),
             ("lab-admin", "leases"),

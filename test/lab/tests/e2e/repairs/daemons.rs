@@ -105,7 +105,12 @@ pub(super) fn restart_writes_nothing(lab: &Standing) {
     let folder = behind(&test_node);
     let proxies = ["ovnnb_db.sock", "db.sock"]
         .map(|socket| Proxy::start(&folder.join(socket), &test_node.sockets().join(socket)));
-    let written = lab.writes_of("node-agent");
+    let reports = || {
+        let mut writes = lab.writes_of("node-agent");
+        writes.retain(|[_, resource, ..]| resource != "leases");
+        writes
+    };
+    let written = reports();
     assert!(!written.is_empty(), "the audit log names no agent");
     let (mut agent, log) = start_proxied(&test_node, &folder);
     ready(&test_node.node, AGENT, READY);
@@ -129,11 +134,7 @@ pub(super) fn restart_writes_nothing(lab: &Standing) {
             "the restarted agent logs {word}:\n{said}"
         );
     }
-    assert_eq!(
-        lab.writes_of("node-agent"),
-        written,
-        "writes to the API server"
-    );
+    assert_eq!(reports(), written, "writes to the API server");
     assert_eq!(test_node.rows().unwrap(), before);
     repairs_through(&test_node, &proxies[0], &before);
     let start = Instant::now();
