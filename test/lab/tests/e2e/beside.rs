@@ -169,8 +169,9 @@ pub(crate) fn uninstalled(lab: &Standing) {
     assert!(
         said.good && (0..3).all(|number| said.text.contains(&format!("{}: ", lab.node(number))))
     );
-    let reports = call(&["kubectl", "get", "noderoutes", "-o", "json"]).text;
-    assert_eq!(reports.matches("\"Uninstalled\"").count(), 3, "{reports}");
+    let reasons = "jsonpath={.items[*].status.networks[*].conditions[*].reason}";
+    let reports = call(&["kubectl", "get", "noderoutes", "-o", reasons]).text;
+    assert_eq!(reports.matches("Uninstalled").count(), 3, "{reports}");
     let said = uninstall(&[&first]);
     assert!(said.good && said.text.contains(&format!("{first}: ")));
     // Agents end as their DaemonSet's do: what they have not removed by now stays.
