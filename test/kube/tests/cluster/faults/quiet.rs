@@ -150,7 +150,10 @@ impl Quiet {
             let is_gone = request.path.ends_with("/bgpsessionstates");
             let known = self.watched.contains(&request.path) && !is_gone;
             let due = request.verb == "watch" && request.code == 200 && known;
-            if !due || *count > 2 {
+            // The main loop and the RoutesReady loop both watch these kinds.
+            let shared = ["/routeadvertisements", "/clusteruserdefinednetworks"];
+            let watches = 1 + usize::from(shared.iter().any(|kind| request.path.ends_with(kind)));
+            if !due || *count > 2 * watches {
                 wrong.push(request);
             }
         }
