@@ -80,7 +80,10 @@ fn a_drained_node_keeps_its_guard_while_its_pods_are_advertised() {
     }
     let lab = Standing::up(&["--adopt"]);
     a_drained_node_keeps_outsiders_from_its_pods(&lab, &lab.node(1));
-    lab.recovers(PATHS);
+    // Waits until FRR has reloaded and the probes have confirmed every path.
+    let switched = call(&["transport", "no-overlay"]);
+    assert!(switched.good, "{}", switched.text);
+    lab.prove(&["--only", PATHS]).assert_all_hold();
 }
 
 #[test]
