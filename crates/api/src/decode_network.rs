@@ -100,7 +100,7 @@ fn annotated_transport(
         |network: &m::UserNetwork| matches!(network.transport, m::UserTransport::NoOverlay { .. });
     if network.is_some_and(is_theirs) {
         return Err(format!(
-            "annotation {key} conflicts with spec.network.transport NoOverlay, which OVN-Kubernetes implements itself; set only one of them"
+            "annotation {key} conflicts with spec.network.transport NoOverlay, which takes precedence; remove the annotation"
         ));
     }
     if network.is_none_or(|network| network.topology != Topology::Layer3 || !network.primary) {

@@ -64,22 +64,31 @@ impl ClusterUserDefinedNetwork {
         format!("{CUDN_PREFIX}{}", self.name).into()
     }
 
-    /// The same beside OVN-Kubernetes, where the annotation alone counts: what the object itself says is that one's to follow. An annotation
-    /// that cannot be read is as if it were not there, and the network stays in the tunnels. If only the spec asks for no-overlay mode,
-    /// `annotated` explains why that has no effect.
+    /// The same in adopt mode, with the transport that [`Self::requested`] returns. If that is invalid, the network stays on Geneve.
+    /// Without the annotation, `annotated` gets the spec's request.
     #[must_use]
     pub fn beside(mut self) -> Self {
+        let requested = self.requested().and_then(Result::ok);
+        self.annotated = self.annotated.or(requested.map(Ok));
         if let Ok(network) = &mut self.network {
-            if matches!(network.transport, UserTransport::NoOverlay { .. }) {
-                self.annotated
-                    .get_or_insert_with(|| Err(spec_transport_ignored()));
-            }
-            network.transport = match &self.annotated {
-                Some(Ok(asked)) => *asked,
-                Some(Err(_)) | None => UserTransport::Geneve,
-            };
+            network.transport = requested.unwrap_or(UserTransport::Geneve);
         }
         self
+    }
+
+    /// The transport that is requested in adopt mode: the spec's if it is `NoOverlay`, else the annotation's. The spec wins even
+    /// over an invalid annotation, because such a network has no tunnel to stay on.
+    #[must_use]
+    pub fn requested(&self) -> Option<Result<UserTransport, String>> {
+        let of_spec = self.no_overlay_spec().map(Ok);
+        of_spec.or_else(|| self.annotated.clone())
+    }
+
+    /// `spec.network.transport`, if it is `NoOverlay`. After [`Self::beside`], an annotation's transport counts too.
+    #[must_use]
+    pub fn no_overlay_spec(&self) -> Option<UserTransport> {
+        let transport = self.network.as_ref().ok()?.transport;
+        matches!(transport, UserTransport::NoOverlay { .. }).then_some(transport)
     }
 
     /// Whether the annotation [`EXTERNAL_ACCESS`] lets external hosts connect to its pods.
@@ -103,12 +112,6 @@ impl ClusterUserDefinedNetwork {
         let selector = self.namespaces.as_ref();
         selector.is_ok_and(|selector| selector.matches(&namespace.labels))
     }
-}
-
-fn spec_transport_ignored() -> String {
-    format!(
-        "noverlay ignores spec.network.transport NoOverlay in adopt mode, so nothing routes this network between nodes. Leave OVN-Kubernetes' route advertisements off. The field is immutable: recreate the network without spec.network.transport and spec.network.noOverlay, and set annotation {NO_OVERLAY}, for example to {{\"outboundSNAT\":\"Enabled\",\"routing\":\"Managed\"}}"
-    )
 }
 
 /// Transport of a network of users. Source: `spec.network.transport`.

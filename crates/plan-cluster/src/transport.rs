@@ -142,9 +142,6 @@ pub fn condition(
 /// The type of the condition beside OVN-Kubernetes, which has `TransportAccepted` for itself.
 pub const BESIDE: &str = "noverlay.io/TransportAccepted";
 
-/// Reason of that condition if `spec.network.transport` asks for no-overlay mode in place of the annotation.
-pub const TRANSPORT_IGNORED: &str = "NoOverlayTransportIgnored";
-
 /// That condition, of a network whose annotation or spec asks for something; otherwise `None`. `advertised`: OVN-Kubernetes advertises
 /// networks itself ([`crate::others::advertises`]), and nothing is announced here.
 #[must_use]
@@ -157,14 +154,13 @@ pub fn beside(
     let asked = cudn.annotated.as_ref()?;
     let is_annotated = cudn.annotations.contains_key(NO_OVERLAY);
     let said = match (asked, advertised) {
+        // Only the spec asks for no-overlay mode, which OVN-Kubernetes implements if it advertises.
+        (Ok(_), Some(_)) if !is_annotated => return None,
         (Ok(_), Some(problem)) => of(false, problem.reason, &problem.to_string()),
-        // Only the spec asks for no-overlay mode, which is correct if OVN-Kubernetes advertises.
-        (Err(_), Some(_)) if !is_annotated => return None,
-        (Err(why), None) if !is_annotated => of(false, TRANSPORT_IGNORED, why),
         (Err(why), _) => of(
             false,
             "NoOverlayAnnotationInvalid",
-            &format!("{why}; the network uses Geneve"),
+            &format!("{why}; the network keeps the transport of its spec"),
         ),
         (Ok(_), None) => condition(world, cudn, plans)?,
     };

@@ -122,7 +122,7 @@ fn an_annotation_asks_for_what_the_object_says_otherwise_and_counts_beside_other
     let bare = decoded(json!({}), json!([{"cidr": "10.70.0.0/16"}]));
     assert_eq!(bare.annotated, None);
     assert_eq!(transport(bare.beside()), m::UserTransport::Geneve);
-    // The object's own word is OVN-Kubernetes' to follow.
+    // The spec takes precedence.
     let options = json!({"outboundSNAT": "Enabled", "routing": "Unmanaged"});
     let own = annotated(
         json!({"topology": "Layer3", "layer3": layer3, "transport": "NoOverlay", "noOverlay": options}),
@@ -130,7 +130,12 @@ fn an_annotation_asks_for_what_the_object_says_otherwise_and_counts_beside_other
     );
     let why = own.annotated.clone().unwrap().unwrap_err();
     assert!(why.contains("spec.network.transport NoOverlay"), "{why}");
-    assert_eq!(transport(own.beside()), m::UserTransport::Geneve);
+    let of_spec = m::UserTransport::NoOverlay {
+        outbound_snat: true,
+        routing: Routing::Unmanaged,
+    };
+    assert_eq!(own.requested(), Some(Ok(of_spec)));
+    assert_eq!(transport(own.beside()), of_spec);
 }
 
 #[test]

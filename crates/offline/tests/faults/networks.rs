@@ -1,4 +1,4 @@
-//! Names of user-defined networks, and a transport that adopt mode does not serve.
+//! Names of user-defined networks, and `transport: NoOverlay` in adopt mode.
 //! In: small clusters. Out: labels and conditions. Invariant: every valid name works, or a condition says why not.
 //! Not here: networks that cannot be read (`table`).
 
@@ -108,16 +108,18 @@ fn a_selector_that_names_no_network_labels_none() {
 }
 
 #[test]
-fn in_adopt_mode_a_no_overlay_spec_is_reported_with_the_annotation_to_use() {
-    let mut objects = objects(network("blue", 61, Some("Managed")));
-    let which = "ClusterUserDefinedNetwork blue noverlay.io/TransportAccepted";
-    let reported = condition(&config(&[ADOPT]), &mut objects, which);
-    assert_has(
-        &reported,
-        &[
-            "False NoOverlayTransportIgnored",
-            "spec.network.transport",
-            "annotation noverlay.io/no-overlay",
-        ],
-    );
+fn in_adopt_mode_a_no_overlay_spec_is_a_request() {
+    for (routing, config_text, expected) in [
+        ("Managed", "", "False ManagedTopologyMissing"),
+        (
+            "Unmanaged",
+            MANAGED,
+            "False NoOverlayRouteAdvertisementsIsMissing",
+        ),
+    ] {
+        let mut objects = objects(network("blue", 61, Some(routing)));
+        let which = "ClusterUserDefinedNetwork blue TransportAccepted";
+        let reported = condition(&config(&[ADOPT, config_text]), &mut objects, which);
+        assert_has(&reported, &[expected]);
+    }
 }

@@ -182,8 +182,9 @@ fn beside_ovn_kubernetes_it_is_told_of_what_annotations_ask_for_and_what_keeps_i
     assert_eq!(said(&world, None), None, "its annotation asks for nothing");
     let problem = Problem::new("x", crate::others::ADVERTISED, "y".to_owned());
     let blue = world.cudns.get_mut("blue").unwrap();
-    blue.annotated = Some(Err("only its spec asks".to_owned()));
-    assert_eq!(said(&world, None), told("NoOverlayTransportIgnored", false));
+    // Only its spec asks.
+    *blue = blue.clone().beside();
+    assert_eq!(said(&world, None), told("NoOverlayTransportAccepted", true));
     assert_eq!(said(&world, Some(&problem)), None);
     let blue = world.cudns.get_mut("blue").unwrap();
     blue.annotations
