@@ -25,6 +25,8 @@ mod intent;
 pub mod migrated;
 mod network_state;
 mod networks;
+pub mod no_tunnel;
+pub mod node_ports;
 pub mod node_state;
 pub mod north;
 mod observed;

@@ -38,6 +38,8 @@ pub struct Inputs {
     pub sets: Option<BTreeMap<String, BTreeMap<Prefix, u8>>>,
     /// How probes restrict those sets.
     pub selection: Selection,
+    /// The gateway mode is local, so the kernel's routes decide where pods' packets go.
+    pub is_local_gateway: bool,
 }
 
 /// What each network may learn. One that was advertised and is no more is among them: its gateway router may still have what it
@@ -108,5 +110,6 @@ fn inputs(
         release: machine.release.clone(),
         sets: None,
         selection: Selection::default(),
+        is_local_gateway: machine.mode == GatewayMode::Local,
     })
 }

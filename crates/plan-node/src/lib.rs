@@ -84,6 +84,8 @@ pub struct Plan {
     pub steps: adopt::Steps,
     /// The paths to probe.
     pub probing: probing::Probing,
+    /// Adopt mode: the networks that have no tunnel to fall back to.
+    pub without_tunnel: std::collections::BTreeSet<NetworkName>,
 }
 
 impl Plan {
@@ -150,6 +152,7 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
         steering: model::steering::Entries::default(),
         steps: adopt::Steps::new(),
         probing: probing::build_mode(snapshot),
+        without_tunnel: std::collections::BTreeSet::new(),
     };
     if let FlowTable::Full { complete, .. } = &mut plan.flows {
         *complete &= !snapshot.unlisted;

@@ -12,6 +12,7 @@ use model::names::{NetworkName, NodeName, management_device};
 use model::path::{PathPreference, PodPath};
 use probes::Target;
 
+use crate::adopt::signs::Forwarding;
 use crate::snapshot::{NetworkView, Snapshot, mac_of};
 
 /// The networks to probe.
@@ -32,8 +33,46 @@ pub struct NetworkProbes {
     pub preference: PathPreference,
     /// The node of each target.
     pub peers: BTreeMap<Target, NodeName>,
+    /// The node of each remote subnet, whether or not it has a path.
+    pub owners: BTreeMap<Prefix, NodeName>,
+    /// How pods' packets are routed.
+    pub routing: Routing,
+    /// The sysctls that the host path needs.
+    pub forwarding: Forwarding,
     /// Why the direct path is allowed but cannot be built on this node.
     pub no_direct_path: Option<model::Problem>,
+}
+
+/// How a node routes pods' packets to other nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Routing {
+    /// Build mode: by the one path of the gateway mode.
+    Single(PodPath),
+    /// Adopt mode: by the paths that work, else by the tunnel.
+    Steered,
+    /// Adopt mode, before steering or after it: by the tunnel, but by the steering policies for as long as OVN still has their flows.
+    Transition,
+    /// Adopt mode: by the tunnel. The policies for probes may not exist.
+    Tunnel,
+}
+
+impl Routing {
+    /// The path whose source address a probe needs to follow the pods' route. The steering policies ignore the management port's
+    /// address, and replies to the other address arrive only with the policies for probes.
+    #[must_use]
+    pub const fn pod_source(self) -> PodPath {
+        match self {
+            Self::Single(path) => path,
+            Self::Steered | Self::Transition => PodPath::Host,
+            Self::Tunnel => PodPath::Direct,
+        }
+    }
+
+    /// Whether paths are probed.
+    #[must_use]
+    pub const fn has_paths(self) -> bool {
+        matches!(self, Self::Single(_) | Self::Steered)
+    }
 }
 
 /// A management port.
@@ -53,6 +92,7 @@ impl NetworkProbes {
     pub(crate) fn new(
         snapshot: &Snapshot,
         view: NetworkView<'_>,
+        routing: Routing,
         preference: PathPreference,
         mut peers: BTreeMap<Target, NodeName>,
     ) -> Arc<Self> {
@@ -78,9 +118,27 @@ impl NetworkProbes {
             subnets: subnets.clone(),
             preference,
             peers,
+            owners: remote_subnets(snapshot, view),
+            routing,
+            forwarding: Forwarding::of(view),
             no_direct_path: None,
         })
     }
+}
+
+/// Other nodes' subnets, in the IP families of which this node has pods.
+fn remote_subnets(snapshot: &Snapshot, view: NetworkView<'_>) -> BTreeMap<Prefix, NodeName> {
+    let own = &view.share.host_subnets;
+    let claims = snapshot.machine.claims.get(view.name()).into_iter();
+    let remote = claims
+        .flat_map(|claims| claims.owners.pairs())
+        .filter(|(subnet, _)| {
+            own.iter().any(|own| own.family() == subnet.family())
+                && !own.iter().any(|own| own.overlaps(subnet))
+        });
+    remote
+        .map(|(subnet, node)| (*subnet, node.clone()))
+        .collect()
 }
 
 /// Build mode has one path, which the gateway mode selects.
@@ -93,10 +151,11 @@ pub(crate) fn build_mode(snapshot: &Snapshot) -> Probing {
         let own = &view.share.host_subnets;
         let is_built = !own.is_empty() && (name.is_default() || view.share.vrf.is_some());
         view.no_overlay().filter(|_| is_built)?;
-        let owners = snapshot.machine.claims.get(name)?.owners.pairs();
-        let peers = owners.filter(|(subnet, _)| !own.iter().any(|own| own.overlaps(subnet)));
-        let peers = peers.map(|(subnet, node)| ((*subnet, path), node.clone()));
-        let probes = NetworkProbes::new(snapshot, view, PathPreference::Auto, peers.collect());
+        snapshot.machine.claims.get(name)?;
+        let peers = remote_subnets(snapshot, view).into_iter();
+        let peers = peers.map(|(subnet, node)| ((subnet, path), node)).collect();
+        let routing = Routing::Single(path);
+        let probes = NetworkProbes::new(snapshot, view, routing, PathPreference::Auto, peers);
         Some((name.clone(), probes))
     };
     snapshot.here().filter_map(probes).collect()

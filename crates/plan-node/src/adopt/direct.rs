@@ -110,19 +110,19 @@ fn receivers(snapshot: &Snapshot, view: NetworkView<'_>) -> BTreeMap<Prefix, Mac
 }
 
 /// A set constant for an OVN match.
-fn constants<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+pub(super) fn constants<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
     format!("{{{}}}", items.join(", "))
 }
 
 /// The node's subnets of one family.
-fn own_subnets(view: NetworkView<'_>, family: Family) -> Vec<Prefix> {
+pub(super) fn own_subnets(view: NetworkView<'_>, family: Family) -> Vec<Prefix> {
     let all = view.share.host_subnets.iter().copied();
     all.filter(|subnet| subnet.family() == family).collect()
 }
 
 /// The network's cluster subnets of one family.
-fn cluster_subnets(view: NetworkView<'_>, family: Family) -> Vec<Prefix> {
+pub(super) fn cluster_subnets(view: NetworkView<'_>, family: Family) -> Vec<Prefix> {
     let all = view.share.network.prefixes();
     all.filter(|subnet| subnet.family() == family).collect()
 }
@@ -134,7 +134,12 @@ fn own_addresses(view: NetworkView<'_>, family: Family, offset: u128) -> String 
 }
 
 /// The key and columns of a router policy.
-fn policy(router: &str, priority: i64, matches: String, action: &str) -> (RowKey, nb::Columns) {
+pub(super) fn policy(
+    router: &str,
+    priority: i64,
+    matches: String,
+    action: &str,
+) -> (RowKey, nb::Columns) {
     let key = RowKey::child(Table::Policy, router, nb::policy_id(priority, &matches));
     let columns = [
         ("priority", nb::Value::Number(priority)),

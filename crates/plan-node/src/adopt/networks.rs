@@ -15,7 +15,7 @@ use crate::adopt::Overlays;
 use crate::adopt::steps::Step;
 use crate::{Declared, NetworkView, Snapshot, Undeclared};
 
-/// What the annotation of a ClusterUserDefinedNetwork asks for.
+/// What the annotation or the spec of a ClusterUserDefinedNetwork asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wish {
     /// `metadata.creationTimestamp`, seconds since 1970.
@@ -24,9 +24,11 @@ pub struct Wish {
     pub transport: Result<UserTransport, String>,
     /// Annotation `noverlay.io/external-access` is `enabled`.
     pub external_access: bool,
+    /// False with `spec.network.transport: NoOverlay`, for which OVN-Kubernetes builds no tunnel.
+    pub has_tunnel: bool,
 }
 
-/// Wishes by network; networks without the annotation are not here.
+/// Wishes by network; networks that ask for nothing are not here.
 pub type Asked = BTreeMap<NetworkName, Wish>;
 
 /// The networks of users to plan for. `asked`: `None` until annotations have been listed. `owners`: whose rows stand in OVN_Northbound;
@@ -72,7 +74,7 @@ pub fn networks(
     (all, undeclared)
 }
 
-/// A network as it is to be: as its annotation asks, else by tunnels. What its objects say themselves is OVN-Kubernetes' to follow.
+/// A network as it is to be: as its ClusterUserDefinedNetwork asks, else by tunnels. Its attachments' transport is not trusted.
 fn as_asked(network: &Network, wished: Option<&UserTransport>) -> Network {
     let is_layer3 = network.topology == Topology::Layer3;
     let transport = match wished.filter(|_| is_layer3) {

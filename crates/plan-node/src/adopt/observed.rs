@@ -44,6 +44,8 @@ pub struct Observed {
     pub bgpd: withdrawal::Answers,
     /// The results of probes; `None` if they are disabled.
     pub probes: Option<super::selection::Probes>,
+    /// The cluster's NodePorts. Known in every round in which `recovery` has leftovers.
+    pub node_ports: super::node_ports::NodePorts,
 }
 
 /// This node's Node object.
@@ -102,9 +104,14 @@ impl Observed {
             .is_some_and(|asked| asked.external_access)
     }
 
-    /// Whether the node is cordoned and has the drain annotation.
-    pub(super) fn is_drained(&self) -> bool {
-        let own = self.node.as_ref();
+    /// Whether OVN-Kubernetes builds a tunnel for the network.
+    pub(super) fn has_tunnel(&self, network: &NetworkName) -> bool {
+        self.asked.get(network).is_none_or(|asked| asked.has_tunnel)
+    }
+
+    /// Whether the node is cordoned and has the drain annotation. A drain would disconnect a network without a tunnel, so it skips it.
+    pub(super) fn is_drained(&self, network: &NetworkName) -> bool {
+        let own = self.node.as_ref().filter(|_| self.has_tunnel(network));
         own.is_some_and(|own| own.node.drain && own.node.cordoned)
     }
 

@@ -13,7 +13,7 @@ use model::node::annotation;
 use crate::adopt::external::{self, External};
 use crate::adopt::selection::Selector;
 use crate::adopt::steps::Step;
-use crate::adopt::{Observed, Overlay, host, north};
+use crate::adopt::{Observed, Overlay, host, no_tunnel, node_ports, north};
 use crate::bridge::FlowTable;
 use crate::learn;
 use crate::snapshot::{NetworkView, Snapshot};
@@ -109,20 +109,36 @@ pub fn plan_observed(
             plan.steering.extend(host::by_tunnel(view));
         }
         if let Some(mut inputs) = learned.remove(view.name()) {
-            selector.fill_sets(&mut inputs);
+            match observed.probes.as_ref() {
+                Some(probes) if !observed.has_tunnel(view.name()) => {
+                    let probes = no_tunnel::for_selection(snapshot, view, probes);
+                    Selector::new(snapshot, view, step, Some(&probes), direct)
+                        .fill_sets(&mut inputs);
+                }
+                Some(_) | None => selector.fill_sets(&mut inputs),
+            }
             plan.learn.insert(view.name().clone(), inputs);
         }
-        let probing = selector.probing();
+        let signs = observed
+            .networks
+            .get(view.name())
+            .and_then(|seen| seen.signs);
+        let probing = selector.probing(signs);
         plan.probing
             .extend(probing.map(|probes| (view.name().clone(), probes)));
     }
-    plan.annotations = annotations::plan(&snapshot.machine).map(|all| {
-        let ours = |key: &String| key == annotation::HOST_MTU;
-        let discovered = super::discovery::published(&snapshot.machine.discovered);
-        let all = all.into_iter().filter(|(key, _)| ours(key));
-        all.chain(discovered).collect()
-    });
+    let without_tunnel = steps.keys().filter(|name| !observed.has_tunnel(name));
+    plan.without_tunnel = without_tunnel.cloned().collect();
+    plan.annotations = node_annotations(snapshot);
     plan
+}
+
+/// The Node's annotations, except for those that depend on the state machine.
+fn node_annotations(snapshot: &Snapshot) -> Option<BTreeMap<String, String>> {
+    let all = annotations::plan(&snapshot.machine)?.into_iter();
+    let ours = all.filter(|(key, _)| key == annotation::HOST_MTU);
+    let discovered = super::discovery::published(&snapshot.machine.discovered);
+    Some(ours.chain(discovered).collect())
 }
 
 /// A plan in which nothing is wanted.
@@ -143,6 +159,7 @@ fn empty(unknown: Unknown, steps: &Steps) -> Plan {
         steering: model::steering::Entries::default(),
         steps: steps.clone(),
         probing: BTreeMap::new(),
+        without_tunnel: BTreeSet::new(),
     }
 }
 
@@ -157,6 +174,11 @@ fn rows(
     let mut rows = north::plan(view, step >= Step::Steering, translated);
     if observed.probes.is_some() {
         rows.extend(super::probe_policies::rows(view));
+    }
+    if !observed.has_tunnel(view.name()) {
+        rows.extend(no_tunnel::rows(view));
+    } else if step >= Step::Steering && view.no_overlay().is_some() {
+        rows.extend(node_ports::rows(view, &observed.node_ports));
     }
     rows
 }

@@ -11,7 +11,8 @@ use crate::north::rows_builder::{RowsBuilder, text, texts};
 use crate::snapshot::NetworkView;
 
 /// Reroutes this node's requests to the management port, whether or not the peer is steered. Replies go there too: the host
-/// forwards those for a peer, and the prober captures those for this node, whose destination no switch port has.
+/// forwards those for a peer, and the prober captures those for this node, whose destination no switch port has. Probes that
+/// follow the pods' route have an ECN mark, and are rerouted only as replies for this node.
 #[must_use]
 pub fn rows(view: NetworkView<'_>) -> Rows {
     let mut builder = RowsBuilder::marked(Owner::Network(view.name().clone()), [BESIDE]);
@@ -49,7 +50,7 @@ fn matches(view: NetworkView<'_>, subnet: Prefix) -> Option<String> {
     let source = PodPath::Host.probe_source(subnet)?;
     (!routers.is_empty()).then(|| {
         format!(
-            "({request} && {ip}.src == {source} && {ip}.dst == {{{routers}}}) || ({reply} && {ip}.src == {{{routers}}} && {ip}.dst == {{{sources}}})"
+            "({request} && {ip}.src == {source} && {ip}.dst == {{{routers}}} && ip.ecn == 0) || ({reply} && {ip}.src == {{{routers}}} && {ip}.dst == {{{sources}}} && ip.ecn == 0) || ({reply} && {ip}.src == {{{routers}}} && {ip}.dst == {source})"
         )
     })
 }

@@ -35,9 +35,11 @@ impl Leftovers {
         if has(Table::Router) || has(Table::Switch) {
             return Err("OVN_Northbound contains routers or switches that noverlay created in build mode ([ovn] topology = build); adopt mode leaves them unchanged".to_owned());
         }
-        // The policies for probes exist before anything is steered.
-        let probes = nb::policy_id(priority::PROBES, "");
-        let steers = |key: &RowKey| key.table == Table::Policy && !key.id.starts_with(&probes);
+        // Policies with these priorities exist before anything is steered.
+        let early = [priority::PROBES, super::no_tunnel::PRIORITY].map(|of| nb::policy_id(of, ""));
+        let steers = |key: &RowKey| {
+            key.table == Table::Policy && !early.iter().any(|start| key.id.starts_with(start))
+        };
         let part = |exists: bool| Some(if exists { Part::Partial } else { Part::Gone });
         Ok(Seen {
             untracked: part(has(Table::PortGroup)),

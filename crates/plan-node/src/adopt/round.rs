@@ -15,9 +15,12 @@ use crate::adopt::requests::{Requests, Tagged, answer};
 use crate::adopt::signs::OVN_KUBERNETES_ROUTES;
 use crate::adopt::state::{Event, State};
 use crate::adopt::steps::{Seen, Step};
-use crate::adopt::timers::{CONFLICT_RECHECK, WITHDRAWAL_RECHECK};
-use crate::adopt::{Observed, Routed, Steps, direct, preflight, status, taken};
+use crate::adopt::timers::{CONFLICT_RECHECK, SYSCTL_RECHECK, WITHDRAWAL_RECHECK};
+use crate::adopt::{Observed, Routed, Steps, direct, no_tunnel, preflight, status, taken};
 use crate::{NetworkView, Snapshot, Unbuilt};
+
+/// The conflicts that a changed sysctl resolves.
+const SYSCTL_REASONS: [&str; 2] = ["HostDoesNotForward", "StrictReversePathFilter"];
 
 /// The inputs of one call, and what has been decided so far.
 pub(super) struct Round<'a> {
@@ -60,6 +63,9 @@ impl<'a> Round<'a> {
         let network = state.networks.entry(name.clone()).or_default();
         let seen = self.observed.networks.get(name);
         network.signs = seen.and_then(|seen| seen.signs).or(network.signs);
+        if !self.observed.has_tunnel(name) {
+            network.signs = network.signs.map(no_tunnel::signs);
+        }
         if network.is_recovered(view) {
             return true;
         }
@@ -130,6 +136,13 @@ impl<'a> Round<'a> {
             remaining => self.wake_after(remaining),
         }
         self.request_preflight(state, view, is_requested);
+        let awaits_sysctl = |why: &Unbuilt| SYSCTL_REASONS.contains(&why.reason);
+        self.wake_after(
+            self.unbuilt
+                .get(name)
+                .is_some_and(awaits_sysctl)
+                .then_some(SYSCTL_RECHECK),
+        );
     }
 
     /// Decides what exists of the network's direct path. `is_enabled`: the network has begun and is not being rolled back.
@@ -154,8 +167,10 @@ impl<'a> Round<'a> {
         let conflict = (network.signs)
             .and_then(|signs| state.features.conflict(snapshot, view, signs, observed));
         let conflict = conflict.or_else(|| {
-            let is_open = view.no_overlay().is_none() || self.routed.external_access.contains(name);
-            direct::guard::refusal(view, is_open).filter(|_| network.direct.has_per_pod_snat())
+            let overlay = self.routed.overlays.get(name).copied();
+            let refusal =
+                direct::guard::refusal(view, overlay, self.routed.external_access.contains(name));
+            refusal.filter(|_| network.direct.has_per_pod_snat())
         });
         let reason = conflict.as_ref().map(|problem| problem.reason);
         let is_routed = reason == Some(OVN_KUBERNETES_ROUTES);
@@ -184,7 +199,7 @@ impl<'a> Round<'a> {
         Conditions {
             owned,
             conflict: conflict.or_else(overlap).map(Unbuilt::from),
-            is_drained: observed.is_drained(),
+            is_drained: observed.is_drained(name),
             uninstall: state.uninstall.trigger(),
             preflight: preflight.flatten(),
         }
@@ -244,7 +259,10 @@ impl<'a> Round<'a> {
             let waits = state.uninstall.is_requested() && applied.is_routed(name) == Some(true);
             waits.then(|| status::STILL_ROUTED.to_owned())
         });
-        let why = status::unbuilt(intent, progress);
+        let mut why = status::unbuilt(intent, progress);
+        if !self.observed.has_tunnel(name) {
+            why = why.map(status::without_tunnel);
+        }
         self.unbuilt.extend(why.map(|why| (name.clone(), why)));
     }
 
@@ -265,7 +283,7 @@ impl<'a> Round<'a> {
 
     /// Keeps a preflight request open while the network waits for its first step.
     fn request_preflight(&mut self, state: &mut State, view: NetworkView<'_>, is_requested: bool) {
-        let may_start = !self.observed.is_drained() && !state.uninstall.is_requested();
+        let may_start = !self.observed.is_drained(view.name()) && !state.uninstall.is_requested();
         let network = state.networks.entry(view.name().clone()).or_default();
         let waits = is_requested && may_start && network.step() == Step::Absent;
         network.preflight = waits.then(|| network.preflight.unwrap_or_else(|| state.ids.issue()));

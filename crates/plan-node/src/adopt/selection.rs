@@ -10,6 +10,7 @@ use std::sync::Arc;
 use model::address::{Family, Prefix};
 use model::names::{NetworkName, NodeName};
 use model::nb::RowKey;
+use model::ovnk::Signs;
 use model::path::{PathPreference, PodPath};
 use model::steering::{Entries, Route, Rule, TABLE, preference};
 use probes::{Target, Verdict, Verdicts};
@@ -17,7 +18,7 @@ use probes::{Target, Verdict, Verdicts};
 use super::steps::Step;
 use super::{direct, host, north};
 use crate::learn::Inputs;
-use crate::probing::NetworkProbes;
+use crate::probing::{NetworkProbes, Routing};
 use crate::snapshot::{NetworkView, Snapshot};
 
 /// The settings and results of probes, if they are enabled.
@@ -155,7 +156,7 @@ impl<'a> Selector<'a> {
             match self.verdict(target) {
                 Verdict::Working => {}
                 Verdict::Unknown => drop(selection.unverified.insert(*target)),
-                Verdict::Silent | Verdict::Failed(_) => continue,
+                Verdict::Silent | Verdict::Held | Verdict::Failed(_) => continue,
             }
             selection.rejected.remove(subnet);
             let cluster = cluster_subnet(self.view, subnet);
@@ -164,14 +165,21 @@ impl<'a> Selector<'a> {
         subnets
     }
 
-    /// What to probe, while the network is steered.
-    pub(super) fn probing(&self) -> Option<Arc<NetworkProbes>> {
-        let is_steered = self.step >= Step::Steering && self.view.no_overlay().is_some();
-        let probes = self.probes.filter(|_| is_steered)?;
+    /// What to probe in a no-overlay network. If OVN-Kubernetes routes it without an overlay, the pods' route is unknown.
+    pub(super) fn probing(&self, signs: Option<Signs>) -> Option<Arc<NetworkProbes>> {
+        let probes = self.probes.filter(|_| self.view.no_overlay().is_some())?;
+        let is_foreign = signs.is_some_and(|signs| signs.no_overlay_snat || signs.own_subnet_route);
+        let routing = match self.step {
+            Step::Steering => Routing::Steered,
+            _ if is_foreign => return None,
+            Step::Filtered | Step::Host | Step::Ready => Routing::Transition,
+            Step::Absent | Step::Untracked => Routing::Tunnel,
+        };
         let peers = self.candidates.iter();
         let peers = peers.map(|(target, node)| (*target, (*node).clone()));
         let (snapshot, view) = (self.snapshot, self.view);
-        let mut probing = NetworkProbes::new(snapshot, view, probes.preference, peers.collect());
+        let mut probing =
+            NetworkProbes::new(snapshot, view, routing, probes.preference, peers.collect());
         Arc::make_mut(&mut probing).no_direct_path =
             self.direct.and_then(|direct| direct.problem.clone());
         Some(probing)
@@ -194,7 +202,7 @@ impl<'a> Selector<'a> {
                 && match self.verdict(target) {
                     Verdict::Working => false,
                     Verdict::Unknown => probes.inherited.contains(subnet),
-                    Verdict::Silent | Verdict::Failed(_) => true,
+                    Verdict::Silent | Verdict::Held | Verdict::Failed(_) => true,
                 }
         });
         let mut fallback = Entries::default();

@@ -215,16 +215,44 @@ pub fn sysctls(view: NetworkView<'_>) -> Vec<String> {
 /// device that received the packet, so a VRF device does not need it.
 #[must_use]
 pub fn not_forwarding(view: NetworkView<'_>, read: impl Fn(&str) -> Option<String>) -> Vec<String> {
-    let is_off = |file: &String| read(file).is_some_and(|text| text.trim() == "0");
-    let forced = |device: &str| format!("net/ipv6/conf/{device}/force_forwarding");
-    let mut off: Vec<String> = sysctls(view).into_iter().filter(is_off).collect();
-    if off.iter().any(|file| file == IPV6_FORWARDING) && read(&forced("lo")).is_some() {
-        off.retain(|file| file != IPV6_FORWARDING);
+    Forwarding::of(view).disabled(read)
+}
+
+/// The sysctls that a network's traffic needs to pass through the host.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Forwarding {
+    files: Vec<String>,
+    /// The external bridge and the management port.
+    devices: [String; 2],
+}
+
+impl Forwarding {
+    pub(crate) fn of(view: NetworkView<'_>) -> Self {
         let port = model::names::management_device(view.share.network.id);
-        let devices = [view.node.gateway.bridge.as_str(), port.as_str()];
-        off.extend(devices.map(forced).into_iter().filter(is_off));
+        Self {
+            files: sysctls(view),
+            devices: [view.node.gateway.bridge.clone(), port],
+        }
     }
-    off.iter().map(|file| file.replace('/', ".")).collect()
+
+    /// Those that are off; see [`not_forwarding`].
+    #[must_use]
+    pub fn disabled(&self, read: impl Fn(&str) -> Option<String>) -> Vec<String> {
+        let is_off = |file: &String| read(file).is_some_and(|text| text.trim() == "0");
+        let forced = |device: &str| format!("net/ipv6/conf/{device}/force_forwarding");
+        let mut off: Vec<String> = self
+            .files
+            .iter()
+            .filter(|file| is_off(file))
+            .cloned()
+            .collect();
+        if off.iter().any(|file| file == IPV6_FORWARDING) && read(&forced("lo")).is_some() {
+            off.retain(|file| file != IPV6_FORWARDING);
+            let files = self.devices.iter().map(|device| forced(device));
+            off.extend(files.filter(is_off));
+        }
+        off.iter().map(|file| file.replace('/', ".")).collect()
+    }
 }
 
 /// Whether other nodes have subnets of the network.

@@ -15,6 +15,9 @@ use crate::adopt::steps::{Part, Seen, Step};
 /// Why an uninstall is not complete although every network is rolled back.
 pub(super) const STILL_ROUTED: &str = "two ip rules remain to keep host traffic on Geneve while other nodes advertise their pod subnets; to finish the cleanup, roll back all nodes ([default] transport = geneve, or noverlay uninstall-node --all)";
 
+const USES_GENEVE: &str = "pod traffic uses Geneve";
+const ROLLING_BACK: &str = "rolling back to Geneve";
+
 /// Why a network is not as declared. `progress` is the result of [`progress`].
 pub(super) fn unbuilt(intent: Intent, progress: Option<String>) -> Option<Unbuilt> {
     let (reason, cause) = match intent {
@@ -26,6 +29,17 @@ pub(super) fn unbuilt(intent: Intent, progress: Option<String>) -> Option<Unbuil
     };
     why.message.extend(progress.map(|text| format!("; {text}")));
     Some(why)
+}
+
+/// Corrects a message for a network that has no tunnel. Whatever keeps other networks on Geneve disconnects this one.
+pub(super) fn without_tunnel(mut why: Unbuilt) -> Unbuilt {
+    // With its route advertisements enabled, OVN-Kubernetes can route the network itself.
+    if !why.is_pending() && why.reason != "RouteAdvertisementsEnabled" {
+        let message = why.message.replace(USES_GENEVE, "not routed yet");
+        why.message = message.replace(ROLLING_BACK, "removing its routing")
+            + "; with spec.network.transport NoOverlay there is no tunnel, so its pods on this node cannot reach other nodes";
+    }
+    why
 }
 
 /// Adds the networks whose annotations are invalid. The network's own annotation takes precedence over any other reason.
@@ -76,12 +90,12 @@ pub(super) fn progress(
             let detail = trouble.map(|trouble| format!("; {trouble}"));
             let detail = detail.unwrap_or_default();
             return Some(format!(
-                "rolling back to Geneve: waiting until the pod subnets are no longer advertised (check the Node's annotation noverlay.io/underlay-ready and the networks in FRR's bgpd){detail}"
+                "{ROLLING_BACK}: waiting until the pod subnets are no longer advertised (check the Node's annotation noverlay.io/underlay-ready and the networks in FRR's bgpd){detail}"
             ));
         }
-        (_, false) => return Some(format!("rolling back to Geneve, at step {step:?}")),
+        (_, false) => return Some(format!("{ROLLING_BACK}, at step {step:?}")),
     };
-    Some(format!("pod traffic uses Geneve: {waits}"))
+    Some(format!("{USES_GENEVE}: {waits}"))
 }
 
 /// Why noverlay's ip rules and routes cannot be written, if third-party rules use `preferences` or third-party routes use its table.

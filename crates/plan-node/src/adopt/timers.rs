@@ -27,3 +27,6 @@ pub const ANNOTATION_REMOVAL: Duration = Duration::from_secs(10);
 
 /// How often conflicts are evaluated without an event. Nothing reports a changed sysctl or another writer's first row.
 pub const CONFLICT_RECHECK: Duration = Duration::from_secs(10);
+
+/// How often they are evaluated while a sysctl keeps a network on the tunnel, so that its repair is noticed soon.
+pub const SYSCTL_RECHECK: Duration = Duration::from_secs(2);

@@ -14,6 +14,8 @@ use super::{Path, PathKey, Paths};
 /// The least and the most time between the beginnings of two visits.
 const LEAST_REST: Duration = Duration::from_millis(5);
 const MOST_REST: Duration = Duration::from_millis(250);
+/// A path that is too narrow is probed again after this time, so that its repair is noticed soon.
+const NARROW_INTERVAL: Duration = Duration::from_secs(4);
 
 /// All ways of a node. Times count from any moment of the past that stays the same.
 #[derive(Debug)]
@@ -30,6 +32,8 @@ struct Entry {
     path: Path,
     known: Known,
     due: Duration,
+    /// When the last visit began.
+    began: Duration,
     /// A visit is under way.
     visited: bool,
     /// One has ended, whatever it found.
@@ -90,12 +94,21 @@ impl Prober {
                         path: path.clone(),
                         known: Known::default(),
                         due: now,
+                        began: now,
                         visited: false,
                         tried: false,
                     };
                     self.entries.insert(key.clone(), entry);
                 }
             }
+        }
+    }
+
+    /// Probes the paths to `node` as soon as possible, because other probes show that they have changed.
+    pub fn recheck(&mut self, node: &NodeName, now: Duration) {
+        let entries = self.entries.iter_mut();
+        for (_, entry) in entries.filter(|(key, _)| key.node == *node) {
+            entry.due = entry.due.min(now);
         }
     }
 
@@ -109,6 +122,7 @@ impl Prober {
         let interval = self.interval;
         let entry = self.entries.get_mut(&key)?;
         entry.visited = true;
+        entry.began = now;
         entry.due = now.saturating_add(interval);
         Some(Due {
             visit: Visit::new(entry.path.size(), &entry.known),
@@ -133,6 +147,9 @@ impl Prober {
         entry.tried = true;
         if entry.path.size() == due.path.size() {
             entry.known.note(verdict);
+        }
+        if matches!(entry.known.verdict(), Verdict::Narrow { .. }) {
+            entry.due = entry.due.min(entry.began.saturating_add(NARROW_INTERVAL));
         }
     }
 

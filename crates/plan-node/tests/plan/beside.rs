@@ -183,7 +183,7 @@ fn each_step_has_what_those_before_it_have_and_its_own() {
         (Step::Filtered, (3, 0, 3, 0)),
         (Step::Host, (3, 4, 3, 0)),
         (Step::Ready, (3, 4, 3, 0)),
-        (Step::Steering, (5, 4, 3, 1)),
+        (Step::Steering, (6, 4, 3, 1)),
     ] {
         let plan = beside::plan(
             &snapshot,

@@ -284,6 +284,7 @@ fn declared(networks: &[&Network]) -> Declared {
 fn wish(name: &NetworkName, transport: Result<UserTransport, String>) -> Asked {
     let wish = Wish {
         external_access: false,
+        has_tunnel: true,
         created: 0,
         transport,
     };
@@ -399,6 +400,7 @@ fn created(red: i64, blue: i64) -> Asked {
                 created,
                 transport,
                 external_access: false,
+                has_tunnel: true,
             },
         )
     };

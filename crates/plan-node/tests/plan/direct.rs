@@ -10,6 +10,7 @@ use model::gateway::GatewayMode;
 use model::nb::Table;
 use model::{Mac, NetworkName, NodeName, Prefix};
 use plan_node::Snapshot;
+use plan_node::adopt::Overlay;
 use plan_node::adopt::direct::{self, Decision, Inputs, Receiver, guard};
 use plan_node::adopt::steps::Step;
 use testkit::{mk_dual_view, mk_snapshot, mk_user_network, mk_view};
@@ -196,12 +197,40 @@ fn with_per_pod_snat_the_node_receives_at_its_own_address_or_refuses() {
         let mut view = mk_dual_view(1);
         view.node.mode = mode;
         view.no_overlay(|options| options.outbound_snat = outbound_snat);
-        let refusal = guard::refusal(view.get(), is_open);
+        let refusal = guard::refusal(view.get(), None, is_open);
         assert_eq!(
             refusal.is_some(),
             is_refused,
             "{mode:?} {outbound_snat} {is_open}"
         );
+    }
+}
+
+#[test]
+fn with_per_pod_snat_an_advertised_overlay_needs_outbound_snat_and_the_shared_gateway() {
+    for (mode, outbound_snat, advice) in [
+        (GatewayMode::Shared, true, None),
+        (
+            GatewayMode::Shared,
+            false,
+            Some("annotation noverlay.io/outbound-snat=enabled"),
+        ),
+        (GatewayMode::Local, true, Some("use shared gateway mode")),
+        (GatewayMode::Local, false, Some("use shared gateway mode")),
+    ] {
+        let mut view = mk_view(1);
+        view.node.mode = mode;
+        view.share.network.transport = model::network::Transport::Geneve;
+        let refusal = guard::refusal(view.get(), Some(Overlay { outbound_snat }), false);
+        assert_eq!(
+            refusal.is_some(),
+            advice.is_some(),
+            "{mode:?} {outbound_snat}"
+        );
+        if let Some((problem, advice)) = refusal.zip(advice) {
+            assert_eq!(problem.reason, guard::PER_POD_SNAT);
+            assert!(problem.message.contains(advice), "{problem}");
+        }
     }
 }
 

@@ -28,6 +28,7 @@ mod layer2;
 mod learn;
 mod mtu;
 mod networks;
+mod no_tunnel;
 mod overlay;
 mod ovnk;
 mod paths;

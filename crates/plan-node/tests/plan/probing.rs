@@ -10,6 +10,7 @@ use plan_node::Plan;
 use plan_node::adopt::selection::Probes;
 use plan_node::adopt::steps::Step;
 use plan_node::adopt::{Observed, Routed, Translations, plan_observed};
+use plan_node::probing::Routing;
 use probes::{Cause, Verdict};
 
 use crate::beside::snapshot_with;
@@ -73,6 +74,7 @@ fn a_set_gains_a_subnet_only_if_its_path_works() {
         (Verdict::Working, "gains"),
         (Verdict::Unknown, "keeps"),
         (Verdict::Silent, "loses"),
+        (Verdict::Held, "loses"),
         (FAILED, "loses"),
     ] {
         let plan = plan(Step::Steering, probes(verdict));
@@ -134,7 +136,24 @@ fn the_host_follows_bgp_routes_only_while_they_are_probed() {
             .rules
             .iter()
             .any(|rule| rule.preference == 2899);
-        assert_eq!((follows, !plan.probing.is_empty()), (expected, expected));
+        let peers = &plan.probing[&NetworkName::default_network()].peers;
+        assert_eq!((follows, !peers.is_empty()), (expected, expected));
+    }
+}
+
+#[test]
+fn reachability_covers_peers_that_are_not_ready_at_every_step() {
+    for (step, routing, source) in [
+        (Step::Absent, Routing::Tunnel, PodPath::Direct),
+        (Step::Untracked, Routing::Tunnel, PodPath::Direct),
+        (Step::Filtered, Routing::Transition, PodPath::Host),
+        (Step::Steering, Routing::Steered, PodPath::Host),
+    ] {
+        let plan = plan(step, Probes::default());
+        let probes = &plan.probing[&NetworkName::default_network()];
+        assert_eq!((probes.routing, routing.pod_source()), (routing, source));
+        let owners: Vec<&str> = probes.owners.values().map(|node| node.as_str()).collect();
+        assert_eq!(owners, ["n2", "n3"]);
     }
 }
 
@@ -146,7 +165,7 @@ fn the_probe_policy_precedes_readiness_and_names_no_peer() {
         .filter(|row| row.get("priority") == Some(&Value::Number(priority::PROBES)))
         .map(|row| &row["match"])
         .collect();
-    let expected = "(icmp4.type == 8 && ip4.src == 10.128.1.0 && ip4.dst == {10.128.0.1/255.255.0.255}) || (icmp4.type == 0 && ip4.src == {10.128.0.1/255.255.0.255} && ip4.dst == {10.128.0.0/255.255.0.255})";
+    let expected = "(icmp4.type == 8 && ip4.src == 10.128.1.0 && ip4.dst == {10.128.0.1/255.255.0.255} && ip.ecn == 0) || (icmp4.type == 0 && ip4.src == {10.128.0.1/255.255.0.255} && ip4.dst == {10.128.0.0/255.255.0.255} && ip.ecn == 0) || (icmp4.type == 0 && ip4.src == {10.128.0.1/255.255.0.255} && ip4.dst == 10.128.1.0)";
     assert!(
         matches.contains(&&Value::Text(expected.to_owned())),
         "{matches:?}"
@@ -167,5 +186,7 @@ fn build_mode_probes_every_other_node_on_the_path_of_its_gateway_mode() {
             .map(|((_, path), node)| (node.as_str(), *path))
             .collect();
         assert_eq!(peers, [("n2", path), ("n3", path)]);
+        let inputs = &plan.learn[&NetworkName::default_network()];
+        assert_eq!(inputs.is_local_gateway, path == PodPath::Host);
     }
 }

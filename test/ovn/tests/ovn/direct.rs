@@ -13,8 +13,9 @@ use model::{Family, Mac, NodeName, Prefix};
 use ovn_tests::{Fixture, NORTHD_TOOLS, Northd, View};
 use ovsdb_tests::absent;
 use plan_node::adopt::direct::{self, Decision, Inputs, Receiver, guard};
-use plan_node::adopt::north;
+use plan_node::adopt::node_ports::{self, NodePorts};
 use plan_node::adopt::steps::Step;
+use plan_node::adopt::{no_tunnel, north};
 use testkit::{mk_dual_view, mk_snapshot, mk_user_network};
 
 const PEER_MAC: &str = "02:00:00:00:00:02";
@@ -271,10 +272,6 @@ async fn a_user_defined_network_sends_and_receives_only_between_its_pods() {
         assert_eq!(node.sent(family, (POD, 5), (2, 9), tcp), wire);
         assert_eq!(node.sent(family, (POD, 5), (3, 9), tcp), TUNNEL, "no route");
         assert_eq!(
-            node.sent(family, (POD, 5), (2, 9), "udp.dst == 30080"),
-            TUNNEL
-        );
-        assert_eq!(
             node.sent(family, ("mp", 2), (2, 9), tcp),
             TUNNEL,
             "the host"
@@ -300,6 +297,54 @@ async fn a_user_defined_network_sends_and_receives_only_between_its_pods() {
         .remove(&Owner::Network(node.view.share.network.name.clone()))
         .await;
     assert_eq!(node.fixture.others(), before);
+}
+
+#[tokio::test]
+async fn node_ports_keep_the_tunnel_and_without_a_tunnel_unsteered_traffic_is_dropped() {
+    let Some(node) = Node::start(mk_red()).await else {
+        return;
+    };
+    let (view, wire) = (node.view.get(), node.names.localnet.as_str());
+    let allocated = NodePorts::Allocated([8080, 40_000].into());
+    node.write(&node.rows()).await;
+    node.copy_bindings();
+    // Subnet 2 is steered, subnet 3 is steered but has no route, and subnet 4 is not steered.
+    node.steer(Family::V4, r#""10.128.2.0/24","10.128.3.0/24""#);
+    node.steer(Family::V6, r#""fd01:0:0:2::/64","fd01:0:0:3::/64""#);
+    for (more, cases) in [
+        (
+            node_ports::rows(view, &allocated),
+            &[
+                (2, "tcp.dst == 8080", TUNNEL),
+                (2, "udp.dst == 30080", TUNNEL),
+                (2, "tcp.dst == 8081", wire),
+            ][..],
+        ),
+        (
+            node_ports::rows(view, &NodePorts::Unknown),
+            &[(2, "tcp.dst == 8081", TUNNEL)],
+        ),
+        (
+            no_tunnel::rows(view),
+            &[
+                (2, "udp.dst == 30080", wire),
+                (3, "tcp.dst == 80", DROPPED),
+                (4, "tcp.dst == 80", DROPPED),
+            ],
+        ),
+    ] {
+        node.write(&node.rows().into_iter().chain(more).collect())
+            .await;
+        for family in Family::ALL {
+            for (subnet, rest, expected) in cases {
+                let sent = node.sent(family, (POD, 5), (*subnet, 9), rest);
+                assert_eq!(sent, *expected, "{family:?} subnet {subnet}, {rest}");
+            }
+            let (from, to) = (address(family, 2, 9), address(family, 1, 5));
+            assert_eq!(node.received(family, &from, &to, "tcp.dst == 80"), POD);
+        }
+    }
+    assert_eq!(node.northd.complaints(), Vec::<String>::new());
 }
 
 #[tokio::test]

@@ -12,6 +12,7 @@ use model::nb::{self, BESIDE, ByGateway, Owner, RowKey, Rows, Table, Value};
 use model::problem::Problem;
 
 use super::{cluster_subnets, constants, own_subnets};
+use crate::adopt::Overlay;
 use crate::adopt::north::{families, identifier};
 use crate::north::rows_builder::{RowsBuilder, text, texts};
 use crate::snapshot::NetworkView;
@@ -27,14 +28,33 @@ pub(super) fn port(network: &NetworkName, node: &NodeName) -> RowKey {
     RowKey::root(Table::SwitchPort, nb::etor(&network.gateway_router(node)))
 }
 
-/// Why the network cannot work with the option. `is_open`: external hosts may connect to its pods.
+/// Why the network cannot work with the option. `overlay`: what is requested for it as an advertised overlay.
+/// `external_access`: external hosts may connect to its no-overlay pods.
 #[must_use]
-pub fn refusal(view: NetworkView<'_>, is_open: bool) -> Option<Problem> {
-    let own_addresses = view.no_overlay().is_some_and(|of| !of.outbound_snat);
+pub fn refusal(
+    view: NetworkView<'_>,
+    overlay: Option<Overlay>,
+    external_access: bool,
+) -> Option<Problem> {
+    let (is_open, outbound_snat, setting) = match view.no_overlay() {
+        Some(options) => (
+            external_access,
+            options.outbound_snat,
+            "[no-overlay] outbound-snat = enabled",
+        ),
+        None => (
+            true,
+            overlay?.outbound_snat,
+            "annotation noverlay.io/outbound-snat=enabled on its RouteAdvertisements",
+        ),
+    };
+    let own_addresses = !outbound_snat;
     let why = if view.node.mode == GatewayMode::Local && (is_open || own_addresses) {
-        "in local gateway mode, traffic from external hosts to pod IPs would enter through the gateway router and leave through the host, and OVN would drop it; use shared gateway mode, or keep outbound SNAT enabled and neither advertise the overlay nor enable external access"
+        "in local gateway mode, traffic from external hosts to pod IPs would enter through the gateway router and leave through the host, and OVN would drop it; use shared gateway mode, or keep outbound SNAT enabled and neither advertise the overlay nor enable external access".to_owned()
     } else if own_addresses {
-        "with outbound SNAT disabled, external traffic would leave through the host and return through the gateway router, and OVN would drop it; set [no-overlay] outbound-snat = enabled"
+        format!(
+            "with outbound SNAT disabled, external traffic would leave through the host and return through the gateway router, and OVN would drop it; set {setting}"
+        )
     } else {
         return None;
     };

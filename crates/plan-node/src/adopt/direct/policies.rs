@@ -7,14 +7,11 @@ use model::address::Family;
 use model::direct::PRIORITY;
 use model::nb::{self, BESIDE, Owner, Rows, priority};
 use model::path::{PodPath, probe_targets};
+use probes::frame::PODS_ECN;
 
 use super::{Attachment, constants, own_addresses, own_subnets, policy, set};
 use crate::north::rows_builder::{RowsBuilder, text, texts};
 use crate::snapshot::NetworkView;
-
-/// Kubernetes' default NodePort range. OVN-Kubernetes' flows on the peer's bridge send any packet for a NodePort to its own
-/// gateway router, whatever its addresses, and that router drops frames for another MAC address.
-const NODE_PORTS: (u16, u16) = (30_000, 32_767);
 
 /// The policies for probes, and with `steers` those for pods.
 pub(super) fn rows(view: NetworkView<'_>, attachment: &Attachment, steers: bool) -> Rows {
@@ -34,16 +31,8 @@ pub(super) fn rows(view: NetworkView<'_>, attachment: &Attachment, steers: bool)
                 constants(own),
                 set.id
             );
-            let (first, last) = NODE_PORTS;
-            let ports = ["tcp", "udp", "sctp"].map(|l4| format!("{first} <= {l4}.dst <= {last}"));
-            let by_tunnel = format!(
-                "inport == \"{port}\" && {ip}.dst == ${} && ({})",
-                set.id,
-                ports.join(" || ")
-            );
-            let (key, columns) = policy(router.as_str(), priority::PROBES, by_tunnel, "allow");
-            builder.put(key, columns);
             reroutes.push((PRIORITY, pods));
+            reroutes.push((priority::PROBES, pod_probe_replies(view, family, &set.id)));
             let name = text(&set.id);
             builder.put(set, [("name", name)]);
         }
@@ -56,13 +45,25 @@ pub(super) fn rows(view: NetworkView<'_>, attachment: &Attachment, steers: bool)
     builder.into_rows()
 }
 
+/// The match for replies to probes that follow the pods' route. A reply keeps its request's `inport`, so without this policy it
+/// would take the tunnel, although this node's pods do not.
+fn pod_probe_replies(view: NetworkView<'_>, family: Family, set: &str) -> String {
+    let (ip, (_, reply)) = (family.ovn_protocol(), echo_types(family));
+    let router = own_addresses(view, family, 1);
+    format!("{reply} && ip.ecn == {PODS_ECN} && {ip}.src == {router} && {ip}.dst == ${set}")
+}
+
+const fn echo_types(family: Family) -> (&'static str, &'static str) {
+    match family {
+        Family::V4 => ("icmp4.type == 8", "icmp4.type == 0"),
+        Family::V6 => ("icmp6.type == 128", "icmp6.type == 129"),
+    }
+}
+
 /// The matches for this node's probes, and for the replies to probes that arrived from the join switch.
 fn probes(view: NetworkView<'_>, family: Family) -> [String; 2] {
     let ip = family.ovn_protocol();
-    let (request, reply) = match family {
-        Family::V4 => ("icmp4.type == 8", "icmp4.type == 0"),
-        Family::V6 => ("icmp6.type == 128", "icmp6.type == 129"),
-    };
+    let (request, reply) = echo_types(family);
     let clusters = view.share.network.subnets.iter().copied();
     let clusters = clusters.filter(|cluster| cluster.cidr.family() == family);
     let targets = constants(clusters.clone().filter_map(probe_targets));
@@ -74,7 +75,7 @@ fn probes(view: NetworkView<'_>, family: Family) -> [String; 2] {
     let (from_pods, from_join) = (view.switch_router_port(), nb::rtoj(&view.cluster_router()));
     [
         format!(
-            "inport == \"{from_pods}\" && {request} && {ip}.src == {management} && {ip}.dst == {targets}"
+            "inport == \"{from_pods}\" && {request} && {ip}.src == {management} && {ip}.dst == {targets} && ip.ecn == 0"
         ),
         format!(
             "inport == \"{from_join}\" && {reply} && {ip}.src == {router} && {ip}.dst == {sources}"

@@ -136,3 +136,29 @@ fn a_way_whose_packets_grow_is_visited_at_once() {
     assert_eq!(verdicts, [Verdict::Unknown]);
     assert_eq!(prober.wakes(), Some(Duration::from_secs(6)));
 }
+
+#[test]
+fn a_narrow_path_is_probed_every_four_seconds_until_it_is_repaired() {
+    let mut prober = mk_prober("x", &many(1));
+    let due = prober.begin(Duration::ZERO).unwrap();
+    prober.ended(&due, Some(Verdict::Narrow { passes: 1500 }));
+    let soon = Duration::from_secs(4);
+    assert_eq!(prober.wakes(), Some(soon));
+    let due = prober.begin(soon).unwrap();
+    prober.ended(&due, Some(Verdict::Wide));
+    assert_eq!(prober.wakes(), Some(soon + MINUTE));
+}
+
+#[test]
+fn a_recheck_probes_only_that_node_at_once() {
+    let mut prober = mk_prober("x", &many(3));
+    begun(&mut prober, Duration::from_secs(1));
+    let now = Duration::from_secs(10);
+    prober.recheck(&NodeName::from("n0001"), now);
+    let all = begun(&mut prober, MINUTE);
+    let all: Vec<_> = all
+        .iter()
+        .map(|(at, due)| (*at, due.key.node.as_str()))
+        .collect();
+    assert_eq!(all, [(now, "n0001")]);
+}
