@@ -4,6 +4,7 @@
 //! Not here: every rule and delay (`plan_node::adopt`).
 
 mod bgpd;
+mod node_ports;
 mod node_state;
 mod observe;
 mod preflight;
@@ -58,6 +59,9 @@ impl Controller {
         daemon.spawn_source("recovery", recover::run(task, north, kube.clone(), node));
         let (preflight, task) = reader::channel(&sources.facts);
         daemon.spawn_source("preflight", preflight::run(task));
+        let (ports, node_ports) = tokio::sync::watch::channel(None);
+        let task = node_ports::run(kube.clone(), ports, sources.facts.clone());
+        daemon.spawn_source("node ports", task);
         let (bgpd, task) = reader::channel(&sources.facts);
         let (kube, node) = (kube.clone(), sources.node.clone());
         let follow = move || node_state::follow(kube.clone(), node.clone());
@@ -76,6 +80,7 @@ impl Controller {
                 recovery,
                 preflight,
                 bgpd,
+                node_ports,
                 probes: sources.probes.subscribe(),
             },
             warned: WarnOnce::default(),

@@ -70,10 +70,11 @@ impl Networks {
                         created,
                         transport,
                         external_access,
+                        has_tunnel: cudn.no_overlay_spec().is_none(),
                     };
                     (
                         cudn.network_name(),
-                        cudn.annotated.clone().map(wish),
+                        cudn.requested().map(wish),
                         cudn.labels,
                     )
                 },

@@ -6,6 +6,7 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - ../../base
+- ../../base/adopt
 - ../../crds/noverlay
 - dns.yaml
 - scc.yaml

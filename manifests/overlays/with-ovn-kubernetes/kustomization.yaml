@@ -4,6 +4,7 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - ../../base
+- ../../base/adopt
 - ../../crds/noverlay
 patches:
 - path: node-agent.yaml

@@ -11,6 +11,7 @@ use model::node::{OvnRouteAdvertisements, annotation};
 use model::{NodeName, ObjectKey};
 use ovn::north;
 use ovsdb::{Client, Replica};
+use plan_node::adopt::node_ports::NodePorts;
 use plan_node::adopt::requests::Requests;
 use plan_node::adopt::{Asked, Northbound, Observed, ObservedNetwork, Overlays, OwnNode, signs};
 use plan_node::{NetworkView, Snapshot};
@@ -38,6 +39,7 @@ pub(super) struct Observer {
     pub(super) recovery: recover::Reader,
     pub(super) preflight: preflight::Reader,
     pub(super) bgpd: bgpd::Reader,
+    pub(super) node_ports: tokio::sync::watch::Receiver<Option<NodePorts>>,
     pub(super) probes: tokio::sync::watch::Receiver<crate::probing::Results>,
 }
 
@@ -57,9 +59,12 @@ impl Observer {
             (name.clone(), network)
         });
         let networks: BTreeMap<_, _> = networks.collect();
-        // A network that began without this read would lose its direct path.
+        // A network that began without these reads would lose its direct path, or traffic for NodePort numbers.
+        let node_ports = self.node_ports.borrow().clone();
         let has_site = |name: &_| networks.get(name).is_some_and(|n| n.direct.is_some());
-        recovery.retain(|name, answer| answer.value.is_err() || has_site(name));
+        recovery.retain(|name, answer| {
+            answer.value.is_err() || (has_site(name) && node_ports.is_some())
+        });
         let (node, settings) = (&snapshot.machine.name, objects.settings);
         Observed {
             node: self.own_node(objects.nodes, node),
@@ -74,6 +79,7 @@ impl Observer {
             recovery,
             preflight,
             bgpd: self.bgpd.answers(),
+            node_ports: node_ports.unwrap_or(NodePorts::Unknown),
             probes: self.probes.borrow().for_plan(settings.paths),
         }
     }
