@@ -14,7 +14,7 @@ use crate::values::mac;
 const TABLE: &str = "fault";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fault {
+pub(crate) enum Fault {
     /// The node's switch port drops packets from pod addresses.
     PodSources,
     /// The same, but only packets above 1,000 bytes.
@@ -31,7 +31,7 @@ pub(super) enum Fault {
 
 impl Fault {
     /// Causes the fault on `node`, or repairs it.
-    pub(super) fn set(self, lab: &Lab, node: &Node, peer: &Node, is_active: bool) -> Result<()> {
+    pub(crate) fn set(self, lab: &Lab, node: &Node, peer: &Node, is_active: bool) -> Result<()> {
         let filter_port = |rules: &str| {
             let hook = format!("ingress device \"{}\"", underlay_port(node));
             filter(
@@ -74,7 +74,7 @@ fn from_pods(lab: &Lab, action: &str) -> Result<String> {
 }
 
 /// Creates the table with one base chain and these rules, or deletes it.
-fn filter(namespace: &str, family: &str, hook: &str, rules: Option<&str>) -> Result<()> {
+pub(crate) fn filter(namespace: &str, family: &str, hook: &str, rules: Option<&str>) -> Result<()> {
     let script = match rules {
         Some(rules) => format!(
             "table {family} {TABLE} {{\nchain faulty {{\ntype filter hook {hook} priority 0\n{rules}\n}}\n}}\n"
