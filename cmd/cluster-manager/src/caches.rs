@@ -96,14 +96,21 @@ pub(crate) struct Caches {
 }
 
 impl Caches {
+    /// A change of a Node also enqueues `routes`, the queue of the `RoutesReady` loop.
     pub(crate) fn start(
         client: &kube::Client,
         settings: &Settings,
         queue: &WorkQueue<Key>,
+        routes: WorkQueue<()>,
     ) -> Self {
         let everything = |queue: &WorkQueue<Key>| {
             let queue = queue.clone();
             move |_: Option<&ObjectKey>| queue.resync()
+        };
+        let resync = everything(queue);
+        let node_changed = move |key: Option<&ObjectKey>| {
+            resync(key);
+            routes.enqueue(());
         };
         let nodes: kube::Api<KubeNode> = kube::Api::all(client.clone());
         let namespaces: kube::Api<KubeNamespace> = kube::Api::all(client.clone());
@@ -114,7 +121,7 @@ impl Caches {
             operator: of_openshift.map(|_| Operator::start(client, &installed, queue)),
             sessions: sessions(client, &installed, settings, queue),
             features: features::watched(client, &installed, queue),
-            nodes: watch(nodes, None, api::decode_node, everything(queue)),
+            nodes: watch(nodes, None, api::decode_node, node_changed),
             frr: installed.watch(
                 untyped::<FRRConfiguration>(client.clone(), None),
                 None,

@@ -13,6 +13,7 @@ mod caches;
 mod key;
 mod metrics;
 mod reconcilers;
+mod routes_ready;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -23,15 +24,16 @@ use daemon::{Configuration, Daemon};
 use kube_edge::events::Publisher;
 use kube_edge::lease::Elector;
 use kube_edge::{Leadership, Writer, connect, connect_gated};
-use reconcile::{Pace, Timing, WorkQueue};
+use reconcile::{Timing, WorkQueue};
 use settings::{OvnNetworks, OvnTopology, Settings};
 use tokio::sync::watch;
 
 use crate::caches::Caches;
 use crate::metrics::Metrics;
 use crate::reconcilers::{Clients, ClusterReconciler};
+use crate::routes_ready::{Handle, RoutesReconciler};
 
-/// Field manager of everything the cluster-manager writes.
+/// Field manager of everything the cluster-manager writes, except the condition `RoutesReady`.
 pub const FIELD_MANAGER: &str = "noverlay-cluster-manager";
 /// Namespace and name of the leader's Lease.
 pub const LEASE: (&str, &str) = ("noverlay-system", "noverlay-cluster-manager");
@@ -108,8 +110,8 @@ pub async fn serve(
     readiness.set("route advertisements", true);
     let metrics = Metrics::new(&daemon.registry).context("cannot register metrics")?;
 
-    let queue = WorkQueue::new();
-    let caches = Caches::start(&client, &settings, &queue);
+    let (queue, routes) = (WorkQueue::new(), Handle::default());
+    let caches = Caches::start(&client, &settings, &queue, routes.queue.clone());
     let leadership = Leadership::new();
     let (give_back, given_back) = watch::channel(false);
     let elector = Elector::new(client.clone(), LEASE.0, LEASE.1, identity);
@@ -125,6 +127,8 @@ pub async fn serve(
     let publisher = Publisher::new(gated.clone(), "noverlay-cluster-manager", identity);
     let (events, published) = publisher.queued(leadership.clone());
 
+    let clients = (&client, gated.clone());
+    RoutesReconciler::new(clients, &caches, &routes, &leadership, &metrics).spawn(&mut daemon);
     let writer = Writer::new(gated, FIELD_MANAGER).gated(leadership.clone());
     let counted = metrics.clone();
     let clients = Clients {
@@ -135,16 +139,13 @@ pub async fn serve(
         queue: queue.clone(),
         readiness,
         metrics,
+        routes_ready: routes,
     };
     let changed = followed(configuration.clone(), queue.clone());
     daemon.spawn_source("configuration watcher", changed);
     (daemon.tell_configuration(configuration.clone())).context("cannot register metrics")?;
     daemon.tell_watches().context("cannot register metrics")?;
     let reconcilers = ClusterReconciler::new(caches, configuration, clients);
-    let timing = Timing {
-        pace: Pace::Fixed(Duration::from_millis(100)),
-        ..Timing::default()
-    };
     // No write begins once the daemon is asked to stop.
     let mut reported = stopped.clone();
     daemon.spawn_loop("leadership release", async move {
@@ -152,7 +153,7 @@ pub async fn serve(
         leadership.close();
     });
     daemon.spawn_loop("objects", async move {
-        reconcile::run(reconcilers, queue, timing, stopped).await;
+        reconcile::run(reconcilers, queue, Timing::default(), stopped).await;
         // What waits to be reported is reported, unless that takes long; then the lease goes back, or runs out by itself.
         drop(tokio::time::timeout(Duration::from_millis(500), published).await);
         give_back.send_replace(true);

@@ -14,6 +14,7 @@ use model::intent::Event;
 use model::{NodeName, ObjectKey, Problem};
 use plan_cluster::World;
 use plan_cluster::advertise::{self, Planner};
+use plan_cluster::routes_ready::{Object, Targets};
 use plan_cluster::transport::DefaultNetwork;
 use plan_cluster::unsupported::Feature;
 use reconcile::{Action, Reconciler, WorkQueue};
@@ -21,9 +22,10 @@ use settings::{OvnNetworks, Settings};
 use telemetry::Readiness;
 use tokio::time::Instant;
 
-use crate::caches::{Caches, Snapshots, Worlds};
+use crate::caches::{Caches, Generations, Snapshots, Worlds};
 use crate::key::Key;
 use crate::metrics::Metrics;
+use crate::routes_ready::{Assignment, Handle};
 
 mod advertisement;
 mod attachment;
@@ -50,6 +52,7 @@ pub(crate) struct Clients {
     pub(crate) queue: WorkQueue<Key>,
     pub(crate) readiness: Readiness,
     pub(crate) metrics: Metrics,
+    pub(crate) routes_ready: Handle,
 }
 
 /// All of the daemon's keys; one loop, one writer.
@@ -218,6 +221,21 @@ impl ClusterReconciler {
         metrics.reconciled(key.reconciler(), word(action), took);
     }
 
+    /// Tells the `RoutesReady` loop which objects have the condition. Every change of the world ends with this.
+    fn assign_routes_ready(&mut self, world: &Arc<World>, generations: Arc<Generations>) {
+        let planner = &mut self.planner;
+        let mut targets = Targets::of(world, &planned(|| planner.plan_all(world)));
+        if self.others.is_some() {
+            // The RouteAdvertisements may be OVN-Kubernetes' own.
+            (targets.objects).retain(|object, _| matches!(object, Object::Network(_)));
+        }
+        self.clients.routes_ready.assign(Assignment {
+            term: self.term,
+            targets,
+            generations,
+        });
+    }
+
     /// What a key's pass does with this moment's world.
     async fn pass(&mut self, key: &Key, snapshots: Snapshots) -> Action {
         if let Some(action) = self.held_pass(key, &snapshots).await {
@@ -243,7 +261,10 @@ impl ClusterReconciler {
                 self.advertisement(&complete, name, generation).await
             }
             Key::Attachment => self.attachment(&complete).await,
-            Key::Features => self.features(&complete),
+            Key::Features => {
+                self.assign_routes_ready(&complete, generations);
+                self.features(&complete)
+            }
             Key::Leftovers => self.leftovers(&world).await,
         }
     }

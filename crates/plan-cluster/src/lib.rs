@@ -13,6 +13,7 @@ pub mod networks;
 pub mod others;
 pub mod ranges;
 pub mod refused;
+pub mod routes_ready;
 #[cfg(test)]
 mod samples;
 pub mod sessions;

@@ -9,8 +9,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::core::DynamicObject;
 use model::frr::Source;
 use model::{ObjectKey, intent};
-use plan_cluster::MANAGED_BY;
 use plan_cluster::sessions::End;
+use plan_cluster::{MANAGED_BY, routes_ready};
 use serde_json::Value;
 
 use super::{Advertisement, ExistingCondition, SessionReport, UserNetwork};
@@ -64,13 +64,19 @@ pub(super) fn advertisement(object: &DynamicObject) -> Advertisement {
         labels: object.metadata.labels.clone().unwrap_or_default(),
         generation: object.metadata.generation.unwrap_or(0),
         status: status.status.unwrap_or_default(),
-        conditions: status.conditions.into_iter().map(existing).collect(),
+        conditions: planned_conditions(status.conditions),
     }
 }
 
 /// Read by itself: of an object whose spec cannot be read it is known what is said of that.
 fn status_of(object: &DynamicObject) -> Value {
     object.data.get("status").cloned().unwrap_or_default()
+}
+
+/// Leaves out `RoutesReady`, whose changes must not start a pass of the main loop.
+fn planned_conditions(mut conditions: Vec<Condition>) -> Vec<ExistingCondition> {
+    conditions.retain(|condition| condition.type_ != routes_ready::CONDITION);
+    conditions.into_iter().map(existing).collect()
 }
 
 fn existing(condition: Condition) -> ExistingCondition {
@@ -91,7 +97,7 @@ pub(super) fn cudn(object: &DynamicObject, beside: bool) -> UserNetwork {
     UserNetwork {
         generation: object.metadata.generation.unwrap_or(0),
         spec: if beside { spec.beside() } else { spec },
-        conditions: status.conditions.into_iter().map(existing).collect(),
+        conditions: planned_conditions(status.conditions),
     }
 }
 

@@ -14,6 +14,7 @@ mod manager;
 mod manifests;
 mod networks;
 mod page;
+mod routes_ready;
 mod rules;
 mod schema;
 mod secured;
