@@ -10,6 +10,10 @@ use model::Mac;
 /// The size of a small probe's IP packet, in bytes.
 pub const SMALL: u16 = 64;
 
+/// The ECN field of a probe that follows the pods' route: ECT(0). The router policies for path probes match only 0. OVN copies the
+/// field to the reply, and unlike a DSCP it selects no other queue in the underlay.
+pub const PODS_ECN: u8 = 2;
+
 const IPV4: u16 = 0x0800;
 const IPV6: u16 = 0x86dd;
 const ICMP: u8 = 1;
@@ -35,17 +39,19 @@ pub struct Request {
     pub sequence: u64,
     /// The size of the IP packet in bytes. It is raised to [`SMALL`].
     pub size: u16,
+    /// The IP header's ECN field.
+    pub ecn: u8,
 }
 
 impl Request {
     /// The frame, or `None` if the addresses are of different families.
     #[must_use]
     pub fn encode(&self) -> Option<Vec<u8>> {
-        let size = self.size.max(SMALL);
+        let (size, ecn) = (self.size.max(SMALL), self.ecn & 3);
         let (ether_type, header, message) = match (self.source.1, self.destination.1) {
             (IpAddr::V4(source), IpAddr::V4(destination)) => {
                 let [high, low] = size.to_be_bytes();
-                let start = [0x45, 0, high, low, 0, 0, DONT_FRAGMENT, 0, TTL, ICMP];
+                let start = [0x45, ecn, high, low, 0, 0, DONT_FRAGMENT, 0, TTL, ICMP];
                 let addresses = [source.octets(), destination.octets()].concat();
                 let sum = checksum(&[&start, &addresses]);
                 let header = [&start[..], &sum, &addresses].concat();
@@ -55,7 +61,11 @@ impl Request {
                 let length = size - IPV6_HEADER;
                 let [high, low] = length.to_be_bytes();
                 let addresses = [source.octets(), destination.octets()].concat();
-                let header = [&[0x60, 0, 0, 0, high, low, ICMPV6, TTL], &addresses[..]].concat();
+                let header = [
+                    &[0x60, ecn << 4, 0, 0, high, low, ICMPV6, TTL],
+                    &addresses[..],
+                ]
+                .concat();
                 let pseudo_header = [&addresses[..], &[high, low, 0, ICMPV6]].concat();
                 (IPV6, header, self.message(128, length, &pseudo_header))
             }
@@ -155,6 +165,7 @@ mod tests {
             identifier: 7,
             sequence: u64::MAX - 1,
             size,
+            ecn: PODS_ECN,
         };
         request.encode()
     }
@@ -181,6 +192,7 @@ mod tests {
         );
         let v6 = frame("fd00::2", "fd00:0:0:1::1", 0).unwrap();
         assert_eq!(v6.len(), 14 + 64);
+        assert_eq!([v4[15], v6[15]], [0x02, 0x20], "ECT(0)");
         assert_eq!(checksum(&[&[0, 24, 0, 58], &v6[22..]]), [0; 2]);
         assert_eq!(frame("10.128.0.0", "fd00::1", 1400), None);
     }

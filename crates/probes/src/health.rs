@@ -17,6 +17,15 @@ const GRACE: Duration = Duration::from_secs(3);
 const FIRST_HOLD: Duration = Duration::from_secs(1);
 const LONGEST_HOLD: Duration = Duration::from_secs(60);
 
+/// How quickly a verdict follows the probes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Hysteresis {
+    /// A target that has never answered is reported only after [`GRACE`].
+    pub(crate) has_grace: bool,
+    /// Repeated failures prolong the hold.
+    pub(crate) is_damped: bool,
+}
+
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Health {
     verdict: Verdict,
@@ -74,9 +83,13 @@ impl Health {
         match self.verdict {
             Verdict::Working => return,
             Verdict::Unknown | Verdict::Silent => {}
-            Verdict::Failed(_) => {
+            Verdict::Failed(_) | Verdict::Held => {
                 let since = *self.answering_since.get_or_insert(now);
-                if now.saturating_sub(since) < self.hold {
+                let answering = now.saturating_sub(since);
+                if answering < self.hold {
+                    if answering >= FIRST_HOLD {
+                        self.verdict = Verdict::Held;
+                    }
                     return;
                 }
             }
@@ -84,7 +97,13 @@ impl Health {
         (self.verdict, self.since) = (Verdict::Working, now);
     }
 
-    pub(crate) fn lost(&mut self, size: Size, dropped_on_host: bool, now: Duration) {
+    pub(crate) fn lost(
+        &mut self,
+        size: Size,
+        dropped_on_host: bool,
+        hysteresis: Hysteresis,
+        now: Duration,
+    ) {
         self.attempts = self.attempts.saturating_add(1);
         if self.attempts > 1 {
             self.answering_since = None;
@@ -98,16 +117,16 @@ impl Health {
         }
         let age = now.saturating_sub(self.since);
         match self.verdict {
-            Verdict::Unknown => {
+            Verdict::Unknown if hysteresis.has_grace => {
                 (self.verdict, self.since) = (Verdict::Silent, now);
                 return;
             }
-            Verdict::Silent if age < GRACE => return,
-            Verdict::Working if age < LONGEST_HOLD => {
+            Verdict::Silent if hysteresis.has_grace && age < GRACE => return,
+            Verdict::Working if hysteresis.is_damped && age < LONGEST_HOLD => {
                 self.hold = (self.hold * 2).clamp(FIRST_HOLD, LONGEST_HOLD);
             }
-            Verdict::Silent | Verdict::Working => self.hold = FIRST_HOLD,
-            Verdict::Failed(_) => {}
+            Verdict::Unknown | Verdict::Silent | Verdict::Working => self.hold = FIRST_HOLD,
+            Verdict::Failed(_) | Verdict::Held => {}
         }
         self.verdict = Verdict::Failed(if self.small_answered {
             Cause::LargePacketsLost

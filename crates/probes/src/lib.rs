@@ -6,6 +6,7 @@
 pub mod frame;
 mod health;
 mod prober;
+pub mod reach;
 pub mod summary;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,18 @@ pub use prober::{Probe, Prober, Sent, Sighting, Size};
 
 /// A peer's pod subnet and one path to it.
 pub type Target = (Prefix, PodPath);
+
+/// What a probe tests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// One path, whether or not pods use it.
+    Path(PodPath),
+    /// The route that pods' packets take now, which may be the tunnel or a path that OVN has failed to remove.
+    Pods,
+}
+
+/// A peer's pod subnet and one kind of probe.
+pub type Key = (Prefix, Kind);
 
 /// The verdicts of one network. A target without an entry is not being probed.
 pub type Verdicts = BTreeMap<Target, Verdict>;
@@ -31,6 +44,8 @@ pub enum Verdict {
     Working,
     /// It has never answered. It must not be used, but is not reported yet, because the peer may still be learning its routes.
     Silent,
+    /// It answers again, but has failed repeatedly and must not be used yet.
+    Held,
     /// It must not be used.
     Failed(Cause),
 }
@@ -42,6 +57,8 @@ pub enum Cause {
     CannotProbe,
     /// A non-BGP kernel route overrides the route to the subnet.
     ForeignRoute,
+    /// IP forwarding is disabled on this host.
+    HostDoesNotForward,
     /// The request entered this host's network stack and did not leave it.
     DroppedOnHost,
     /// Only small probes are answered.
@@ -61,6 +78,7 @@ impl Cause {
         match self {
             Self::CannotProbe => "CannotProbe",
             Self::ForeignRoute => "ForeignRoute",
+            Self::HostDoesNotForward => "HostDoesNotForward",
             Self::DroppedOnHost => "DroppedOnHost",
             Self::LargePacketsLost => "LargePacketsLost",
             Self::NoPeerReplies => "NoPeerReplies",
@@ -77,6 +95,9 @@ impl Cause {
                 "this node cannot send probes; set [no-overlay] probe-interval = 0 to rely on BGP alone"
             }
             Self::ForeignRoute => "a non-BGP route overrides the route to the subnet; remove it",
+            Self::HostDoesNotForward => {
+                "this host does not forward pod traffic; enable IP forwarding"
+            }
             Self::DroppedOnHost => {
                 "probes enter this host but do not leave it; check its forward chains and ip rules"
             }

@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use model::NetworkName;
+use model::{NetworkName, Prefix};
 
-use crate::health::Health;
-use crate::{Cause, Target, Verdict, Verdicts};
+use crate::health::{Health, Hysteresis};
+use crate::{Cause, Key, Kind, Verdict, Verdicts};
 
 /// At most `BURST` requests are sent in any `WINDOW`. With the replies, that is 100 packets a second.
 const BURST: usize = 5;
@@ -37,8 +37,8 @@ pub enum Size {
 pub struct Probe {
     /// The network.
     pub network: NetworkName,
-    /// The peer's subnet and the path.
-    pub target: Target,
+    /// The peer's subnet and what is tested.
+    pub target: Key,
     /// The size.
     pub size: Size,
     /// Identifies the probe in captured frames.
@@ -108,8 +108,9 @@ struct Record {
 #[derive(Debug)]
 pub struct Prober {
     interval: Duration,
-    networks: BTreeMap<NetworkName, BTreeMap<Target, Entry>>,
-    queue: BTreeSet<(Priority, Duration, NetworkName, Target)>,
+    is_damped: bool,
+    networks: BTreeMap<NetworkName, BTreeMap<Key, Entry>>,
+    queue: BTreeSet<(Priority, Duration, NetworkName, Key)>,
     /// Unanswered probes, by sequence number.
     records: BTreeMap<u64, Record>,
     /// The times of the last [`BURST`] requests.
@@ -124,6 +125,7 @@ impl Prober {
     pub fn new(interval: Duration, sequence: u64) -> Self {
         Self {
             interval,
+            is_damped: true,
             networks: BTreeMap::new(),
             queue: BTreeSet::new(),
             records: BTreeMap::new(),
@@ -131,6 +133,12 @@ impl Prober {
             sequence,
             changed: BTreeSet::new(),
         }
+    }
+
+    /// Whether a path that fails repeatedly is held back for longer. That only helps if traffic has another path.
+    #[must_use]
+    pub fn with_damping(self, is_damped: bool) -> Self {
+        Self { is_damped, ..self }
     }
 
     /// Changes the interval, from each target's next probe on.
@@ -142,11 +150,11 @@ impl Prober {
     pub fn set_targets(
         &mut self,
         network: &NetworkName,
-        targets: &BTreeMap<Target, Option<Cause>>,
+        targets: &BTreeMap<Key, Option<Cause>>,
         now: Duration,
     ) {
         let mut old = self.networks.remove(network).unwrap_or_default();
-        let entry = |(target, blocked): (&Target, &Option<Cause>)| {
+        let entry = |(target, blocked): (&Key, &Option<Cause>)| {
             let new = |health| Entry {
                 health,
                 activity: Activity::Queued(Priority::New, now),
@@ -164,7 +172,7 @@ impl Prober {
             };
             (*target, entry)
         };
-        let entries: BTreeMap<Target, Entry> = targets.iter().map(entry).collect();
+        let entries: BTreeMap<Key, Entry> = targets.iter().map(entry).collect();
         self.queue.retain(|(_, _, of, _)| of != network);
         for (target, entry) in &entries {
             if let Activity::Queued(priority, due) = entry.activity {
@@ -247,9 +255,14 @@ impl Prober {
         self.records
             .retain(|_, record| now < record.sent.at + RETENTION);
         for (probe, sent_at, on_host) in &lost {
+            let is_path = probe.target.1 != Kind::Pods;
+            let hysteresis = Hysteresis {
+                has_grace: is_path,
+                is_damped: is_path && self.is_damped,
+            };
             self.conclude(probe, *sent_at, |health, in_flight| {
                 if in_flight {
-                    health.lost(probe.size, *on_host, now);
+                    health.lost(probe.size, *on_host, hysteresis, now);
                 }
             });
         }
@@ -311,7 +324,7 @@ impl Prober {
     }
 
     /// The targets that lost a probe in the last two seconds and have not answered since.
-    pub fn losing(&self) -> impl Iterator<Item = (&NetworkName, Target)> {
+    pub fn losing(&self) -> impl Iterator<Item = (&NetworkName, Key)> {
         self.records.values().filter_map(|record| {
             let Probe {
                 network, target, ..
@@ -321,11 +334,23 @@ impl Prober {
         })
     }
 
-    /// A network's verdicts.
+    /// The verdicts of a network's paths.
     #[must_use]
     pub fn verdicts(&self, network: &NetworkName) -> Verdicts {
         let entries = self.networks.get(network).into_iter().flatten();
-        let verdicts = entries.map(|(target, entry)| (*target, entry.verdict()));
+        let verdicts = entries.filter_map(|((subnet, kind), entry)| match kind {
+            Kind::Path(path) => Some(((*subnet, *path), entry.verdict())),
+            Kind::Pods => None,
+        });
+        verdicts.collect()
+    }
+
+    /// The verdicts of a network's probes along the pods' route.
+    #[must_use]
+    pub fn pod_verdicts(&self, network: &NetworkName) -> BTreeMap<Prefix, Verdict> {
+        let entries = self.networks.get(network).into_iter().flatten();
+        let entries = entries.filter(|((_, kind), _)| *kind == Kind::Pods);
+        let verdicts = entries.map(|((subnet, _), entry)| (*subnet, entry.verdict()));
         verdicts.collect()
     }
 

@@ -57,6 +57,7 @@ impl Summary {
                     summary.is_pending = true;
                     continue;
                 }
+                Verdict::Held => continue,
                 Verdict::Working => {
                     let is_direct = is_used(subnet, PodPath::Direct);
                     match path {
@@ -133,6 +134,10 @@ mod tests {
         };
         assert_eq!(counts(PathPreference::Auto), (2, 1, false));
         assert_eq!(counts(PathPreference::Direct), (2, 0, false));
+        assert_eq!(
+            summary(&[[Verdict::Held; 2]], PathPreference::Auto),
+            Summary::default()
+        );
         assert!(summary(&[[Verdict::Silent, Working]], PathPreference::Auto).is_pending);
     }
 

@@ -1,6 +1,5 @@
 //! The prober on a simulated clock and network.
 
-use model::Prefix;
 use model::path::PodPath;
 
 use super::*;
@@ -12,9 +11,12 @@ fn seconds(seconds: f64) -> Duration {
     Duration::from_secs_f64(seconds)
 }
 
-fn target(index: u128) -> Target {
+fn target(index: u128) -> Key {
     let cluster: Prefix = "10.0.0.0/8".parse().unwrap();
-    (cluster.subnet(index, 24).unwrap(), PodPath::Host)
+    (
+        cluster.subnet(index, 24).unwrap(),
+        Kind::Path(PodPath::Host),
+    )
 }
 
 /// What the simulated network does with a probe.
@@ -82,12 +84,12 @@ impl Simulation {
         }
     }
 
-    fn verdict(&self, target: Target) -> Verdict {
+    fn verdict(&self, target: Key) -> Verdict {
         self.prober.networks[&NetworkName::from("n0")][&target].verdict()
     }
 
     /// How long it takes until the target has the verdict.
-    fn until(&mut self, target: Target, verdict: Verdict, network: Network<'_>) -> Duration {
+    fn until(&mut self, target: Key, verdict: Verdict, network: Network<'_>) -> Duration {
         let start = self.now;
         loop {
             let elapsed = self.now - start;
@@ -249,4 +251,50 @@ fn a_blocked_target_fails_without_probes_and_must_answer_afterwards() {
         simulation.until(target(0), Verdict::Working, &healthy),
         POLL
     );
+}
+
+#[test]
+fn a_held_path_is_no_longer_a_failure_after_a_second() {
+    let mut simulation = Simulation::new(1, 1);
+    for _ in 0..5 {
+        simulation.until(target(0), Verdict::Working, &healthy);
+        simulation.until(target(0), NO_REPLY, &filtered);
+    }
+    assert!(simulation.until(target(0), Verdict::Held, &healthy) <= seconds(1.6));
+    // No traffic uses a held path, so its five probes are a whole interval apart.
+    assert_eq!(
+        simulation.until(target(0), NO_REPLY, &filtered),
+        4 * INTERVAL + TIMEOUT
+    );
+    assert!(simulation.until(target(0), Verdict::Working, &healthy) >= seconds(16.0));
+}
+
+#[test]
+fn without_damping_a_flapping_path_recovers_after_a_second() {
+    let mut simulation = Simulation::new(1, 1);
+    simulation.prober = simulation.prober.with_damping(false);
+    for _ in 0..5 {
+        assert!(simulation.until(target(0), Verdict::Working, &healthy) <= seconds(1.6));
+        simulation.until(target(0), NO_REPLY, &filtered);
+    }
+}
+
+#[test]
+fn a_probe_along_the_pods_route_has_neither_grace_nor_damping() {
+    let mut simulation = Simulation::new(1, 0);
+    let (network, pods) = (NetworkName::from("n0"), (target(0).0, Kind::Pods));
+    let targets = [(pods, None)].into();
+    simulation
+        .prober
+        .set_targets(&network, &targets, Duration::ZERO);
+    assert_eq!(simulation.until(pods, NO_REPLY, &filtered), seconds(1.5));
+    assert_eq!(simulation.prober.verdicts(&network), Verdicts::new());
+    assert_eq!(
+        simulation.prober.pod_verdicts(&network),
+        [(pods.0, NO_REPLY)].into()
+    );
+    for _ in 0..5 {
+        assert!(simulation.until(pods, Verdict::Working, &healthy) <= seconds(1.6));
+        simulation.until(pods, NO_REPLY, &filtered);
+    }
 }
