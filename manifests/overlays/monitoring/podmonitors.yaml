@@ -38,5 +38,7 @@ spec:
       app.kubernetes.io/name: frr-agent
   podMetricsEndpoints:
   - port: metrics
+    # NoverlayBgpSessionsDown must fire before graceful restart expires.
+    interval: 15s
     relabelings:
     - {sourceLabels: [__meta_kubernetes_pod_node_name], targetLabel: node}

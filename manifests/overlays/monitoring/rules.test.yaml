@@ -60,7 +60,16 @@ tests:
     values: '0+0x120'
   - series: 'noverlay_frr_drift_corrections_total{job="noverlay-system/frr-agent", instance="192.0.2.1:9162", node="n1"}'
     values: '1+0x120'
+  - series: 'noverlay_unreachable_node_subnets{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="default"}'
+    values: '0+0x120'
+  - series: 'noverlay_ovn_stalled{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", component="controller"}'
+    values: '0+0x120'
+  - series: 'noverlay_bfd_down_sessions{job="noverlay-system/frr-agent", instance="192.0.2.1:9162", node="n1"}'
+    values: '0+0x120'
   alert_rule_test:
+  - {alertname: NoverlayRoutesMissing, eval_time: 55m, exp_alerts: []}
+  - {alertname: NoverlayOvnStalled, eval_time: 55m, exp_alerts: []}
+  - {alertname: NoverlayBfdDown, eval_time: 55m, exp_alerts: []}
   - {alertname: NoverlayDaemonDown, eval_time: 55m, exp_alerts: []}
   - {alertname: NoverlayNotReady, eval_time: 55m, exp_alerts: []}
   - {alertname: NoverlayApiServerUnreachable, eval_time: 55m, exp_alerts: []}
@@ -272,11 +281,15 @@ tests:
       exp_annotations:
         summary: 'Network default (IPv4) has allocated 231 node subnets, over 90% of its range'
         description: 'When the subnets run out, new nodes cannot run pods on this network. Add a cluster subnet.'
-- name: NoverlayNodesUnreachable
+- name: pods are unreachable although no route is missing
   interval: 30s
   input_series:
-  - series: 'noverlay_missing_node_subnets{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="default"}'
+  - series: 'noverlay_unreachable_node_subnets{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="default"}'
     values: '0+0x9 2+0x80'
+  - series: 'noverlay_missing_node_subnets{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="default"}'
+    values: '0+0x90'
+  - series: 'noverlay_ovsdb_session_up{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", database="north"}'
+    values: '1+0x90'
   alert_rule_test:
   - {alertname: NoverlayNodesUnreachable, eval_time: 390s, exp_alerts: []}
   - alertname: NoverlayNodesUnreachable
@@ -289,8 +302,145 @@ tests:
         network: default
         severity: critical
       exp_annotations:
+        summary: 'Pods on 192.0.2.1:9161 cannot reach 2 node subnets of network default'
+        description: 'Pod traffic to these subnets is lost, at least at the pod MTU. Run `noverlay status` for the node at fault and the cause.'
+  - {alertname: NoverlayRoutesMissing, eval_time: 20m, exp_alerts: []}
+- name: a missing route that loses packets raises each alert once
+  interval: 30s
+  input_series:
+  - series: 'noverlay_unreachable_node_subnets{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="default"}'
+    values: '0+0x9 1+0x80'
+  - series: 'noverlay_missing_node_subnets{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="default"}'
+    values: '0+0x9 2+0x80'
+  - series: 'noverlay_ovsdb_session_up{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", database="south"}'
+    values: '1+0x90'
+  alert_rule_test:
+  - alertname: NoverlayNodesUnreachable
+    eval_time: 420s
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        network: default
+        severity: critical
+      exp_annotations:
+        summary: 'Pods on 192.0.2.1:9161 cannot reach 1 node subnets of network default'
+        description: 'Pod traffic to these subnets is lost, at least at the pod MTU. Run `noverlay status` for the node at fault and the cause.'
+  - {alertname: NoverlayRoutesMissing, eval_time: 390s, exp_alerts: []}
+  - alertname: NoverlayRoutesMissing
+    eval_time: 420s
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        network: default
+        severity: warning
+      exp_annotations:
         summary: '192.0.2.1:9161 has no route to 2 node subnets of network default'
         description: 'In build mode, pods cannot reach these subnets. In adopt mode, they use Geneve. Run `noverlay status` to find the nodes, then check their BGP sessions.'
+- name: the tunnel carries the subnets without a route
+  interval: 30s
+  input_series:
+  - series: 'noverlay_unreachable_node_subnets{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="default"}'
+    values: '0+0x90'
+  - series: 'noverlay_missing_node_subnets{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="default"}'
+    values: '0+0x9 2+0x80'
+  - series: 'noverlay_ovsdb_session_up{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", database="north"}'
+    values: '1+0x90'
+  alert_rule_test:
+  - {alertname: NoverlayNodesUnreachable, eval_time: 20m, exp_alerts: []}
+  - alertname: NoverlayRoutesMissing
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        network: default
+        severity: warning
+      exp_annotations:
+        summary: '192.0.2.1:9161 has no route to 2 node subnets of network default'
+        description: 'In build mode, pods cannot reach these subnets. In adopt mode, they use Geneve. Run `noverlay status` to find the nodes, then check their BGP sessions.'
+- name: probes overrule missing routes in build mode
+  interval: 30s
+  input_series:
+  - series: 'noverlay_unreachable_node_subnets{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="default"}'
+    values: '0+0x90'
+  - series: 'noverlay_missing_node_subnets{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="default"}'
+    values: '0+0x9 2+0x80'
+  - series: 'noverlay_ovsdb_session_up{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", database="south"}'
+    values: '1+0x90'
+  alert_rule_test:
+  - {alertname: NoverlayNodesUnreachable, eval_time: 20m, exp_alerts: []}
+- name: a network without probes falls back to missing routes in build mode
+  interval: 30s
+  input_series:
+  - series: 'noverlay_unreachable_node_subnets{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="red"}'
+    values: '0+0x90'
+  - series: 'noverlay_missing_node_subnets{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="default"}'
+    values: '0+0x9 2+0x80'
+  - series: 'noverlay_ovsdb_session_up{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", database="south"}'
+    values: '1+0x90'
+  alert_rule_test:
+  - {alertname: NoverlayNodesUnreachable, eval_time: 390s, exp_alerts: []}
+  - alertname: NoverlayNodesUnreachable
+    eval_time: 420s
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        network: default
+        severity: critical
+      exp_annotations:
+        summary: 'Pods on 192.0.2.1:9161 cannot reach 2 node subnets of network default'
+        description: 'Pod traffic to these subnets is lost, at least at the pod MTU. Run `noverlay status` for the node at fault and the cause.'
+- name: a network without probes is not unreachable in adopt mode
+  interval: 30s
+  input_series:
+  - series: 'noverlay_missing_node_subnets{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="default"}'
+    values: '0+0x9 2+0x80'
+  - series: 'noverlay_ovsdb_session_up{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", database="north"}'
+    values: '1+0x90'
+  - series: 'noverlay_ovsdb_session_up{job="noverlay-system/node-agent", instance="192.0.2.2:9161", node="n2", database="south"}'
+    values: '1+0x90'
+  alert_rule_test:
+  - {alertname: NoverlayNodesUnreachable, eval_time: 20m, exp_alerts: []}
+  - alertname: NoverlayRoutesMissing
+    eval_time: 20m
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        network: default
+        severity: warning
+      exp_annotations:
+        summary: '192.0.2.1:9161 has no route to 2 node subnets of network default'
+        description: 'In build mode, pods cannot reach these subnets. In adopt mode, they use Geneve. Run `noverlay status` to find the nodes, then check their BGP sessions.'
+- name: NoverlayOvnStalled
+  interval: 30s
+  input_series:
+  - series: 'noverlay_ovn_stalled{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", component="controller"}'
+    values: '0+0x9 1+0x80'
+  - series: 'noverlay_ovn_stalled{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", component="northd"}'
+    values: '0+0x90'
+  alert_rule_test:
+  - {alertname: NoverlayOvnStalled, eval_time: 330s, exp_alerts: []}
+  - alertname: NoverlayOvnStalled
+    eval_time: 360s
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        component: controller
+        severity: warning
+      exp_annotations:
+        summary: 'OVN on 192.0.2.1:9161 applies no changes: ovn-controller is stalled'
+        description: 'Existing flows keep forwarding, but route changes and fallbacks take no effect. Check the process on the node, and restart it if it hangs.'
 - name: NoverlayNetworkNotBuilt
   interval: 30s
   input_series:
@@ -461,19 +611,19 @@ tests:
       exp_annotations:
         summary: 'Another controller imported 2 routes of network default on 192.0.2.1:9161'
         description: 'OVN-Kubernetes also imports routes into this gateway router. Turn off its route advertisements, or stop noverlay.'
-- name: NoverlayBgpSessionsDown
-  interval: 30s
+- name: a session that is lost at 286 s alerts before graceful restart expires at 406 s
+  interval: 15s
   input_series:
   - series: 'noverlay_bgp_sessions{job="noverlay-system/frr-agent", instance="192.0.2.1:9162", node="n1", state="Idle"}'
-    values: '0+0x9 0+0x80'
+    values: '0+0x19 1 0+0x40'
   - series: 'noverlay_bgp_sessions{job="noverlay-system/frr-agent", instance="192.0.2.1:9162", node="n1", state="Active"}'
-    values: '0+0x9 1+0x80'
+    values: '0+0x20 1+0x40'
   - series: 'noverlay_bgp_sessions{job="noverlay-system/frr-agent", instance="192.0.2.1:9162", node="n1", state="Established"}'
-    values: '2+0x9 1+0x80'
+    values: '2+0x19 1+0x41'
   alert_rule_test:
-  - {alertname: NoverlayBgpSessionsDown, eval_time: 390s, exp_alerts: []}
+  - {alertname: NoverlayBgpSessionsDown, eval_time: 330s, exp_alerts: []}
   - alertname: NoverlayBgpSessionsDown
-    eval_time: 420s
+    eval_time: 360s
     exp_alerts:
     - exp_labels:
         job: noverlay-system/frr-agent
@@ -482,7 +632,35 @@ tests:
         severity: warning
       exp_annotations:
         summary: '192.0.2.1:9162 has 1 BGP sessions down'
-        description: 'The sessions are not established. Find the peers with `noverlay status` or in BGPSessionStates, then check the peers and TCP port 179.'
+        description: 'Graceful restart keeps their routes for at most 120 s. Find the peers with `noverlay status` or in BGPSessionStates, then check the peers and TCP port 179.'
+- name: an FRR restart that takes 30 s does not alert
+  interval: 15s
+  input_series:
+  - series: 'noverlay_bgp_sessions{job="noverlay-system/frr-agent", instance="192.0.2.1:9162", node="n1", state="Active"}'
+    values: '0+0x19 1 1 0+0x40'
+  - series: 'noverlay_bgp_sessions{job="noverlay-system/frr-agent", instance="192.0.2.1:9162", node="n1", state="Established"}'
+    values: '2+0x19 1 1 2+0x40'
+  alert_rule_test:
+  - {alertname: NoverlayBgpSessionsDown, eval_time: 330s, exp_alerts: []}
+  - {alertname: NoverlayBgpSessionsDown, eval_time: 360s, exp_alerts: []}
+- name: NoverlayBfdDown
+  interval: 30s
+  input_series:
+  - series: 'noverlay_bfd_down_sessions{job="noverlay-system/frr-agent", instance="192.0.2.1:9162", node="n1"}'
+    values: '0+0x9 2+0x80'
+  alert_rule_test:
+  - {alertname: NoverlayBfdDown, eval_time: 390s, exp_alerts: []}
+  - alertname: NoverlayBfdDown
+    eval_time: 420s
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/frr-agent
+        instance: 192.0.2.1:9162
+        node: n1
+        severity: warning
+      exp_annotations:
+        summary: '192.0.2.1:9162 has 2 BGP sessions whose BFD is down'
+        description: 'If such a peer fails, its routes stay until graceful restart expires. Check bfdd on both ends, and UDP port 3784 between them.'
 - name: NoverlayFrrOutOfSync
   interval: 30s
   input_series:

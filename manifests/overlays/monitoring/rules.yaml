@@ -88,13 +88,33 @@ spec:
       annotations:
         summary: 'Network {{ $labels.network }} ({{ $labels.family }}) has allocated {{ $value }} node subnets, over 90% of its range'
         description: 'When the subnets run out, new nodes cannot run pods on this network. Add a cluster subnet.'
+    # Without probes, missing routes count instead, but only in build mode, which alone connects to the Southbound database.
     - alert: NoverlayNodesUnreachable
-      expr: 'noverlay_missing_node_subnets > 0'
+      expr: >-
+        noverlay_unreachable_node_subnets > 0
+        or (
+          (noverlay_missing_node_subnets > 0 unless on (instance, network) noverlay_unreachable_node_subnets)
+          and on (instance) noverlay_ovsdb_session_up{database="south"}
+        )
       for: 2m
       labels: {severity: critical}
       annotations:
+        summary: 'Pods on {{ $labels.instance }} cannot reach {{ $value }} node subnets of network {{ $labels.network }}'
+        description: 'Pod traffic to these subnets is lost, at least at the pod MTU. Run `noverlay status` for the node at fault and the cause.'
+    - alert: NoverlayRoutesMissing
+      expr: 'noverlay_missing_node_subnets > 0'
+      for: 2m
+      labels: {severity: warning}
+      annotations:
         summary: '{{ $labels.instance }} has no route to {{ $value }} node subnets of network {{ $labels.network }}'
         description: 'In build mode, pods cannot reach these subnets. In adopt mode, they use Geneve. Run `noverlay status` to find the nodes, then check their BGP sessions.'
+    - alert: NoverlayOvnStalled
+      expr: 'noverlay_ovn_stalled == 1'
+      for: 1m
+      labels: {severity: warning}
+      annotations:
+        summary: 'OVN on {{ $labels.instance }} applies no changes: ovn-{{ $labels.component }} is stalled'
+        description: 'Existing flows keep forwarding, but route changes and fallbacks take no effect. Check the process on the node, and restart it if it hangs.'
     - alert: NoverlayNetworkNotBuilt
       expr: 'noverlay_network_built == 0'
       for: 10m
@@ -158,13 +178,13 @@ spec:
       annotations:
         summary: 'Another controller imported {{ $value }} routes of network {{ $labels.network }} on {{ $labels.instance }}'
         description: 'OVN-Kubernetes also imports routes into this gateway router. Turn off its route advertisements, or stop noverlay.'
-    - alert: NoverlayBgpSessionsDown
-      expr: 'sum by (job, instance, node) (noverlay_bgp_sessions{state!="Established"}) > 0'
+    - alert: NoverlayBfdDown
+      expr: 'noverlay_bfd_down_sessions > 0'
       for: 2m
       labels: {severity: warning}
       annotations:
-        summary: '{{ $labels.instance }} has {{ $value }} BGP sessions down'
-        description: 'The sessions are not established. Find the peers with `noverlay status` or in BGPSessionStates, then check the peers and TCP port 179.'
+        summary: '{{ $labels.instance }} has {{ $value }} BGP sessions whose BFD is down'
+        description: 'If such a peer fails, its routes stay until graceful restart expires. Check bfdd on both ends, and UDP port 3784 between them.'
     - alert: NoverlayFrrOutOfSync
       expr: 'noverlay_frr_out_of_sync_seconds > 60'
       for: 2m
@@ -200,3 +220,14 @@ spec:
       annotations:
         summary: 'The path MTU from {{ $labels.instance }} to {{ $labels.peer }} is {{ $value }} bytes, too small for pod traffic'
         description: 'Large packets are dropped silently. Raise the underlay MTU, or lower the pod MTU and [default] mtu.'
+  # Graceful restart expires after 120 s. With a scrape every 15 s, this fires within 65 s.
+  - name: noverlay-sessions
+    interval: 10s
+    rules:
+    - alert: NoverlayBgpSessionsDown
+      expr: 'sum by (job, instance, node) (noverlay_bgp_sessions{state!="Established"}) > 0'
+      for: 40s
+      labels: {severity: warning}
+      annotations:
+        summary: '{{ $labels.instance }} has {{ $value }} BGP sessions down'
+        description: 'Graceful restart keeps their routes for at most 120 s. Find the peers with `noverlay status` or in BGPSessionStates, then check the peers and TCP port 179.'

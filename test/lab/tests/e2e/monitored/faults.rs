@@ -43,9 +43,61 @@ pub(super) fn of_the_node(watch: &mut Watch<'_>, node: &str) {
             "NoverlayNotReady",
             "NoverlayFrrOutOfSync",
             "NoverlayNodesUnreachable",
+            "NoverlayRoutesMissing",
         ],
         || lab.daemon("end", node, "bgpd"),
         || lab.daemon("start", node, "bgpd"),
+    );
+}
+
+/// Faults that the routes in the kernel do not show.
+pub(super) fn of_the_datapath(watch: &mut Watch<'_>, node: &str) {
+    let lab = watch.lab;
+    let filter = |rule: &str| {
+        let port = format!("up{}", lab.record("/nodes/0/index"));
+        let script = format!(
+            "add table netdev fault; add chain netdev fault port {{ type filter hook ingress device \"{port}\" priority 0; }}; add rule netdev fault port {rule} drop"
+        );
+        lab.exec("underlay", &["nft", &script]);
+    };
+    let repair = || drop(lab.exec("underlay", &["nft", "delete table netdev fault"]));
+    watch.fault(
+        "the underlay drops pod addresses",
+        &["NoverlayNodesUnreachable", "NoverlayPathsFailing"],
+        &[],
+        || filter("ip saddr 10.128.0.0/16"),
+        repair,
+    );
+    watch.fault(
+        "the underlay drops BFD",
+        &["NoverlayBfdDown"],
+        &[],
+        || filter("udp dport 3784"),
+        repair,
+    );
+    let file = lab.config(node, "node-agent");
+    let before = std::fs::read_to_string(&file).unwrap();
+    watch.fault(
+        "ovn-controller hangs while a route is removed",
+        &[
+            "NoverlayOvnStalled",
+            "NoverlayRoutesMissing",
+            "NoverlayRoutesOverLimit",
+        ],
+        // Open vSwitch passes some packets, such as ARP replies, to ovn-controller.
+        &["NoverlayNodesUnreachable", "NoverlayPathsFailing"],
+        || {
+            lab.daemon("freeze", node, "ovn-controller");
+            std::fs::write(
+                &file,
+                format!("{before}\n[limits]\nmax-imported-routes = 1\n"),
+            )
+            .unwrap();
+        },
+        || {
+            std::fs::write(&file, &before).unwrap();
+            lab.daemon("thaw", node, "ovn-controller");
+        },
     );
 }
 
@@ -63,8 +115,8 @@ pub(super) fn of_files_and_objects(watch: &mut Watch<'_>, node: &str) {
     );
     watch.fault(
         "a limit that is too low",
-        &["NoverlayNodesUnreachable", "NoverlayRoutesOverLimit"],
-        &[],
+        &["NoverlayRoutesMissing", "NoverlayRoutesOverLimit"],
+        &["NoverlayNodesUnreachable"],
         || written("[limits]\nmax-imported-routes = 1"),
         || written(""),
     );
@@ -145,7 +197,7 @@ pub(super) fn of_the_control_plane(watch: &mut Watch<'_>) {
         "a Node without an address",
         &["NoverlayNodesExcluded", "NoverlayProblems"],
         // It has a subnet, to which no route leads.
-        &["NoverlayNodesUnreachable"],
+        &["NoverlayNodesUnreachable", "NoverlayRoutesMissing"],
         || apply(lab, &node_object(&json!([]))),
         || deleted(&["node", "nowhere"]),
     );
@@ -188,6 +240,7 @@ pub(super) fn of_admission(watch: &mut Watch<'_>) {
         // The node is an object only.
         &[
             "NoverlayNodesUnreachable",
+            "NoverlayRoutesMissing",
             "NoverlayProblems",
             "NoverlayBgpSessionsDown",
         ],
@@ -224,6 +277,7 @@ pub(super) fn of_a_small_network(watch: &mut Watch<'_>) {
             "NoverlayNetworkNotBuilt",
             "NoverlayPlanProblems",
             "NoverlayNodesUnreachable",
+            "NoverlayRoutesMissing",
         ],
         || crate::cluster::tenant(lab, "small", "10.150.0.0/23"),
         || deleted(&["clusteruserdefinednetwork", "small"]),
@@ -251,7 +305,11 @@ pub(super) fn of_the_mtu(watch: &mut Watch<'_>, node: &str) {
     let carries = |mtu: &str| drop(lab.exec("underlay", &["ip", "link", "set", &port, "mtu", mtu]));
     watch.fault(
         "a switch port with a smaller MTU",
-        &["NoverlayPathMtuNarrow", "NoverlayPathsFailing"],
+        &[
+            "NoverlayNodesUnreachable",
+            "NoverlayPathMtuNarrow",
+            "NoverlayPathsFailing",
+        ],
         &[],
         || carries("1400"),
         || carries("1500"),

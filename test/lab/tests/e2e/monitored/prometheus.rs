@@ -109,10 +109,11 @@ pub(super) fn alerts() -> BTreeSet<String> {
         .collect()
 }
 
-/// The shipped rules without `for`, which is minutes; rules.test.yaml tests that.
+/// The shipped rules without `for` and `interval`, which rules.test.yaml tests.
 fn rules(lab: &Standing) -> PathBuf {
     let mut spec = shipped();
     for group in spec["groups"].as_array_mut().unwrap() {
+        group.as_object_mut().unwrap().remove("interval");
         for rule in group["rules"].as_array_mut().unwrap() {
             rule.as_object_mut().unwrap().remove("for");
         }
