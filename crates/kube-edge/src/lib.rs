@@ -7,6 +7,7 @@ pub mod cache;
 pub mod client;
 pub mod events;
 mod gate;
+pub mod heartbeat;
 mod installed;
 pub mod leadership;
 pub mod lease;

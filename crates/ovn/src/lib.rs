@@ -8,6 +8,7 @@ pub mod encode;
 pub mod global;
 pub mod in_force;
 pub mod north;
+pub mod progress;
 pub mod south;
 pub mod switch;
 
