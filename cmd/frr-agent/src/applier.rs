@@ -272,8 +272,7 @@ impl Applier {
                 Ok(true) => continue,
                 // Whoever follows the sockets tells when it runs again.
                 Ok(false) => (
-                    "FRR is not running: zebra or bgpd is not listening on its vty socket"
-                        .to_owned(),
+                    format!("FRR is not running: {daemon} is not listening on its vty socket"),
                     None,
                 ),
                 Err(error) => (Chain(&error).to_string(), Some(PROBE)),

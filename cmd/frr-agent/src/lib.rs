@@ -15,6 +15,7 @@ mod beside;
 mod caches;
 mod configuration;
 mod key;
+mod liveness;
 mod metrics;
 mod report;
 mod secrets;
@@ -28,17 +29,20 @@ use anyhow::Context;
 use daemon::Daemon;
 use daemon::crds;
 use frr_edge::Frr;
+use kube_edge::heartbeat::{Heartbeat, Written};
 use kube_edge::{Cache, Writer, connect};
-use model::NodeName;
+use model::{NodeName, ObjectKey};
 use reconcile::{Timing, WorkQueue};
 use settings::Settings;
 use telemetry::Readiness;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::beside::Beside;
 use crate::caches::{Caches, State, watch_state};
 use crate::configuration::ConfigurationReconciler;
 use crate::key::{Configuration, Queues, Sessions};
+use crate::liveness::Hung;
 use crate::metrics::Metrics;
 use crate::report::{Board, ReportReconciler};
 use crate::sessions::SessionReconciler;
@@ -117,6 +121,11 @@ struct Shared {
     beside: Beside,
     frr: Frr,
     board: Board,
+    hung: watch::Sender<Hung>,
+    /// Whether FRRNodeState is up to date.
+    state_written: Written,
+    /// Whether the BGPSessionStates are up to date.
+    sessions_written: Written,
     queues: Queues,
     metrics: Metrics,
     readiness: Readiness,
@@ -151,6 +160,9 @@ impl Shared {
             state,
             frr,
             board: Board::default(),
+            hung: watch::Sender::default(),
+            state_written: Written::default(),
+            sessions_written: Written::default(),
             queues,
             metrics,
             readiness,
@@ -163,10 +175,11 @@ fn spawn_tasks(daemon: &mut Daemon, shared: Shared) {
     let configuration = ConfigurationReconciler::new(&shared);
     let report = ReportReconciler::new(&shared);
     let sessions = SessionReconciler::new(&shared);
+    daemon.spawn_source("heartbeat", heartbeat(&shared));
     let (frr, queues) = (shared.frr, shared.queues);
     let followed = follow_daemons(frr.clone(), shared.metrics, queues.clone());
     daemon.spawn_source("FRR's daemons", followed);
-    let followed = follow_responses(frr.clone(), queues.configuration.clone());
+    let followed = liveness::run(frr.clone(), shared.hung, queues.clone());
     daemon.spawn_source("FRR's responsiveness", followed);
     let followed = follow_running(frr, queues.configuration.clone());
     daemon.spawn_source("FRR's configuration", followed);
@@ -186,6 +199,18 @@ fn spawn_tasks(daemon: &mut Daemon, shared: Shared) {
     daemon.spawn_loop("reports", work);
     let work = reconcile::run(sessions, queues.sessions, Timing::default(), stopped);
     daemon.spawn_loop("sessions", work);
+}
+
+/// Renews the agent's Lease while both reports are up to date.
+fn heartbeat(shared: &Shared) -> impl Future<Output = ()> + Send + use<> {
+    let (client, node) = (shared.client.clone(), shared.node.as_str());
+    let heartbeat = Heartbeat::new(client, FIELD_MANAGER, api::heartbeat::FRR_AGENT, node);
+    let (nodes, key) = (shared.caches.node.clone(), ObjectKey::new("", node));
+    let reports = [&shared.state_written, &shared.sessions_written].map(Written::clone);
+    heartbeat.run(move || {
+        let node = nodes.get(&key)?;
+        reports.iter().all(Written::get).then_some(node.uid)
+    })
 }
 
 /// How often the daemons' sockets are looked at, and their sessions (each second time).
@@ -230,19 +255,6 @@ async fn follow_daemons(frr: Frr, metrics: Metrics, queues: Queues) {
 async fn runs(frr: &Frr) -> [Option<bool>; 3] {
     let runs = async |daemon| frr.runs(daemon).await.ok();
     [runs("zebra").await, runs("bgpd").await, runs("bfdd").await]
-}
-
-/// Requests a pass when a daemon stops or resumes answering. The pace is fixed, because the question is cheap.
-async fn follow_responses(frr: Frr, configuration: WorkQueue<Configuration>) {
-    let mut before = Vec::new();
-    loop {
-        tokio::time::sleep(PROBE).await;
-        let now = frr.unresponsive().await;
-        if now != before {
-            configuration.enqueue(Configuration);
-        }
-        before = now;
-    }
 }
 
 /// The pause after reading the running configuration took this long.

@@ -26,6 +26,7 @@ pub(crate) struct Metrics {
     conflicts: IntGauge,
     aside: IntGauge,
     sessions: IntGaugeVec,
+    bfd_down: IntGauge,
     prefixes: IntGaugeVec,
     state: Arc<Mutex<State>>,
 }
@@ -89,6 +90,10 @@ impl Metrics {
                 "1 if frr-k8s manages FRR on this node, in which case frr-agent does not configure FRR",
             )?,
             sessions: gauges("noverlay_bgp_sessions", "BGP sessions by state", &["state"])?,
+            bfd_down: gauge(
+                "noverlay_bfd_down_sessions",
+                "Established BGP sessions whose BFD session is configured but not up",
+            )?,
             prefixes: gauges(
                 "noverlay_bgp_prefixes",
                 "Prefixes of a BGP session by direction (received, advertised)",
@@ -150,6 +155,10 @@ impl Metrics {
             let count = i64::try_from(count).unwrap_or(i64::MAX);
             self.sessions.with_label_values(&[state]).set(count);
         }
+        let lacks_bfd =
+            |s: &&SessionState| s.bgp == "Established" && !["Up", "N/A"].contains(&s.bfd.as_str());
+        let count = sessions.iter().filter(lacks_bfd).count();
+        self.bfd_down.set(i64::try_from(count).unwrap_or(i64::MAX));
         let mut shown = BTreeSet::new();
         for session in sessions {
             let vrf = if session.vrf.is_empty() {

@@ -10,17 +10,20 @@ use std::time::Duration;
 
 use api::frr_state::FRRNodeState;
 use frr_edge::Frr;
+use kube_edge::heartbeat::Written;
 use kube_edge::{Cache, Entry, WriteError, Writer};
 use model::node::Node;
 use model::{NodeName, ObjectKey};
 use reconcile::{Action, Reconciler, WorkQueue};
 use serde_json::json;
 use telemetry::{Chain, Readiness};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::Shared;
 use crate::caches::State;
 use crate::key::{Configuration, Report};
+use crate::liveness::{self, Hung};
 
 /// frr-k8s's word for all is well.
 pub(crate) const SUCCESS: &str = "success";
@@ -32,6 +35,9 @@ pub(crate) const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "no
 
 /// What was written is expected to be seen after this time, and is written again otherwise.
 pub(crate) const ECHO: Duration = Duration::from_secs(5);
+
+/// The pause after a write that got no answer. It does not grow, so that the report follows soon after an outage.
+pub(crate) const RECONNECT: Duration = Duration::from_secs(2);
 
 /// The store takes objects of 1.5 MiB. Bytes of the running configuration in JSON: that of about 1,900 neighbors.
 const LONGEST_RUNNING: usize = 1 << 20;
@@ -77,6 +83,11 @@ pub(crate) struct ReportReconciler {
     /// What was written last, and when.
     written: Option<(Said, Instant)>,
     of_frr_k8s: bool,
+    hung: watch::Receiver<Hung>,
+    is_written: Written,
+    /// The last write got no answer.
+    is_unanswered: bool,
+    timer: Option<tokio::task::JoinHandle<()>>,
 }
 
 impl ReportReconciler {
@@ -93,6 +104,10 @@ impl ReportReconciler {
             configuration: shared.queues.configuration.clone(),
             written: None,
             of_frr_k8s: false,
+            hung: shared.hung.subscribe(),
+            is_written: shared.state_written.clone(),
+            is_unanswered: false,
+            timer: None,
         }
     }
 
@@ -105,6 +120,7 @@ impl ReportReconciler {
             self.configuration.enqueue(Configuration);
         }
         if of_frr_k8s || !self.state.ready() || !self.nodes.ready() {
+            self.is_written.set(false);
             // The watches tell when that changes.
             return Action::AwaitChange;
         }
@@ -115,13 +131,46 @@ impl ReportReconciler {
         } else {
             return Action::AwaitChange;
         };
-        match done {
-            Ok(()) => Action::Done,
-            Err(error) => {
-                tracing::warn!(error = %Chain(&error), "cannot write FRRNodeState");
-                Action::Requeue
-            }
+        self.is_written.set(done.is_ok());
+        let was_unanswered = std::mem::take(&mut self.is_unanswered);
+        let Err(error) = done else {
+            return Action::Done;
+        };
+        self.is_unanswered = !error.is_answer();
+        if !(was_unanswered && self.is_unanswered) {
+            tracing::warn!(error = %Chain(&error), "cannot write FRRNodeState");
         }
+        if self.is_unanswered {
+            self.enqueue_at(Instant::now() + RECONNECT);
+            return Action::AwaitChange;
+        }
+        Action::Requeue
+    }
+
+    /// Requests a pass at this time, instead of any earlier such request.
+    fn enqueue_at(&mut self, at: Instant) {
+        let queue = self.queue.clone();
+        let timer = tokio::spawn(async move {
+            tokio::time::sleep_until(at).await;
+            queue.enqueue(Report);
+        });
+        if let Some(before) = self.timer.replace(timer) {
+            before.abort();
+        }
+    }
+
+    /// FRR's running configuration. vtysh would wait for a hung daemon, which must be reported without delay.
+    async fn running_config(&mut self) -> Option<String> {
+        let hang = async { drop(self.hung.wait_for(|hung| !hung.is_empty()).await) };
+        let shown = tokio::select! {
+            biased;
+            () = hang => return None,
+            shown = self.frr.running_config() => shown,
+        };
+        if let Err(error) = &shown {
+            tracing::debug!(error = %Chain(error), "cannot read FRR's running configuration");
+        }
+        shown.ok()
     }
 
     /// A Node that is gone takes its report along.
@@ -143,20 +192,22 @@ impl ReportReconciler {
         existing: Option<Entry<State>>,
         said: Said,
     ) -> Result<(), WriteError> {
-        let running = match self.frr.running_config().await {
-            Ok(text) => Some(text),
-            // What was shown last stays: FRR that is away is reported by the reload's result.
-            Err(error) => {
-                tracing::debug!(error = %Chain(&error), "cannot read FRR's running configuration");
-                None
-            }
-        };
+        // What was shown last stays: FRR that is away is reported by the reload's result.
+        let running = self.running_config().await;
+        let reload = liveness::reload_result(said.reload, &self.hung.borrow());
         let exists = existing.is_some();
         let before = existing.map(|e| e.value.report).unwrap_or_default();
         let wanted = Said {
             conversion: shortened(said.conversion, LONGEST_RESULT),
-            reload: (said.reload.map(|text| shortened(text, LONGEST_RESULT)))
-                .or(before.reload.clone()),
+            reload: (reload.map(|text| shortened(text, LONGEST_RESULT))).or_else(|| {
+                // Without a reload nothing else would clear a hang that has ended.
+                let before = before.reload.clone()?;
+                Some(if liveness::names_a_hang(&before) {
+                    String::new()
+                } else {
+                    before
+                })
+            }),
             running: (running.map(|text| fitting(text, LONGEST_RUNNING)))
                 .or(before.running.clone()),
         };
@@ -168,11 +219,7 @@ impl ReportReconciler {
             && *written == wanted
             && at.elapsed() < ECHO
         {
-            let (queue, at) = (self.queue.clone(), *at + ECHO);
-            tokio::spawn(async move {
-                tokio::time::sleep_until(at).await;
-                queue.enqueue(Report);
-            });
+            self.enqueue_at(*at + ECHO);
             return Ok(());
         }
         if !exists {

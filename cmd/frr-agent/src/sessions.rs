@@ -13,6 +13,7 @@ use api::frr_state::BGPSessionStateStatus;
 use frr_edge::Frr;
 use frr_edge::show::ShowError;
 use frr_edge::vty::{VtyError, says_gone};
+use kube_edge::heartbeat::Written;
 use kube_edge::{Cache, Writer};
 use model::frr::SessionState;
 use model::node::Node;
@@ -49,6 +50,7 @@ pub(crate) struct SessionReconciler {
     /// What the API server did not take.
     refusals: Refusals,
     memory: Memory,
+    is_written: Written,
 }
 
 impl SessionReconciler {
@@ -66,6 +68,7 @@ impl SessionReconciler {
             written: BTreeMap::new(),
             refusals: Refusals::default(),
             memory: Memory::default(),
+            is_written: shared.sessions_written.clone(),
         }
     }
 
@@ -100,10 +103,15 @@ impl SessionReconciler {
         self.metrics
             .show_sessions(sessions.as_deref().unwrap_or_default());
         if !(self.existing.ready() && self.nodes.ready()) {
+            // A cluster without this kind has no sessions to be out of date.
+            self.is_written.set(self.existing.refused() == Some(404));
             return Action::Done;
         }
         let wanted = self.wanted(sessions, unasked);
-        self.write(&wanted).await
+        let action = self.write(&wanted).await;
+        self.is_written
+            .set(action == Action::Done && self.refusals.is_empty());
+        action
     }
 
     /// The objects that are to stand there. Where nothing is known of FRR, those of before, as Idle; as they are where it is

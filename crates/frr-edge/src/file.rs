@@ -13,7 +13,7 @@ use tempfile::NamedTempFile;
 use crate::Frr;
 
 /// Daemons whose configuration is looked at, where they run. mgmtd (FRR 9 and later) keeps that of others.
-pub(crate) const DAEMONS: [&str; 5] = ["zebra", "bgpd", "bfdd", "staticd", "mgmtd"];
+pub const DAEMONS: [&str; 5] = ["zebra", "bgpd", "bfdd", "staticd", "mgmtd"];
 
 /// The daemons without which there are no routes: they are FRR, the others serve it.
 pub(crate) const CORE: [&str; 2] = ["zebra", "bgpd"];

@@ -195,11 +195,17 @@ impl Frr {
     pub async fn unresponsive(&self) -> Vec<&'static str> {
         let mut unresponsive = Vec::new();
         for daemon in DAEMONS {
-            if let Err(VtyError::Deadline { .. }) = self.ask(daemon, "show version").await {
+            if self.is_unresponsive(daemon).await {
                 unresponsive.push(daemon);
             }
         }
         unresponsive
+    }
+
+    /// The same for one daemon.
+    pub async fn is_unresponsive(&self, daemon: &str) -> bool {
+        let answer = self.ask(daemon, "show version").await;
+        matches!(answer, Err(VtyError::Deadline { .. }))
     }
 }
 

@@ -17,7 +17,7 @@ use serde_json::json;
 use telemetry::Chain;
 use tokio::time::Instant;
 
-use crate::report::MANAGED_BY;
+use crate::report::{MANAGED_BY, RECONNECT};
 
 /// Writes that are under way together.
 const AT_ONCE: usize = 8;
@@ -140,6 +140,11 @@ impl Refusals {
         state
     }
 
+    /// Whether every write has succeeded.
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     fn waits(&self, job: &Job, now: Instant) -> bool {
         let refused = self.0.get(&job.key);
         refused.is_some_and(|r| r.what == job.what && now < r.again)
@@ -154,7 +159,13 @@ impl Refusals {
             || Backoff::new(AGAIN.0, AGAIN.1),
             |refused| refused.backoff.clone(),
         );
-        let again = now + backoff.pause();
+        let is_unanswered = error.is_unavailable() && !error.is_answer();
+        let again = now
+            + if is_unanswered {
+                RECONNECT
+            } else {
+                backoff.pause()
+            };
         let refused = Refused {
             what: job.what,
             again,
