@@ -99,6 +99,20 @@ pub enum Passed {
     },
 }
 
+impl Passed {
+    /// Whether the pass added or removed rows.
+    pub(crate) fn has_written(self) -> bool {
+        match self {
+            Self::NotReady => false,
+            Self::Unfinished(add, remove)
+            | Self::Agreed {
+                wrote: (add, remove),
+                ..
+            } => add + remove > 0,
+        }
+    }
+}
+
 /// What an import is made of.
 #[derive(Debug, Clone)]
 pub struct ImportConfig {

@@ -19,6 +19,7 @@ mod adopt;
 pub mod databases;
 mod feedback;
 mod frr;
+mod health;
 pub mod importing;
 pub mod kernel_events;
 mod keys;
@@ -33,13 +34,13 @@ mod probing;
 mod refused_vrfs;
 mod services;
 mod sources;
+mod spawn;
 mod world;
 
 pub use agent_core::transact;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, bail};
 use daemon::crds;
@@ -48,24 +49,14 @@ use kube_edge::{Cache, connect};
 use model::NodeName;
 use ovsdb::Client;
 use plan_node::paths::Paths;
-use reconcile::{Pace, Timing};
 use settings::OvnTopology;
 use tokio::sync::watch;
 
 use crate::adopt::Controller;
 use crate::feedback::Feedback;
-use crate::importing::FrrProbe;
 use crate::keys::{ApiKey, Queues};
-use crate::loops::api::{ApiReconciler, Inputs};
-use crate::loops::bridge::BridgeReconciler;
-use crate::loops::filter::FilterReconciler;
-use crate::loops::import::{ImportReconciler, Reports, Shared};
-use crate::loops::north::NorthReconciler;
-use crate::loops::port::PortReconciler;
-use crate::loops::south::SouthReconciler;
-use crate::loops::steering::SteeringReconciler;
-use crate::metrics::{Metrics, PathMetrics};
-use crate::paths::{PathReport, Pathfinder};
+use crate::loops::api::Inputs;
+use crate::metrics::Metrics;
 use crate::planned::{Blocked, FactsChanged, NodeEntry, Planned};
 use crate::refused_vrfs::RefusedVrfs;
 use crate::services::AllowedServices;
@@ -159,15 +150,18 @@ pub async fn serve(
     let world = world(&kube, &sources, nodes.clone(), tell, blocked.clone(), adopt);
     daemon.spawn_source("plan", world.run(sources.facts.clone(), publish));
     crate::pod_network::start(&mut daemon, &kube, &sources, planned.clone())?;
-    spawn_north(&mut daemon, &sources, planned.clone(), tell_blocked);
-    spawn_filter(&mut daemon, &sources, planned.clone());
-    let reports = spawn_import(&mut daemon, &sources, planned.clone());
+    spawn::north(&mut daemon, &sources, planned.clone(), tell_blocked);
+    spawn::filter(&mut daemon, &sources, planned.clone());
+    let reports = spawn::import(&mut daemon, &sources, planned.clone());
     let probe_metrics = probing::start(&mut daemon, &sources, planned.clone(), reports.clone())
         .context("cannot register metrics")?;
-    let paths = spawn_paths(&mut daemon, &sources, ways)?;
+    let paths = spawn::paths(&mut daemon, &sources, ways)?;
     let follow = follow_configuration(&sources);
     daemon.spawn_source("configuration", follow);
+    health::start(&mut daemon, &sources)?;
     let inputs = Inputs {
+        health: sources.health.subscribe(),
+        queue: sources.queues.api.clone(),
         probes: sources.probes.subscribe(),
         probe_metrics,
         configuration: sources.configuration,
@@ -177,19 +171,16 @@ pub async fn serve(
         paths,
         blocked,
     };
-    let api = ApiReconciler::new(kube, sources.node, inputs);
-    let pace = timing(1000, 500, 30_000);
-    let work = reconcile::run(api, sources.queues.api, pace, daemon.stopped());
-    daemon.spawn_loop("API", work);
+    spawn::api(&mut daemon, kube, sources.node, inputs);
     daemon.run(ended).await.context("ending")
 }
 
 /// Starts what only build mode has.
 fn start_build(daemon: &mut Daemon, sources: &Sources, planned: &PlannedReceiver, south: Client) {
     sources::start_build(sources, daemon, south.clone());
-    spawn_bridge(daemon, sources, planned.clone());
-    spawn_south(daemon, sources, planned.clone(), south);
-    spawn_port(daemon, sources, planned.clone());
+    spawn::bridge(daemon, sources, planned.clone());
+    spawn::south(daemon, sources, planned.clone(), south);
+    spawn::port(daemon, sources, planned.clone());
 }
 
 /// Starts what only adopt mode has, and returns its state machine.
@@ -202,7 +193,7 @@ fn start_adopt(
     leave: bool,
 ) -> anyhow::Result<Controller> {
     let controller = Controller::start(daemon, kube, sources, feedback.clone(), leave)?;
-    spawn_steering(daemon, sources, planned.clone(), feedback);
+    spawn::steering(daemon, sources, planned.clone(), feedback);
     Ok(controller)
 }
 
@@ -246,6 +237,8 @@ fn connected(
         refused_vrfs: RefusedVrfs::new(facts.clone()),
         mode,
         probes: probing::channel(),
+        health: watch::Sender::default(),
+        routes_written: Arc::default(),
         facts,
         events: Arc::default(),
         queues: Queues::default(),
@@ -296,155 +289,5 @@ fn world(
         blocked,
         paths,
         adopt,
-    }
-}
-
-fn spawn_bridge(daemon: &mut Daemon, sources: &Sources, planned: PlannedReceiver) {
-    let work = reconcile::run(
-        BridgeReconciler::new(
-            planned,
-            &sources.settings,
-            sources.metrics.clone(),
-            daemon.readiness.clone(),
-        ),
-        sources.queues.bridge.clone(),
-        timing(20, 50, 1000),
-        daemon.stopped(),
-    );
-    daemon.spawn_loop("bridge", work);
-}
-
-/// Starts to look after rows, and to tell which networks' cannot be written.
-fn spawn_north(
-    daemon: &mut Daemon,
-    sources: &Sources,
-    planned: PlannedReceiver,
-    tell: watch::Sender<Blocked>,
-) {
-    let topology = NorthReconciler::new(
-        planned,
-        sources.node.clone(),
-        sources.north.clone(),
-        sources.queues.clone(),
-        &sources.metrics,
-        (daemon.readiness.clone(), tell, sources.facts.clone()),
-    );
-    let topology = topology.telling(sources.feedback());
-    let queue = sources.queues.north.clone();
-    let work = reconcile::run(topology, queue, timing(100, 200, 10_000), daemon.stopped());
-    daemon.spawn_loop("OVN", work);
-}
-
-fn spawn_south(daemon: &mut Daemon, sources: &Sources, planned: PlannedReceiver, south: Client) {
-    let tunnels = SouthReconciler::new(
-        planned,
-        south,
-        sources.metrics.transactions.clone(),
-        daemon.readiness.clone(),
-    );
-    let queue = sources.queues.south.clone();
-    let work = reconcile::run(tunnels, queue, timing(100, 200, 10_000), daemon.stopped());
-    daemon.spawn_loop("tunnels", work);
-}
-
-fn spawn_port(daemon: &mut Daemon, sources: &Sources, planned: PlannedReceiver) {
-    let ports = PortReconciler::new(
-        planned,
-        sources.switch.clone(),
-        sources.refused_vrfs.clone(),
-        sources.metrics.transactions.clone(),
-        daemon.readiness.clone(),
-    );
-    let queue = sources.queues.port.clone();
-    let work = reconcile::run(ports, queue, timing(100, 200, 10_000), daemon.stopped());
-    daemon.spawn_loop("port", work);
-}
-
-fn spawn_steering(
-    daemon: &mut Daemon,
-    sources: &Sources,
-    planned: PlannedReceiver,
-    feedback: Feedback,
-) {
-    let steering = SteeringReconciler::new(planned, feedback, daemon.readiness.clone());
-    let queue = sources.queues.port.clone();
-    let work = reconcile::run(steering, queue, timing(100, 200, 10_000), daemon.stopped());
-    daemon.spawn_loop("rules", work);
-}
-
-fn spawn_filter(daemon: &mut Daemon, sources: &Sources, planned: PlannedReceiver) {
-    let feedback = sources.feedback();
-    let filter = FilterReconciler::new(planned, feedback, daemon.readiness.clone());
-    let queue = sources.queues.filter.clone();
-    let work = reconcile::run(filter, queue, timing(100, 200, 10_000), daemon.stopped());
-    daemon.spawn_loop("filter", work);
-}
-
-/// Starts the imports; returns what they find.
-fn spawn_import(
-    daemon: &mut Daemon,
-    sources: &Sources,
-    planned: PlannedReceiver,
-) -> watch::Receiver<Reports> {
-    let (tell, reports) = watch::channel(Reports::new());
-    let frr = sources.frr();
-    let queue = sources.queues.import.clone();
-    let probe = FrrProbe::start(frr, move || queue.resync());
-    let access = probe.report_access(
-        sources.metrics.frr_reachable.clone(),
-        sources.settings.frr.vty_socket.clone(),
-        sources.is_beside(),
-    );
-    daemon.spawn_source("FRR access", access);
-    let shared = Shared {
-        planned,
-        node: sources.node.clone(),
-        configuration: sources.configuration.clone(),
-        north: sources.north.clone(),
-        events: Arc::clone(&sources.events),
-        probe,
-        queues: sources.queues.clone(),
-        metrics: sources.metrics.clone(),
-        registry: daemon.registry.clone(),
-        feedback: sources.feedback(),
-    };
-    let work = reconcile::run(
-        ImportReconciler::new(shared, daemon.readiness.clone(), tell),
-        sources.queues.import.clone(),
-        importing::TIMING,
-        daemon.stopped(),
-    );
-    daemon.spawn_loop("import", work);
-    reports
-}
-
-/// Starts to ask the other nodes whether pods' packets pass; returns what is found.
-fn spawn_paths(
-    daemon: &mut Daemon,
-    sources: &Sources,
-    paths: watch::Receiver<Option<Paths>>,
-) -> anyhow::Result<watch::Receiver<PathReport>> {
-    let (tell, report) = watch::channel(PathReport::default());
-    let queue = sources.queues.api.clone();
-    let metrics = PathMetrics::new(&daemon.registry).context("cannot register metrics")?;
-    let pathfinder = Pathfinder {
-        node: sources.node.clone(),
-        interval: sources.settings.mtu_probe_interval,
-        paths,
-        metrics,
-        tell,
-        changed: move || queue.enqueue(ApiKey::Report),
-    };
-    daemon.spawn_source("path MTU", pathfinder.run());
-    Ok(report)
-}
-
-/// Milliseconds: between two passes of a key, first retry, longest retry.
-fn timing(rest: u64, first: u64, most: u64) -> Timing {
-    Timing {
-        pace: Pace::Fixed(Duration::from_millis(rest)),
-        retry_first: Duration::from_millis(first),
-        retry_most: Duration::from_millis(most),
-        ..Timing::default()
     }
 }

@@ -2,7 +2,7 @@
 //! In: the ways. Out: a [`PathReport`], metrics. Invariant: a bounded number of requests is under way, however many nodes there
 //! are; an error costs its own visit only. Not here: which ways, what is asked and what answers mean (`plan_node::paths`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use host::echo::{self, Answer, EchoError};
@@ -16,9 +16,14 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::metrics::PathMetrics;
+use crate::probing::Results;
 
 /// So long an answer is waited for.
 const PATIENCE: Duration = Duration::from_secs(1);
+/// After a reply, a visit waits for this many of its round trips, but at least for [`LEAST_PATIENCE`]. Searching for the path
+/// MTU loses up to 25 requests.
+const ROUND_TRIPS: u32 = 10;
+const LEAST_PATIENCE: Duration = Duration::from_millis(250);
 /// So much time is between two reports at most.
 const MOST_SPACING: Duration = Duration::from_secs(10);
 /// So many visits are under way at most.
@@ -66,13 +71,15 @@ enum Ended {
 
 impl<F: Fn() + Send + 'static> Pathfinder<F> {
     /// Asks until the ways' sender is gone.
-    pub async fn run(mut self) {
+    pub async fn run(self) {
+        let (_, probes) = watch::channel(Results::default());
+        self.run_with(probes).await;
+    }
+
+    /// Like [`Self::run`], and probes a node at once if the probes from the pod subnet begin or cease to fail.
+    pub(crate) async fn run_with(mut self, mut probes: watch::Receiver<Results>) {
         if self.interval.is_zero() {
-            self.tell.send_modify(|report| {
-                report.settled = true;
-                report.off = true;
-            });
-            (self.changed)();
+            self.report_off();
             return std::future::pending().await;
         }
         let mut prober = Prober::new(self.node.clone(), self.interval);
@@ -82,6 +89,7 @@ impl<F: Fn() + Send + 'static> Pathfinder<F> {
         let spacing = MOST_SPACING.min(self.interval / 6);
         let mut report_at = Some(Instant::now());
         let mut reported = Instant::now();
+        let (mut failing, mut was_narrow) = (BTreeSet::new(), false);
         self.paths.mark_changed();
         loop {
             while visits.len() < AT_ONCE
@@ -113,11 +121,28 @@ impl<F: Fn() + Send + 'static> Pathfinder<F> {
                     let Ok((due, ended)) = ended else { continue };
                     let verdict = verdict(ended, &mut forbidden, &mut told);
                     prober.ended(&due, verdict);
+                    // The first narrow path and the last repair are reported at once.
+                    if was_narrow == prober.narrow().is_empty() {
+                        (was_narrow, report_at) = (!was_narrow, Some(Instant::now()));
+                    }
+                }
+                Ok(()) = probes.changed() => {
+                    let now = probes.borrow_and_update().failing_nodes();
+                    recheck(&mut prober, &mut failing, now, start.elapsed());
+                    continue;
                 }
                 () = tokio::time::sleep(rest.unwrap_or(self.interval)) => continue,
             }
             report_at.get_or_insert(reported + spacing);
         }
+    }
+
+    fn report_off(&self) {
+        self.tell.send_modify(|report| {
+            report.settled = true;
+            report.off = true;
+        });
+        (self.changed)();
     }
 
     fn report(&self, prober: &Prober, forbidden: Option<&String>) {
@@ -152,6 +177,22 @@ impl<F: Fn() + Send + 'static> Pathfinder<F> {
     }
 }
 
+/// Schedules a visit of each node that has begun to lose large packets, or whose failure has ended.
+fn recheck(
+    prober: &mut Prober,
+    before: &mut BTreeSet<(NodeName, bool)>,
+    failing: BTreeSet<(NodeName, bool)>,
+    now: Duration,
+) {
+    let begun = failing
+        .difference(before)
+        .filter(|(_, only_large)| *only_large);
+    for (node, _) in begun.chain(before.difference(&failing)) {
+        prober.recheck(node, now);
+    }
+    *before = failing;
+}
+
 /// What a visit found, and in `forbidden` why nothing could be asked.
 fn verdict(
     ended: Ended,
@@ -178,10 +219,18 @@ fn verdict(
 /// Sends what a visit asks for, one request after the other.
 async fn visit(due: Due, metrics: PathMetrics) -> (Due, Ended) {
     let mut visit = due.visit.clone();
+    let mut slowest: Option<Duration> = None;
     while let Some(size) = visit.next() {
-        let asked = echo::ask(due.path.source, due.key.to, size, PATIENCE).await;
+        let patience = slowest.map_or(PATIENCE, |time| {
+            (time * ROUND_TRIPS).clamp(LEAST_PATIENCE, PATIENCE)
+        });
+        let sent = Instant::now();
+        let asked = echo::ask(due.path.source, due.key.to, size, patience).await;
         let reply = match asked {
-            Ok(Answer::Answered) => Reply::Answered,
+            Ok(Answer::Answered) => {
+                slowest = slowest.max(Some(sent.elapsed()));
+                Reply::Answered
+            }
             Ok(Answer::Lost { mtu }) => Reply::Lost { hint: mtu },
             Err(error @ EchoError::Forbidden(_)) => {
                 return (due, Ended::Forbidden(Chain(&error).to_string()));

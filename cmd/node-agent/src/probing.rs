@@ -6,6 +6,7 @@
 mod network;
 mod results;
 mod socket;
+mod targets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
@@ -17,7 +18,7 @@ use model::NetworkName;
 use model::path::PodPath;
 use model::steering::{PROTOCOL, TABLE};
 use probes::frame::Echo;
-use probes::{Prober, Sent, Sighting};
+use probes::{Kind, Prober, Sent, Sighting};
 use settings::OvnTopology;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -25,6 +26,7 @@ use tokio::time::Instant;
 use self::network::Network;
 pub(crate) use self::results::{NetworkResults, Results};
 use self::socket::PacketSocket;
+use crate::health::Health;
 use crate::keys::{ApiKey, Queues};
 use crate::loops::import::Reports;
 use crate::metrics::ProbeMetrics;
@@ -59,6 +61,7 @@ pub(crate) fn start(
         configuration: sources.configuration.clone(),
         planned,
         reports,
+        health: sources.health.subscribe(),
         results: sources.probes.clone(),
         metrics: metrics.clone(),
         facts: is_adopt.then(|| sources.facts.clone()),
@@ -73,6 +76,7 @@ struct Context {
     configuration: Configuration,
     planned: watch::Receiver<Option<Arc<Planned>>>,
     reports: watch::Receiver<Reports>,
+    health: watch::Receiver<Health>,
     results: watch::Sender<Results>,
     metrics: ProbeMetrics,
     facts: Option<FactsChanged>,
@@ -89,21 +93,25 @@ struct Task {
     bridge: Option<(u32, PacketSocket)>,
     unpublished: BTreeSet<NetworkName>,
     publish_at: Instant,
+    /// OVN may not have applied the address sets.
+    is_stalled: bool,
 }
 
 /// Runs until the agent ends.
 async fn run(context: Context) {
     let random = RandomState::new();
     let [high, low, ..] = random.hash_one(0_u8).to_be_bytes();
+    let has_fallback = context.facts.is_some();
     let mut task = Task {
         context,
-        prober: Prober::new(IDLE, random.hash_one(1_u8)),
+        prober: Prober::new(IDLE, random.hash_one(1_u8)).with_damping(has_fallback),
         start: Instant::now(),
         identifier: u16::from_be_bytes([high, low]),
         networks: BTreeMap::new(),
         bridge: None,
         unpublished: BTreeSet::new(),
         publish_at: Instant::now(),
+        is_stalled: false,
     };
     task.read_inputs();
     loop {
@@ -115,6 +123,7 @@ async fn run(context: Context) {
         tokio::select! {
             Ok(()) = task.context.planned.changed() => task.read_inputs(),
             Ok(()) = task.context.reports.changed() => task.read_inputs(),
+            Ok(()) = task.context.health.changed() => task.read_health(),
             () = tokio::time::sleep_until(wake) => {}
         }
     }
@@ -149,6 +158,11 @@ impl Task {
         }
     }
 
+    fn read_health(&mut self) {
+        self.is_stalled = self.context.health.borrow_and_update().is_ovn_impaired();
+        self.unpublished.extend(self.networks.keys().cloned());
+    }
+
     fn receive(&mut self) {
         let now = self.start.elapsed();
         let awaiting = self.prober.awaiting();
@@ -173,7 +187,7 @@ impl Task {
     /// Opens sockets, renews neighbor entries, and gives the prober its targets.
     async fn prepare(&mut self) {
         let losing = self.prober.losing();
-        let losing = losing.filter(|(_, (_, path))| *path == PodPath::Host);
+        let losing = losing.filter(|(_, (_, kind))| *kind == Kind::Path(PodPath::Host));
         let losing: BTreeSet<NetworkName> = losing.map(|(name, _)| name.clone()).collect();
         let mut bridge = None;
         for (name, network) in &mut self.networks {
@@ -219,8 +233,14 @@ impl Task {
         let mut after = before.clone();
         for name in std::mem::take(&mut self.unpublished) {
             let previous = after.remove(&name).unwrap_or_default();
-            if let Some(network) = self.networks.get(&name) {
-                let results = NetworkResults::new(network, self.prober.verdicts(&name));
+            if let Some(network) = self.networks.get_mut(&name) {
+                let verdicts = self.prober.verdicts(&name);
+                if let Some(targets) = network.follow(&verdicts, self.is_stalled) {
+                    self.prober
+                        .set_targets(&name, &targets, self.start.elapsed());
+                }
+                let results =
+                    NetworkResults::new(network, verdicts, &self.prober.pod_verdicts(&name));
                 results.log_changes(&name, &previous);
                 after.insert(name, results);
             }

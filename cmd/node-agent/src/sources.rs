@@ -69,6 +69,10 @@ pub(crate) struct Sources {
     pub(crate) mode: Mode,
     /// The latest results of the path probes.
     pub(crate) probes: tokio::sync::watch::Sender<crate::probing::Results>,
+    /// The state of the databases, of OVN's daemons and of the agent.
+    pub(crate) health: tokio::sync::watch::Sender<crate::health::Health>,
+    /// Notified after an import has written routes or address sets.
+    pub(crate) routes_written: Arc<tokio::sync::Notify>,
 }
 
 /// `[ovn] topology`, with what only that mode has.

@@ -91,6 +91,7 @@ impl Testbed {
                 release: None,
                 sets: None,
                 selection: Default::default(),
+                is_local_gateway: false,
             },
             steady: steady.into_keys().collect(),
         }

@@ -149,9 +149,11 @@ impl KernelRoutes {
         self.read(&mut pending).await.map(drop)
     }
 
-    /// In adopt mode the kernel forwards pod traffic, so its other routes matter too.
+    /// In adopt mode and with the local gateway, the kernel forwards pod traffic, so its other routes matter too.
     fn watch_foreign_routes(&mut self, inputs: &Inputs) {
-        let table = inputs.table.filter(|_| inputs.sets.is_some());
+        let table = inputs
+            .table
+            .filter(|_| inputs.sets.is_some() || inputs.is_local_gateway);
         let watched = table.map(|table| (table, inputs.scope.cluster_subnets.clone()));
         if self.watched != watched {
             self.event_buffer.watch_foreign_routes(watched.clone());

@@ -5,24 +5,27 @@
 mod built;
 mod conditions;
 mod existing;
+mod node_conditions;
 mod paths;
+mod status;
 mod verified;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::node_routes::{NodeRoutes, NodeRoutesStatus, WITHDRAWALS_PROCESSED, WITHIN_LIMITS};
+use api::node_routes::{WITHDRAWALS_PROCESSED, WITHIN_LIMITS};
 use daemon::Configuration;
 use import::decide::Skipped;
 use k8s_openapi::api::core::v1::Node as KubeNode;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube_edge::events::Publisher;
+use kube_edge::heartbeat::Written;
 use kube_edge::{Cache, Entry, WriteError, Writer};
 use model::intent::Event;
 use model::node::annotation;
 use model::{NetworkName, NodeName, ObjectKey, Prefix};
-use reconcile::{Action, Reconciler};
+use reconcile::{Action, Reconciler, WorkQueue};
 use serde_json::{Value, json};
 use settings::Limits;
 use telemetry::Chain;
@@ -33,6 +36,7 @@ use self::built::unbuilt;
 use self::conditions::Words;
 use self::existing::Report;
 use crate::FIELD_MANAGER;
+use crate::health::Health;
 use crate::keys::ApiKey;
 use crate::loops::import::Reports;
 use crate::loops::import::report::ImportReport;
@@ -66,6 +70,8 @@ pub(crate) struct Inputs {
     pub(crate) probes: watch::Receiver<Results>,
     pub(crate) probe_metrics: ProbeMetrics,
     pub(crate) blocked: watch::Receiver<Blocked>,
+    pub(crate) health: watch::Receiver<Health>,
+    pub(crate) queue: WorkQueue<ApiKey>,
 }
 
 /// Reconciles them.
@@ -83,6 +89,10 @@ pub(crate) struct ApiReconciler {
     surplus: BTreeSet<String>,
     /// When a network last had more routes than it may.
     over: BTreeMap<NetworkName, Instant>,
+    /// Whether the report is up to date.
+    written: Written,
+    /// The last pass got no answer from the API server.
+    is_unanswered: bool,
 }
 
 impl ApiReconciler {
@@ -97,6 +107,8 @@ impl ApiReconciler {
             doubted: true,
             surplus: BTreeSet::new(),
             over: BTreeMap::new(),
+            written: Written::default(),
+            is_unanswered: false,
         }
     }
 
@@ -142,14 +154,15 @@ impl ApiReconciler {
             return Ok(Action::AwaitChange);
         };
         let reports = self.inputs.reports.borrow().clone();
-        let Some(planned) = self.inputs.planned.borrow().clone() else {
-            return Ok(Action::AwaitChange);
+        let planned = self.inputs.planned.borrow().clone();
+        let Some(planned) = planned else {
+            return self.report_health(&own.uid).await;
         };
         let learns = planned.plan.learn.values().any(|inputs| inputs.learns);
         let is_whole = planned.plan.is_complete() && !learns;
         let unbuilt = unbuilt(&planned, &self.inputs.blocked.borrow());
         if reports.is_empty() && unbuilt.is_empty() && !is_whole {
-            return Ok(Action::AwaitChange);
+            return self.report_health(&own.uid).await;
         }
         if self.read(&own.uid).await.is_err() {
             return Ok(Action::Requeue);
@@ -182,11 +195,7 @@ impl ApiReconciler {
             events.extend(self.report_paths(routes, &planned.plan));
         }
         networks.sort_by(|a, b| a.name.cmp(&b.name));
-        let status = NodeRoutesStatus {
-            networks,
-            ..NodeRoutesStatus::default()
-        };
-        let mut action = self.write(&own.uid, status).await?;
+        let mut action = self.write(&own.uid, networks).await?;
         let is_calm = |name: &NetworkName, report: &ImportReport| {
             report.over > 0 || self.over.get(name).is_none_or(|at| at.elapsed() >= CALM)
         };
@@ -194,13 +203,15 @@ impl ApiReconciler {
             // It is said later that they are within the limit.
             action = Action::Requeue;
         }
-        for event in events {
-            let key = ObjectKey::new("", self.node.as_str());
-            self.publisher
-                .publish::<KubeNode>(&key, &own.uid, &event)
-                .await;
-        }
+        self.publish(&own.uid, events).await;
         Ok(action)
+    }
+
+    async fn publish(&mut self, uid: &str, events: Vec<Event>) {
+        let key = ObjectKey::new("", self.node.as_str());
+        for event in events {
+            self.publisher.publish::<KubeNode>(&key, uid, &event).await;
+        }
     }
 
     /// `[limits]` as it is in force now.
@@ -257,48 +268,6 @@ impl ApiReconciler {
             format!("route withdrawals of network {network} are processed normally"),
         )
     }
-
-    /// Reads the report that stands there, unless it is known.
-    async fn read(&mut self, uid: &str) -> Result<(), existing::Unread> {
-        let same = self
-            .reported
-            .as_ref()
-            .is_some_and(|report| report.uid == uid);
-        if same && !self.doubted {
-            return Ok(());
-        }
-        let api: kube::Api<NodeRoutes> = kube::Api::all(self.client.clone());
-        let asked = api.get_opt(self.node.as_str());
-        let asked = tokio::time::timeout(kube_edge::client::CALL_DEADLINE, asked).await;
-        let found = asked.ok().and_then(Result::ok);
-        self.doubted = found.is_none();
-        self.reported = existing::after(self.reported.take(), uid, found)?;
-        Ok(())
-    }
-
-    async fn write(&mut self, uid: &str, status: NodeRoutesStatus) -> Result<Action, WriteError> {
-        let key = ObjectKey::new("", self.node.as_str());
-        let stands = |report: &Report| report.marked && report.status == status;
-        if self.reported.as_ref().is_some_and(stands) {
-            return Ok(Action::Done);
-        }
-        // Taken before the write: after a failure nobody knows what stands, or whether it is there at all.
-        let before = self.reported.take();
-        if !before.as_ref().is_some_and(|report| report.marked) {
-            let body = json!({"metadata": existing::marks(&key.name, uid), "spec": {}});
-            self.writer.apply::<NodeRoutes>(&key, None, body).await?;
-        }
-        if before.is_none_or(|report| report.status != status) {
-            let body = serde_json::to_value(&status).unwrap_or_default();
-            self.writer.apply_status::<NodeRoutes>(&key, body).await?;
-        }
-        self.reported = Some(Report {
-            uid: uid.to_owned(),
-            marked: true,
-            status,
-        });
-        Ok(Action::Done)
-    }
 }
 
 /// The condition's message: without numbers that change with every route.
@@ -340,14 +309,23 @@ impl Reconciler for ApiReconciler {
     /// Never cancelled by the loop.
     async fn reconcile(&mut self, key: &ApiKey) -> Action {
         self.export_paths();
+        let was_unanswered = std::mem::take(&mut self.is_unanswered);
         let outcome = match key {
             ApiKey::Annotations => self.annotations().await,
             ApiKey::Report => self.report().await,
         };
-        outcome.unwrap_or_else(|error| {
-            tracing::warn!(error = %Chain(&error), "cannot write to the API server ({key:?}), trying again");
+        let action = outcome.unwrap_or_else(|error| {
+            self.is_unanswered = !error.is_answer();
+            if !(was_unanswered && self.is_unanswered) {
+                tracing::warn!(error = %Chain(&error), "cannot write to the API server ({key:?}), trying again");
+            }
             Action::Requeue
-        })
+        });
+        if self.is_unanswered {
+            // The loop's pace replaces the backoff, so that the report follows soon after an outage.
+            self.inputs.queue.enqueue(*key);
+        }
+        action
     }
 }
 

@@ -19,7 +19,7 @@ use prometheus::Registry;
 use reconcile::{Action, Reconciler};
 use settings::OvnTopology;
 use telemetry::{Chain, Readiness, WarnOnce};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -53,6 +53,8 @@ pub(crate) struct Shared {
     pub(crate) registry: Registry,
     /// Beside OVN-Kubernetes: who wants to know of routes to pods.
     pub(crate) feedback: Option<Feedback>,
+    /// Notified after a pass has written rows.
+    pub(crate) routes_written: Arc<Notify>,
 }
 
 /// Reconciles imports, by network.
@@ -140,8 +142,10 @@ impl ImportReconciler {
             feedback.note_conflicting_route(name, route);
             feedback.note_routes(name, import.import.is_routed(&inputs));
         }
-        // Before the router's rows were read nothing is known to be missing.
-        let has_looked = matches!(passed, Ok(Passed::Agreed { .. } | Passed::Unfinished(..)));
+        if passed.as_ref().is_ok_and(|passed| passed.has_written()) {
+            shared.routes_written.notify_one();
+        }
+        let has_looked = import.has_looked(&passed);
         let report = (has_looked && inputs.learns)
             .then(|| import.report(name, &shared.node, &inputs))
             .flatten();
@@ -237,6 +241,13 @@ impl NetworkImport {
             self.count_retry("inputs");
         }
         passed
+    }
+
+    /// Whether the pass knows what is missing. A failed write has still read the kernel, but only a pass that succeeded
+    /// before has read all rows.
+    fn has_looked(&self, passed: &Result<Passed, ImportError>) -> bool {
+        matches!(passed, Ok(Passed::Agreed { .. } | Passed::Unfinished(..)))
+            || matches!(passed, Err(ImportError::Transact(_))) && self.shown.is_some()
     }
 
     fn count_retry(&self, cause: &str) {

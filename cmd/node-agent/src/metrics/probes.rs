@@ -17,6 +17,7 @@ pub struct ProbeMetrics {
     probes: IntCounterVec,
     pub(crate) subnets: Gauges,
     pub(crate) failures: Gauges,
+    pub(crate) unreachable: Gauges,
 }
 
 /// Gauges whose series are replaced together.
@@ -73,8 +74,13 @@ impl ProbeMetrics {
             "noverlay_path_failures",
             "Other nodes' pod subnets whose path failed its probes, by cause; absent if there are none",
         );
+        let unreachable = Opts::new(
+            "noverlay_unreachable_node_subnets",
+            "Other nodes' pod subnets that pods cannot reach by the path in effect; absent without probes",
+        );
         Ok(Self {
             probes,
+            unreachable: Gauges::new(registry, unreachable, &["network"])?,
             subnets: Gauges::new(registry, subnets, &["network", "path"])?,
             failures: Gauges::new(registry, failures, &["network", "path", "cause"])?,
         })

@@ -1,9 +1,9 @@
 //! The probes of one network: its socket, and which targets can be probed.
 //! In: the plan's targets, and the import's routes. Out: frames on the management port, and the targets for the prober.
-//! Invariant: a subnet without a BGP route is not a target. A socket that fails is reopened after [`RETRY`].
-//! Not here: scheduling and verdicts (`probes`).
+//! Invariant: a socket that fails is reopened after [`RETRY`].
+//! Not here: which probes are needed (`targets`), scheduling and verdicts (`probes`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use model::path::{PodPath, probe_target};
 use model::{Family, Prefix};
-use plan_node::probing::{NetworkProbes, Port};
+use plan_node::probing::{NetworkProbes, Port, Routing};
 use probes::frame::{self, Echo, Request};
-use probes::{Cause, Probe, Size, Target};
+use probes::{Cause, Key, Kind, Probe, Size, Verdicts};
 use tokio::time::Instant;
 
 use super::socket::{self, PacketSocket};
+use super::targets;
 use crate::loops::import::report::PeerRoutes;
 
 const RETRY: Duration = Duration::from_secs(1);
@@ -29,6 +30,8 @@ const OLD_KERNEL: &str =
 pub(super) struct Network {
     pub(super) plan: Arc<NetworkProbes>,
     pub(super) routes: Arc<PeerRoutes>,
+    /// The subnets that are probed along the pods' route.
+    unverified: BTreeSet<Prefix>,
     /// The socket, or why there is none.
     socket: Result<PacketSocket, String>,
     /// When to try to open the socket.
@@ -44,6 +47,7 @@ impl Network {
         Self {
             plan,
             routes,
+            unverified: BTreeSet::new(),
             socket: Err(String::new()),
             open_at: Some(Instant::now()),
             source_is_broadcast: false,
@@ -64,7 +68,7 @@ impl Network {
     pub(super) async fn prepare(
         &mut self,
         identifier: u16,
-    ) -> Option<BTreeMap<Target, Option<Cause>>> {
+    ) -> Option<BTreeMap<Key, Option<Cause>>> {
         if self.open_at.is_some_and(|at| at <= Instant::now()) {
             let socket = self.open(identifier).await;
             self.is_dirty |= socket.as_ref().err() != self.socket.as_ref().err();
@@ -92,24 +96,34 @@ impl Network {
         })
     }
 
-    fn targets(&self) -> BTreeMap<Target, Option<Cause>> {
-        let target = |&(subnet, path): &Target| {
-            let (is_routed, is_overridden) = self.routes.state(&subnet, path);
-            let blocked = if is_overridden {
-                Some(Cause::ForeignRoute)
-            } else if is_routed {
-                self.obstacle((subnet, path)).map(|_| Cause::CannotProbe)
-            } else {
-                return None;
-            };
-            Some(((subnet, path), blocked))
-        };
-        self.plan.peers.keys().filter_map(target).collect()
+    /// Takes the verdicts of the paths, and returns the targets if they change because of them.
+    pub(super) fn follow(
+        &mut self,
+        verdicts: &Verdicts,
+        is_stalled: bool,
+    ) -> Option<BTreeMap<Key, Option<Cause>>> {
+        let before = std::mem::take(&mut self.unverified);
+        self.unverified =
+            targets::unverified(&self.plan, &self.routes, verdicts, is_stalled, &before);
+        (self.unverified != before).then(|| self.targets())
+    }
+
+    fn targets(&self) -> BTreeMap<Key, Option<Cause>> {
+        let targets = targets::all(&self.plan, &self.routes, &self.unverified);
+        let blocked = |key| self.obstacle(key).map(|_| Cause::CannotProbe);
+        targets
+            .map(|(key, cause)| (key, cause.or_else(|| blocked(key))))
+            .collect()
     }
 
     /// Why a target cannot be probed.
-    pub(super) fn obstacle(&self, (subnet, path): Target) -> Option<&str> {
-        let needs_first_address = path == PodPath::Host && subnet.family() == Family::V4;
+    pub(super) fn obstacle(&self, (subnet, kind): Key) -> Option<&str> {
+        // In adopt mode, a host path that cannot be probed is not the pods' route.
+        let by_host = match kind {
+            Kind::Path(path) => path == PodPath::Host,
+            Kind::Pods => self.plan.routing == Routing::Single(PodPath::Host),
+        };
+        let needs_first_address = by_host && subnet.family() == Family::V4;
         match &self.socket {
             Err(why) => Some(why),
             Ok(_) => (needs_first_address && self.source_is_broadcast).then_some(OLD_KERNEL),
@@ -144,9 +158,8 @@ impl Network {
 
     /// Returns whether the probe was sent.
     pub(super) fn send(&mut self, probe: &Probe, identifier: u16) -> bool {
-        let (subnet, path) = probe.target;
         let port = self.plan.port;
-        let request = port.and_then(|port| self.request(port, subnet, path, probe, identifier));
+        let request = port.and_then(|port| self.request(port, probe, identifier));
         let (Ok(socket), Some(frame)) = (&self.socket, request.and_then(|r| r.encode())) else {
             return false;
         };
@@ -157,14 +170,12 @@ impl Network {
         })
     }
 
-    fn request(
-        &self,
-        port: Port,
-        subnet: Prefix,
-        path: PodPath,
-        probe: &Probe,
-        identifier: u16,
-    ) -> Option<Request> {
+    fn request(&self, port: Port, probe: &Probe, identifier: u16) -> Option<Request> {
+        let (subnet, kind) = probe.target;
+        let (path, ecn) = match (kind, self.plan.routing) {
+            (Kind::Path(path), _) | (Kind::Pods, Routing::Single(path)) => (path, 0),
+            (Kind::Pods, routing) => (routing.pod_source(), frame::PODS_ECN),
+        };
         Some(Request {
             source: (port.mac, self.source(path, subnet.family())?),
             destination: (port.router_mac, probe_target(subnet)?),
@@ -174,6 +185,7 @@ impl Network {
                 Size::Full => port.mtu,
                 Size::Small => frame::SMALL,
             },
+            ecn,
         })
     }
 

@@ -6,10 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{NetworkName, Prefix};
+use model::path::PodPath;
+use model::{Family, NetworkName, NodeName, Prefix};
 use plan_node::adopt::selection::Probes;
+use plan_node::probing::Routing;
+use probes::reach::Reach;
 use probes::summary::{Failure, Summary};
-use probes::{Cause, Verdict, Verdicts};
+use probes::{Cause, Kind, Verdict, Verdicts};
 
 use super::network::Network;
 
@@ -34,6 +37,12 @@ impl Results {
             inherited: self.inherited.clone(),
         })
     }
+
+    /// The nodes with a failed path, each with whether only large packets are lost.
+    pub(crate) fn failing_nodes(&self) -> BTreeSet<(NodeName, bool)> {
+        let nodes = self.networks.values().flat_map(|all| all.failing.iter());
+        nodes.cloned().collect()
+    }
 }
 
 /// The results of one network.
@@ -41,25 +50,57 @@ impl Results {
 pub(crate) struct NetworkResults {
     pub(crate) verdicts: Arc<Verdicts>,
     pub(crate) summary: Arc<Summary>,
-    /// What else is known about the first failure: the overriding route, or why probes cannot be sent.
+    /// What else is known about the first failure: the overriding route, the sysctls, or why probes cannot be sent.
     pub(crate) detail: Option<String>,
+    pub(crate) reach: Reach,
+    /// The nodes for which any kind of probe fails, each with whether only large packets are lost.
+    pub(crate) failing: Arc<BTreeSet<(NodeName, bool)>>,
 }
 
 impl NetworkResults {
-    pub(super) fn new(network: &Network, verdicts: Verdicts) -> Self {
-        let summary = Summary::of(&verdicts, &network.plan.peers, network.plan.preference);
+    /// `pods` has the verdicts of the probes along the pods' route.
+    pub(super) fn new(
+        network: &Network,
+        verdicts: Verdicts,
+        pods: &BTreeMap<Prefix, Verdict>,
+    ) -> Self {
+        let plan = &network.plan;
+        let mut summary = Summary::of(&verdicts, &plan.peers, plan.preference);
+        let mut sysctls = Vec::new();
+        // Adopt mode checks them as a prerequisite.
+        if plan.routing == Routing::Single(PodPath::Host) && !summary.failures.is_empty() {
+            let read = |file: &str| std::fs::read_to_string(format!("/proc/sys/{file}")).ok();
+            sysctls = plan.forwarding.disabled(read);
+            blame_forwarding(&mut summary.failures, &sysctls);
+        }
         let detail = summary.failures.first().and_then(|first| {
             if first.cause == Cause::ForeignRoute {
-                network.routes.overridden.get(&first.subnet).cloned()
+                Some(network.routes.overridden.get(&first.subnet)?.route.clone())
+            } else if first.cause == Cause::HostDoesNotForward {
+                Some(format!("{} must be 1", sysctls.join(", ")))
             } else {
-                let obstacle = network.obstacle((first.subnet, first.path));
+                let obstacle = network.obstacle((first.subnet, Kind::Path(first.path)));
                 obstacle.map(str::to_owned)
             }
         });
+        let all = verdicts
+            .iter()
+            .map(|((subnet, _), verdict)| (subnet, verdict));
+        let failing = all.chain(pods).filter_map(|(subnet, verdict)| {
+            let Verdict::Failed(cause) = verdict else {
+                return None;
+            };
+            Some((
+                plan.owners.get(subnet)?.clone(),
+                *cause == Cause::LargePacketsLost,
+            ))
+        });
         Self {
+            failing: Arc::new(failing.collect()),
             verdicts: Arc::new(verdicts),
             summary: Arc::new(summary),
             detail,
+            reach: Reach::of(pods, &plan.owners),
         }
     }
 
@@ -69,7 +110,8 @@ impl NetworkResults {
         let failures = self.summary.failures.iter();
         let failed = failures.filter(|failure| !known.contains(failure));
         let recovered = before.summary.failures.iter().filter(|failure| {
-            self.verdicts.get(&(failure.subnet, failure.path)) == Some(&Verdict::Working)
+            let verdict = self.verdicts.get(&(failure.subnet, failure.path));
+            matches!(verdict, Some(Verdict::Working | Verdict::Held))
         });
         let mut changes = (failed.map(|f| (f, true))).chain(recovered.map(|f| (f, false)));
         for (failure, has_failed) in changes.by_ref().take(LOGGED) {
@@ -89,5 +131,56 @@ impl NetworkResults {
         if count > 0 {
             tracing::info!(%network, count, "more paths failed or recovered");
         }
+        let (subnets, nodes) = (self.reach.unreachable, &self.reach.nodes);
+        if subnets > 0 && *nodes != before.reach.nodes {
+            let nodes = Vec::from_iter(nodes.iter().map(NodeName::as_str)).join(", ");
+            tracing::warn!(%network, subnets, nodes, "pods cannot reach other nodes' pods");
+        } else if subnets == 0 && before.reach.unreachable > 0 && !self.reach.is_unknown {
+            tracing::info!(%network, "no pod subnet is unreachable");
+        }
+    }
+}
+
+/// Attributes lost probes to the disabled forwarding sysctls of their IP family.
+fn blame_forwarding(failures: &mut [Failure], sysctls: &[String]) {
+    for failure in failures.iter_mut() {
+        let prefix = match failure.subnet.family() {
+            Family::V4 => "net.ipv4.",
+            Family::V6 => "net.ipv6.",
+        };
+        if sysctls.iter().any(|name| name.starts_with(prefix)) {
+            failure.cause = failure.cause.min(Cause::HostDoesNotForward);
+        }
+    }
+    failures.sort();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn disabled_forwarding_explains_only_the_losses_of_its_family() {
+        let failure = |subnet: &str, cause| Failure {
+            cause,
+            node: NodeName::from("n2"),
+            subnet: subnet.parse().unwrap(),
+            path: PodPath::Host,
+        };
+        let mut failures = [
+            failure("fd00:0:0:2::/64", Cause::DroppedOnHost),
+            failure("10.128.2.0/24", Cause::NoPeerReplies),
+            failure("10.128.3.0/24", Cause::ForeignRoute),
+        ];
+        blame_forwarding(
+            &mut failures,
+            &["net.ipv4.conf.br-ex.forwarding".to_owned()],
+        );
+        let expected = [
+            Cause::ForeignRoute,
+            Cause::HostDoesNotForward,
+            Cause::DroppedOnHost,
+        ];
+        assert_eq!(failures.map(|failure| failure.cause), expected);
     }
 }

@@ -10,7 +10,7 @@ use model::NetworkName;
 use model::intent::Event;
 use plan_node::Plan;
 use probes::Cause;
-use probes::summary::{Failure, Summary};
+use probes::summary::Failure;
 use settings::OvnTopology;
 
 use super::ApiReconciler;
@@ -27,10 +27,15 @@ impl ApiReconciler {
     /// Updates the gauges. They do not depend on the API server, which may be unreachable for the same cause.
     pub(super) fn export_paths(&self) {
         let (mut subnets, mut failures) = (GaugeValues::new(), GaugeValues::new());
+        let mut unreachable = GaugeValues::new();
         let (results, reports) = (self.inputs.probes.borrow(), self.inputs.reports.borrow());
         for (name, results) in &results.networks {
+            let has_tunnel = self.has_tunnel(name);
             let expected = reports.get(name).map_or(0, |report| report.routes.expected);
-            let paths = paths(&results.summary, expected, self.has_tunnel());
+            let paths = paths(results, expected, has_tunnel);
+            if paths.unreachable > 0 || !results.reach.is_unknown {
+                unreachable.insert(vec![name.to_string()], paths.unreachable.into());
+            }
             let counts = [paths.direct, paths.host, paths.tunnel];
             for (path, count) in ["direct", "host", "tunnel"].into_iter().zip(counts) {
                 subnets.insert(vec![name.to_string(), path.to_owned()], count.into());
@@ -44,10 +49,15 @@ impl ApiReconciler {
         }
         self.inputs.probe_metrics.subnets.replace(subnets);
         self.inputs.probe_metrics.failures.replace(failures);
+        self.inputs.probe_metrics.unreachable.replace(unreachable);
     }
 
-    fn has_tunnel(&self) -> bool {
-        self.inputs.configuration.now().settings.ovn.topology == OvnTopology::Adopt
+    fn has_tunnel(&self, network: &NetworkName) -> bool {
+        let planned = self.inputs.planned.borrow();
+        let lacks = planned
+            .as_ref()
+            .is_some_and(|planned| planned.plan.without_tunnel.contains(network));
+        !lacks && self.inputs.configuration.now().settings.ovn.topology == OvnTopology::Adopt
     }
 
     /// Sets a network's `paths` and condition. Returns an event if a failure begins or ends.
@@ -60,10 +70,24 @@ impl ApiReconciler {
         if settings.probe_interval.is_none() || !(is_probed || plan.unknown.contains(&name)) {
             return None;
         }
+        let has_tunnel = self.has_tunnel(&name);
         let existing = self.existing(&name, PATHS_VERIFIED);
         let results = self.inputs.probes.borrow().networks.get(&name).cloned();
-        let status = (results.as_ref()).and_then(|all| status(&name, all, self.has_tunnel()));
         let probing = plan.probing.get(&name);
+        let mut networks = self.reported.iter().flat_map(|r| &r.status.networks);
+        let before = networks
+            .find(|n| n.name == routes.name)
+            .and_then(|n| n.paths.clone());
+        let now = (results.as_ref()).map(|all| paths(all, routes.expected, has_tunnel));
+        let is_final = results.as_ref().is_some_and(is_conclusive);
+        if probing.is_some_and(|probing| !probing.routing.has_paths()) {
+            // No condition could say that the number is unknown.
+            let is_known = results.is_none_or(|all| !all.reach.is_unknown);
+            routes.paths = if is_final { now } else { before }.filter(|_| is_known);
+            return None;
+        }
+        routes.paths = if is_final { now } else { before.or(now) };
+        let status = (results.as_ref()).and_then(|all| status(&name, all, has_tunnel));
         let no_direct_path = probing.and_then(|probing| probing.no_direct_path.as_ref());
         let status = match (status, no_direct_path) {
             (Some(("True", ..)), Some(problem)) => {
@@ -76,8 +100,6 @@ impl ApiReconciler {
         let (status, reason, message) = match (status, existing) {
             (Some(status), _) => status,
             (None, Some(existing)) => {
-                let mut networks = self.reported.iter().flat_map(|r| &r.status.networks);
-                routes.paths = networks.find(|n| n.name == routes.name)?.paths.clone();
                 routes.conditions.push(existing.clone());
                 return None;
             }
@@ -87,8 +109,6 @@ impl ApiReconciler {
                 ("Unknown", "Probing", message)
             }
         };
-        let paths = |all: NetworkResults| paths(&all.summary, routes.expected, self.has_tunnel());
-        routes.paths = results.map(paths);
         let event = if status == "True" {
             PATHS_VERIFIED
         } else {
@@ -101,7 +121,16 @@ impl ApiReconciler {
     }
 }
 
-fn paths(summary: &Summary, expected: i32, has_tunnel: bool) -> Paths {
+/// Whether the results replace the previous `paths`: all verdicts are in, or something has failed.
+fn is_conclusive(results: &NetworkResults) -> bool {
+    let (summary, reach) = (&results.summary, &results.reach);
+    !(summary.is_pending || reach.is_pending)
+        || !summary.failures.is_empty()
+        || reach.unreachable > 0
+}
+
+fn paths(results: &NetworkResults, expected: i32, has_tunnel: bool) -> Paths {
+    let (summary, reach) = (&results.summary, &results.reach);
     let number = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
     let rest = expected.saturating_sub(number(summary.direct + summary.host));
     let failure = |failure: &Failure| PathFailure {
@@ -116,6 +145,8 @@ fn paths(summary: &Summary, expected: i32, has_tunnel: bool) -> Paths {
         tunnel: if has_tunnel { rest.max(0) } else { 0 },
         failed: number(summary.failures.len()),
         failures: summary.failures.iter().take(LISTED).map(failure).collect(),
+        unreachable: number(reach.unreachable),
+        unreachable_nodes: reach.nodes.iter().map(ToString::to_string).collect(),
     }
 }
 
@@ -158,6 +189,7 @@ fn status(
 #[cfg(test)]
 mod tests {
     use model::path::PodPath;
+    use probes::summary::Summary;
 
     use super::*;
 
@@ -195,9 +227,22 @@ mod tests {
     }
 
     #[test]
+    fn pending_verdicts_keep_the_previous_report_unless_a_subnet_is_unreachable() {
+        let mut results = NetworkResults::default();
+        assert!(is_conclusive(&results));
+        results.reach.is_pending = true;
+        assert!(!is_conclusive(&results));
+        (results.reach.unreachable, results.reach.nodes) = (2, vec!["n2".into()]);
+        assert!(is_conclusive(&results));
+        let paths = paths(&results, 2, true);
+        assert_eq!((paths.unreachable, paths.failed), (2, 0));
+        assert_eq!(paths.unreachable_nodes, ["n2"]);
+    }
+
+    #[test]
     fn the_report_is_bounded() {
         let results = results(Cause::NoPeerReplies, 50);
-        let paths = paths(&results.summary, 50, true);
+        let paths = paths(&results, 50, true);
         assert_eq!(
             (paths.tunnel, paths.failed, paths.failures.len()),
             (50, 50, 10)

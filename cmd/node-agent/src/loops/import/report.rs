@@ -4,13 +4,14 @@
 //! Not here: conditions and writes (`loops::api`).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use api::node_routes::{NetworkRoutes, SkippedRoutes};
 use import::coverage::{self, Coverage};
 use import::decide::Skipped;
 use import::{Importer, Retained, budget};
-use model::path::PodPath;
+use model::path::{PodPath, probe_target};
 use model::route::ForeignRoute;
 use model::subnets::{Owners, Subnets};
 use model::{NetworkName, NodeName, Prefix};
@@ -89,25 +90,65 @@ pub(crate) struct PeerRoutes {
     /// The same, and those whose BGP route a static route may have displaced.
     learned: BTreeSet<Prefix>,
     /// Subnets that a non-BGP route overrides, with that route.
-    pub(crate) overridden: BTreeMap<Prefix, String>,
+    pub(crate) overridden: BTreeMap<Prefix, Override>,
+    /// Adopt mode: the subnets that the address sets hold.
+    pub(crate) steered: BTreeSet<Prefix>,
+}
+
+/// A non-BGP route that diverts traffic to or from a subnet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Override {
+    pub(crate) route: String,
+    /// Whether it covers a probe's address. Otherwise probes cannot show its effect.
+    pub(crate) affects_probes: bool,
+}
+
+impl Override {
+    fn new(route: &ForeignRoute, probe_address: Option<IpAddr>) -> Self {
+        Self {
+            route: route.to_string(),
+            affects_probes: probe_address.is_some_and(|ip| route.route.prefix.contains_ip(ip)),
+        }
+    }
 }
 
 impl PeerRoutes {
-    fn of(importer: &Importer<Uuid>, inputs: &Inputs) -> Self {
-        let mut routes = Self::default();
+    fn of(importer: &Importer<Uuid>, steered: Option<&BTreeSet<Prefix>>, inputs: &Inputs) -> Self {
+        let mut routes = Self {
+            steered: steered.cloned().unwrap_or_default(),
+            ..Self::default()
+        };
+        // Adopt mode rolls back if a route diverts this node's subnet. In build mode, that affects every peer.
+        let own = inputs
+            .scope
+            .host_subnets
+            .iter()
+            .filter(|_| inputs.sets.is_none());
+        let own = own.filter_map(|own| {
+            let route = importer.overriding_own_route(own)?;
+            Some((
+                own.family(),
+                Override::new(route, PodPath::Host.probe_source(*own)),
+            ))
+        });
+        let own: BTreeMap<_, _> = own.collect();
         for (subnet, _) in inputs.owners.iter() {
-            // Only adopt mode ignores routes that cover the whole cluster subnet.
             let mut clusters = inputs.scope.cluster_subnets.iter();
-            let cluster = clusters.find(|net| inputs.sets.is_some() && net.contains(subnet));
-            let above = cluster.map_or(0, Prefix::bits);
+            let cluster = clusters
+                .find(|net| net.contains(subnet))
+                .map_or(0, Prefix::bits);
+            // Only adopt mode ignores BGP routes that cover the whole cluster subnet.
+            let above = if inputs.sets.is_some() { cluster } else { 0 };
             if importer.forwards(subnet, above) {
                 routes.forwarded.insert(*subnet);
             }
             if importer.is_learned(subnet, above) {
                 routes.learned.insert(*subnet);
             }
-            if let Some(route) = importer.overriding_route(subnet, above) {
-                routes.overridden.insert(*subnet, route.to_string());
+            let route = importer.overriding_route(subnet, cluster);
+            let route = route.map(|route| Override::new(route, probe_target(*subnet)));
+            if let Some(route) = route.or_else(|| own.get(&subnet.family()).cloned()) {
+                routes.overridden.insert(*subnet, route);
             }
         }
         routes
@@ -144,7 +185,7 @@ impl ImportReport {
         };
         let first = mass().take(NAMED).map(|(prefix, _)| prefix);
         let covered = coverage.in_kernel.min(coverage.in_ovn);
-        let peers = PeerRoutes::of(importer, inputs);
+        let peers = PeerRoutes::of(importer, steered, inputs);
         // These have a route, and are on the tunnel because of their probes.
         let rejected = inputs.selection.rejected.intersection(&peers.forwarded);
         Self {

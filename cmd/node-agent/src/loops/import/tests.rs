@@ -35,6 +35,7 @@ fn mk() -> Fixture {
         metrics: Metrics::new(&registry).unwrap(),
         registry,
         feedback: None,
+        routes_written: Arc::default(),
     };
     let readiness = Readiness::default();
     readiness.set("import", true);

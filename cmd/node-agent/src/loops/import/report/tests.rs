@@ -129,6 +129,7 @@ fn a_route_outside_of_the_network_that_comes_and_goes_changes_nothing_that_is_wr
         release: None,
         sets: None,
         selection: Default::default(),
+        is_local_gateway: false,
     };
     let pods = || {
         vec![

@@ -1,0 +1,188 @@
+//! Watches the node's databases, ovn-northd, ovn-controller and the agent's own readiness.
+//! In: database sessions, `/readyz`, route writes. Out: [`Health`] on change, a gauge, increments of `NB_Global.nb_cfg`.
+//! Invariant: without route writes nothing is written to OVN. Not here: the decision (`monitor`), NodeRoutes (`loops::api`).
+
+mod monitor;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use daemon::Daemon;
+use futures::FutureExt;
+use ovn::progress::{self, Progress};
+use ovsdb::{Client, ClientConfig, MonitorTable, Transaction};
+use prometheus::{IntGaugeVec, Opts};
+use telemetry::{Chain, Readiness};
+use tokio::sync::Notify;
+use tokio::time::MissedTickBehavior;
+
+pub(crate) use self::monitor::{AgentState, Database, Health, OvnState};
+use self::monitor::{Monitor, Sample};
+use crate::databases;
+use crate::keys::ApiKey;
+use crate::sources::{Mode, Sources};
+
+/// A server that is silent for twice this time has lost its session.
+const ECHO: Duration = Duration::from_secs(2);
+/// Route writes within this time share one increment of `nb_cfg`, because each increment wakes ovn-northd and ovn-controller.
+const GATHER: Duration = Duration::from_secs(1);
+
+/// The two sessions with one database.
+struct Sessions {
+    /// The one that the loops use. It tolerates a long silence, because a reconnect reads all rows again.
+    main: Client,
+    /// One that monitors a single row, and notices a hung server within seconds.
+    probe: Client,
+}
+
+impl Sessions {
+    fn new(main: &Client, mut config: ClientConfig, table: MonitorTable) -> Self {
+        config.tables = vec![table];
+        config.probe_interval = ECHO;
+        Self {
+            main: main.clone(),
+            probe: Client::connect(config),
+        }
+    }
+
+    fn is_up(&self) -> bool {
+        is_synced(&self.main) && is_synced(&self.probe)
+    }
+}
+
+fn is_synced(client: &Client) -> bool {
+    client.watch().borrow().connection.is_synced()
+}
+
+fn read_progress(north: &Client) -> Option<Progress> {
+    north.with_replica(progress::read)?.ok()?
+}
+
+/// What is sampled.
+struct Observer {
+    north: Sessions,
+    /// Absent in adopt mode.
+    south: Option<Sessions>,
+    switch: Sessions,
+    readiness: Readiness,
+}
+
+impl Observer {
+    fn new(sources: &Sources, readiness: Readiness) -> anyhow::Result<Self> {
+        let settings = &sources.settings;
+        let north = databases::north(settings, &sources.node)?;
+        let south = match &sources.mode {
+            Mode::Build { south } => {
+                let table = MonitorTable::new("SB_Global", &["nb_cfg"]);
+                Some(Sessions::new(south, databases::south(settings)?, table))
+            }
+            Mode::Adopt { .. } => None,
+        };
+        let table = MonitorTable::new("Open_vSwitch", &["cur_cfg"]);
+        Ok(Self {
+            north: Sessions::new(&sources.north, north, progress::monitor()),
+            south,
+            switch: Sessions::new(&sources.switch, databases::switch(settings)?, table),
+            readiness,
+        })
+    }
+
+    fn sample(&self) -> Sample {
+        let sessions = [
+            (Database::Northbound, Some(&self.north)),
+            (Database::Southbound, self.south.as_ref()),
+            (Database::Switch, Some(&self.switch)),
+        ];
+        let mut sessions = sessions.into_iter();
+        let down = sessions.find(|(_, sessions)| sessions.is_some_and(|s| !s.is_up()));
+        let missing = self.readiness.missing();
+        let unready = (!missing.is_empty()).then(|| {
+            let mut text = missing.join(", ");
+            for cause in self.readiness.causes(&missing).lines() {
+                text.push_str("; ");
+                text.push_str(cause);
+            }
+            text
+        });
+        Sample {
+            down: down.map(|(database, _)| database),
+            unready,
+            progress: read_progress(&self.north.probe),
+        }
+    }
+}
+
+/// Starts the tasks. They publish to `sources.health` and request a report on each change.
+pub(crate) fn start(daemon: &mut Daemon, sources: &Sources) -> anyhow::Result<()> {
+    let options = Opts::new(
+        "noverlay_ovn_stalled",
+        "1 while ovn-northd or ovn-controller does not process the node-agent's writes",
+    );
+    let stalled = IntGaugeVec::new(options, &["component"])?;
+    let registered = daemon.registry.register(Box::new(stalled.clone()));
+    registered.context("cannot register metrics")?;
+    let observer = Observer::new(sources, daemon.readiness.clone())?;
+    let routes_written = Arc::clone(&sources.routes_written);
+    let increments = increment_after_writes(observer.north.probe.clone(), routes_written);
+    daemon.spawn_source("nb_cfg", increments);
+    daemon.spawn_source("health", observe(observer, sources.clone(), stalled));
+    Ok(())
+}
+
+async fn observe(observer: Observer, sources: Sources, stalled: IntGaugeVec) {
+    let mut monitor = Monitor::default();
+    let mut tick = tokio::time::interval(monitor::PERIOD);
+    tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        tick.tick().await;
+        let health = monitor.observe(observer.sample());
+        for (component, state) in [
+            ("northd", OvnState::NorthdStalled),
+            ("controller", OvnState::ControllerStalled),
+        ] {
+            let gauge = stalled.with_label_values(&[component]);
+            gauge.set(i64::from(health.ovn == Some(state)));
+        }
+        if *sources.health.borrow() != health {
+            let (agent, ovn) = (&health.agent, health.ovn);
+            if health.is_ovn_impaired() {
+                tracing::warn!(?agent, ?ovn, "OVN is not applying changes");
+            } else {
+                tracing::info!(?agent, ?ovn, "the node's health changed");
+            }
+            sources.health.send_replace(health);
+            sources.queues.api.enqueue(ApiKey::Report);
+        }
+    }
+}
+
+/// Increments `nb_cfg` after route writes, so that `sb_cfg` and `hv_cfg` show when OVN has applied them.
+async fn increment_after_writes(north: Client, routes_written: Arc<Notify>) {
+    loop {
+        routes_written.notified().await;
+        tokio::time::sleep(GATHER).await;
+        // This increment also covers the writes during the pause.
+        routes_written.notified().now_or_never();
+        if !increment(&north).await {
+            routes_written.notify_one();
+        }
+    }
+}
+
+/// Returns false if it must be tried again. A busy ovn-northd first gets to finish the previous increment.
+async fn increment(north: &Client) -> bool {
+    if read_progress(north).is_none_or(|progress| progress.sb_cfg < progress.nb_cfg) {
+        return false;
+    }
+    let transaction = Transaction::new(ovn::north::DATABASE).comment("noverlay node-agent nb_cfg");
+    let counted = north.with_replica(|replica| ovn::in_force::counted(replica, transaction));
+    let Some(Ok(transaction)) = counted else {
+        return false;
+    };
+    let result = north.transact(&transaction).await;
+    if let Err(error) = &result {
+        tracing::debug!(error = %Chain(error), "cannot increment nb_cfg");
+    }
+    result.is_ok()
+}

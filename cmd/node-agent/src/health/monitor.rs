@@ -1,0 +1,252 @@
+//! Decides when a lost session, an unready agent or a lagging OVN has lasted long enough to be reported.
+//! In: one sample per [`PERIOD`]. Out: [`Health`].
+//! Invariant: time is the number of samples, so a paused agent blames nobody; a repair counts with its first sample.
+//! Not here: taking samples.
+
+use std::time::Duration;
+
+use ovn::progress::Progress;
+
+/// The time between two samples.
+pub(super) const PERIOD: Duration = Duration::from_secs(1);
+/// Samples without a session until a database is down. A restart takes less.
+const DATABASE_GRACE: u32 = 4;
+/// Samples until an unready agent or a lagging OVN is reported.
+const GRACE: u32 = 6;
+/// Replaces both for an agent that is starting, so that a restart does not change its conditions.
+const STARTUP_GRACE: u32 = 12;
+
+/// A database of the node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Database {
+    Northbound,
+    Southbound,
+    Switch,
+}
+
+/// Whether the agent can do its work.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum AgentState {
+    Ready,
+    Down(Database),
+    /// With the reasons of `/readyz`.
+    NotReady(String),
+}
+
+/// Whether OVN processes what the agent writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OvnState {
+    Applied,
+    NorthdStalled,
+    ControllerStalled,
+    /// A database is down, which hides or explains any stall.
+    Unknown,
+}
+
+/// The node's health. A part is `None` after a start, until it is known.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Health {
+    pub(crate) agent: Option<AgentState>,
+    pub(crate) ovn: Option<OvnState>,
+}
+
+impl Health {
+    /// Whether the flows may differ from what the agent wants: OVN is stalled, or a database is down.
+    pub(crate) fn is_ovn_impaired(&self) -> bool {
+        self.ovn.is_some_and(|state| state != OvnState::Applied)
+    }
+}
+
+/// One observation.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Sample {
+    /// The first database without a session.
+    pub(super) down: Option<Database>,
+    /// The reasons of `/readyz`, if it fails.
+    pub(super) unready: Option<String>,
+    /// `None` if `NB_Global` has no row.
+    pub(super) progress: Option<Progress>,
+}
+
+/// Counts the consecutive samples with the same value.
+#[derive(Debug)]
+struct Streak<T>(Option<(T, u32)>);
+
+impl<T> Default for Streak<T> {
+    fn default() -> Self {
+        Self(None)
+    }
+}
+
+impl<T: PartialEq> Streak<T> {
+    /// `None` ends the streak.
+    fn count(&mut self, value: Option<T>) -> u32 {
+        let before = self.0.take().filter(|(v, _)| Some(v) == value.as_ref());
+        let count = before.map_or(1, |(_, count)| count.saturating_add(1));
+        self.0 = value.map(|value| (value, count));
+        self.0.as_ref().map_or(0, |(_, count)| *count)
+    }
+}
+
+/// The state between samples.
+#[derive(Debug, Default)]
+pub(super) struct Monitor {
+    health: Health,
+    down: Streak<()>,
+    unready: Streak<()>,
+    /// The component that lags, and its sequence number.
+    lag: Streak<(OvnState, Option<i64>)>,
+}
+
+impl Monitor {
+    pub(super) fn observe(&mut self, sample: Sample) -> Health {
+        let down_for = self.down.count(sample.down.map(drop));
+        let unready_for = self.unready.count(sample.unready.as_ref().map(drop));
+        let lag = lag(sample.progress).filter(|_| sample.down.is_none());
+        let lag_for = self.lag.count(lag);
+        let is_starting = self.health.agent.is_none();
+        let grace = |usual| if is_starting { STARTUP_GRACE } else { usual };
+        if let Some(database) = sample.down {
+            if down_for >= grace(DATABASE_GRACE) {
+                self.health.agent = Some(AgentState::Down(database));
+                self.health.ovn = Some(OvnState::Unknown);
+            }
+            return self.health.clone();
+        }
+        match sample.unready {
+            None => self.health.agent = Some(AgentState::Ready),
+            Some(reasons) if unready_for >= grace(GRACE) => {
+                self.health.agent = Some(AgentState::NotReady(reasons));
+            }
+            Some(_) => {}
+        }
+        match lag {
+            Some((stall, _)) if lag_for >= GRACE => self.health.ovn = Some(stall),
+            // After a start, the first samples cannot tell a short lag from the stall that the last process reported.
+            Some(_) if self.health.ovn.is_none() => {}
+            Some(_) | None => self.health.ovn = Some(OvnState::Applied),
+        }
+        self.health.clone()
+    }
+}
+
+/// The component that is behind, and how far it has come. ovn-northd comes first, because it also updates `hv_cfg`.
+fn lag(progress: Option<Progress>) -> Option<(OvnState, Option<i64>)> {
+    match progress {
+        None => Some((OvnState::NorthdStalled, None)),
+        Some(p) if p.sb_cfg < p.nb_cfg => Some((OvnState::NorthdStalled, Some(p.sb_cfg))),
+        Some(p) if p.hv_cfg < p.sb_cfg => Some((OvnState::ControllerStalled, Some(p.hv_cfg))),
+        Some(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(nb_cfg: i64, sb_cfg: i64, hv_cfg: i64) -> Sample {
+        Sample {
+            progress: Some(Progress {
+                nb_cfg,
+                sb_cfg,
+                hv_cfg,
+            }),
+            ..Sample::default()
+        }
+    }
+
+    fn down(database: Database) -> Sample {
+        Sample {
+            down: Some(database),
+            unready: Some("ovn".to_owned()),
+            ..at(2, 1, 1)
+        }
+    }
+
+    fn health(agent: AgentState, ovn: OvnState) -> Health {
+        Health {
+            agent: Some(agent),
+            ovn: Some(ovn),
+        }
+    }
+
+    fn healthy() -> Health {
+        health(AgentState::Ready, OvnState::Applied)
+    }
+
+    fn running() -> Monitor {
+        let mut monitor = Monitor::default();
+        assert_eq!(monitor.observe(at(1, 1, 1)), healthy());
+        monitor
+    }
+
+    /// The number of equal samples that change the health, and the new health.
+    fn first_change(monitor: &mut Monitor, sample: &Sample) -> Option<(u32, Health)> {
+        let before = monitor.health.clone();
+        let mut all = (1..100).map(|count| (count, monitor.observe(sample.clone())));
+        all.find(|(_, health)| *health != before)
+    }
+
+    #[test]
+    fn each_fault_is_reported_after_its_grace_and_cleared_at_once() {
+        let unready = Sample {
+            unready: Some("flows".to_owned()),
+            ..at(1, 1, 1)
+        };
+        let not_ready = AgentState::NotReady("flows".to_owned());
+        let stalled = |state| (GRACE, health(AgentState::Ready, state));
+        let lost = |database| {
+            let lost = health(AgentState::Down(database), OvnState::Unknown);
+            (down(database), (DATABASE_GRACE, lost))
+        };
+        for (sample, expected) in [
+            (at(2, 1, 1), stalled(OvnState::NorthdStalled)),
+            (at(3, 2, 1), stalled(OvnState::NorthdStalled)),
+            (Sample::default(), stalled(OvnState::NorthdStalled)),
+            (at(2, 2, 1), stalled(OvnState::ControllerStalled)),
+            (unready, (GRACE, health(not_ready, OvnState::Applied))),
+            lost(Database::Northbound),
+            lost(Database::Southbound),
+            lost(Database::Switch),
+        ] {
+            let mut monitor = running();
+            assert_eq!(first_change(&mut monitor, &sample), Some(expected));
+            assert_eq!(first_change(&mut monitor, &sample), None, "{sample:?}");
+            assert_eq!(monitor.observe(at(3, 3, 3)), healthy());
+        }
+    }
+
+    #[test]
+    fn a_component_that_is_always_behind_but_advances_is_not_stalled() {
+        let mut monitor = running();
+        for step in 1..50 {
+            assert_eq!(monitor.observe(at(step + 2, step + 1, step)), healthy());
+        }
+        for step in 50..100 {
+            assert_eq!(monitor.observe(at(step + 2, step + 2, step)), healthy());
+        }
+    }
+
+    #[test]
+    fn new_writes_do_not_hide_a_stall() {
+        let mut monitor = running();
+        let last = (2..=7).map(|n| monitor.observe(at(n, n, 1))).last();
+        assert_eq!(last.unwrap().ovn, Some(OvnState::ControllerStalled));
+    }
+
+    #[test]
+    fn the_controller_gets_its_own_grace_after_northd_resumes() {
+        let mut monitor = running();
+        first_change(&mut monitor, &at(2, 1, 1)).unwrap();
+        assert_eq!(monitor.observe(at(2, 2, 1)), healthy());
+    }
+
+    #[test]
+    fn a_starting_agent_decides_nothing_until_the_startup_grace_ends() {
+        let sample = down(Database::Northbound);
+        let (count, health) = first_change(&mut Monitor::default(), &sample).unwrap();
+        assert_eq!(count, STARTUP_GRACE);
+        assert_eq!(health.agent, Some(AgentState::Down(Database::Northbound)));
+        assert_eq!(Monitor::default().observe(at(2, 1, 1)).ovn, None);
+    }
+}

@@ -1,0 +1,183 @@
+//! The node-level conditions of NodeRoutes: AgentReady, OvnApplied and Ready.
+//! In: the node's health, its networks, the conditions written before. Out: the conditions.
+//! Invariant: what is not known yet after a restart stays as it was written; a message does not change while its cause lasts.
+//! Not here: deciding the health (`health`), conditions of networks (`conditions`).
+
+use api::node_routes::{
+    AGENT_READY, CONTROLLER_STALLED, NORTHBOUND_DOWN, NORTHD_STALLED, NOT_READY, NetworkRoutes,
+    OVN_APPLIED, PEERS_UNREACHABLE, READY, ROUTE_MISSING, SOUTHBOUND_DOWN, SWITCH_DATABASE_DOWN,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use super::conditions::stated;
+use crate::health::{AgentState, Database, Health, OvnState};
+
+/// A condition's status, reason and message.
+type State<'a> = (&'a str, &'a str, String);
+
+/// The three conditions.
+pub(super) fn conditions(
+    health: &Health,
+    networks: &[NetworkRoutes],
+    existing: &[Condition],
+) -> Vec<Condition> {
+    let condition = |kind: &str, state: Option<State<'_>>| {
+        let existing = existing.iter().find(|c| c.type_ == kind);
+        let (status, reason, message) = match (state, existing) {
+            (Some(state), _) => state,
+            (None, Some(existing)) => return existing.clone(),
+            (None, None) => ("Unknown", "Starting", "the node-agent is starting".into()),
+        };
+        Condition {
+            reason: reason.to_owned(),
+            ..stated(kind, existing, (status, ("", ""), message)).0
+        }
+    };
+    let agent = condition(AGENT_READY, health.agent.as_ref().map(agent_state));
+    let ovn = condition(OVN_APPLIED, health.ovn.map(ovn_state));
+    let ready = condition(READY, Some(summary([&agent, &ovn], networks)));
+    vec![agent, ovn, ready]
+}
+
+fn agent_state(state: &AgentState) -> State<'static> {
+    let down = |reason, name| {
+        let message = format!("the {name} database is stopped or not responding");
+        ("False", reason, message)
+    };
+    match state {
+        AgentState::Ready => ("True", AGENT_READY, "the node-agent is ready".into()),
+        AgentState::Down(Database::Northbound) => down(NORTHBOUND_DOWN, "OVN Northbound"),
+        AgentState::Down(Database::Southbound) => down(SOUTHBOUND_DOWN, "OVN Southbound"),
+        AgentState::Down(Database::Switch) => down(SWITCH_DATABASE_DOWN, "Open vSwitch"),
+        AgentState::NotReady(reasons) => {
+            let message = format!("the node-agent is not ready: {reasons}");
+            ("False", NOT_READY, message)
+        }
+    }
+}
+
+fn ovn_state(state: OvnState) -> State<'static> {
+    let (status, reason, message) = match state {
+        OvnState::Applied => ("True", OVN_APPLIED, "OVN applies the node-agent's changes"),
+        OvnState::NorthdStalled => (
+            "False",
+            NORTHD_STALLED,
+            "ovn-northd is not processing changes (sb_cfg is behind nb_cfg): it is stopped, hung, or cannot reach the Southbound database",
+        ),
+        OvnState::ControllerStalled => (
+            "False",
+            CONTROLLER_STALLED,
+            "ovn-controller is not installing flows (hv_cfg is behind sb_cfg): it is stopped, hung, or cannot reach ovs-vswitchd",
+        ),
+        OvnState::Unknown => ("Unknown", "DatabaseDown", "a database is down"),
+    };
+    (status, reason, message.to_owned())
+}
+
+/// The first problem: causes come before their symptoms.
+fn summary<'a>(node: [&'a Condition; 2], networks: &'a [NetworkRoutes]) -> State<'a> {
+    let copy = |c: &'a Condition| (c.status.as_str(), c.reason.as_str(), c.message.clone());
+    let of_networks = networks.iter().flat_map(|network| &network.conditions);
+    let mut all = node.into_iter().chain(of_networks);
+    (all.find(|c| c.status == "False").map(copy))
+        .or_else(|| networks.iter().find_map(missing_route))
+        .or_else(|| networks.iter().find_map(unreachable_peers))
+        .or_else(|| node.into_iter().find(|c| c.status != "True").map(copy))
+        .unwrap_or_else(|| ("True", READY, "the node-agent reports no problem".into()))
+}
+
+fn missing_route(network: &NetworkRoutes) -> Option<State<'static>> {
+    // In adopt mode, a subnet with a kernel route may be held on the tunnel on purpose.
+    let has_tunnel = network.paths.as_ref().is_some_and(|paths| paths.tunnel > 0);
+    if has_tunnel && network.in_kernel >= network.expected {
+        return None;
+    }
+    let message = format!("network {}: {}", network.name, network.missing.first()?);
+    Some(("False", ROUTE_MISSING, message))
+}
+
+fn unreachable_peers(network: &NetworkRoutes) -> Option<State<'static>> {
+    let paths = network.paths.as_ref().filter(|p| p.unreachable > 0)?;
+    let (name, nodes) = (&network.name, paths.unreachable_nodes.join(", "));
+    let message = format!("network {name}: pods cannot reach {nodes}");
+    Some(("False", PEERS_UNREACHABLE, message))
+}
+
+/// Removes the claim of where a route is missing: an import that waits for the Northbound database cannot update it.
+pub(super) fn mark_stale(networks: &mut [NetworkRoutes]) {
+    for entry in networks.iter_mut().flat_map(|network| &mut network.missing) {
+        if let Some((subnet, _)) = entry.split_once(": ") {
+            *entry = format!("{subnet}: unknown while the Northbound database is down");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use api::node_routes::Paths;
+
+    use super::*;
+
+    fn health(agent: AgentState, ovn: OvnState) -> Health {
+        Health {
+            agent: Some(agent),
+            ovn: Some(ovn),
+        }
+    }
+
+    fn lacking() -> NetworkRoutes {
+        NetworkRoutes {
+            name: "default".into(),
+            expected: 1,
+            missing: vec!["n2 fd00:10::/64: neither in kernel nor in OVN".into()],
+            ..NetworkRoutes::default()
+        }
+    }
+
+    fn ready(health: &Health, network: NetworkRoutes) -> String {
+        let ready = conditions(health, &[network], &[]).pop().unwrap();
+        format!("{} {}", ready.status, ready.reason)
+    }
+
+    #[test]
+    fn ready_names_the_cause_before_its_symptoms() {
+        let down = health(AgentState::Down(Database::Northbound), OvnState::Unknown);
+        assert_eq!(ready(&down, lacking()), "False NorthboundDown");
+        let stalled = health(AgentState::Ready, OvnState::NorthdStalled);
+        assert_eq!(ready(&stalled, lacking()), "False NorthdStalled");
+        let healthy = health(AgentState::Ready, OvnState::Applied);
+        assert_eq!(ready(&healthy, lacking()), "False RouteMissing");
+        let on_tunnel = |unreachable| NetworkRoutes {
+            in_kernel: 1,
+            paths: Some(Paths {
+                tunnel: 1,
+                unreachable,
+                ..Paths::default()
+            }),
+            ..lacking()
+        };
+        assert_eq!(ready(&healthy, on_tunnel(1)), "False PeersUnreachable");
+        assert_eq!(ready(&healthy, on_tunnel(0)), "True Ready");
+        assert_eq!(ready(&Health::default(), on_tunnel(0)), "Unknown Starting");
+    }
+
+    #[test]
+    fn a_restarted_agent_keeps_its_conditions_until_it_knows_better() {
+        let stalled = health(AgentState::Ready, OvnState::ControllerStalled);
+        let written = conditions(&stalled, &[], &[]);
+        assert_eq!(conditions(&Health::default(), &[], &written), written);
+        assert_eq!(conditions(&stalled, &[], &written), written);
+    }
+
+    #[test]
+    fn a_stale_entry_keeps_its_node_and_subnet() {
+        let mut networks = [lacking()];
+        for _ in 0..2 {
+            mark_stale(&mut networks);
+            assert_eq!(
+                networks[0].missing,
+                ["n2 fd00:10::/64: unknown while the Northbound database is down"]
+            );
+        }
+    }
+}

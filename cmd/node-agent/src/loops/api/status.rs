@@ -1,0 +1,113 @@
+//! Reads and writes the NodeRoutes object, and keeps the heartbeat in step with it.
+//! In: the networks' entries and the node's health. Out: server-side applies, on change only.
+//! Invariant: the heartbeat runs only while the last attempt to report succeeded. Not here: the networks' entries.
+
+use api::heartbeat::NODE_AGENT;
+use api::node_routes::{MODE_ADOPT, MODE_BUILD, NetworkRoutes, NodeRoutes, NodeRoutesStatus};
+use kube_edge::WriteError;
+use kube_edge::client::CALL_DEADLINE;
+use kube_edge::heartbeat::Heartbeat;
+use model::ObjectKey;
+use reconcile::Action;
+use serde_json::json;
+use settings::OvnTopology;
+
+use super::existing::{self, Report};
+use super::{ApiReconciler, node_conditions};
+use crate::FIELD_MANAGER;
+use crate::health::{AgentState, Database};
+
+impl ApiReconciler {
+    /// The task that renews the agent's Lease.
+    pub(crate) fn heartbeat(&self) -> impl Future<Output = ()> + Send + use<> {
+        let node = self.node.as_str();
+        let heartbeat = Heartbeat::new(self.client.clone(), FIELD_MANAGER, NODE_AGENT, node);
+        let (nodes, key) = (self.inputs.nodes.clone(), ObjectKey::new("", node));
+        let written = self.written.clone();
+        heartbeat.run(move || Some(nodes.get(&key).filter(|_| written.get())?.uid))
+    }
+
+    /// Reports the node's conditions before the first plan or import, which a database that is down prevents.
+    pub(super) async fn report_health(&mut self, uid: &str) -> Result<Action, WriteError> {
+        let agent = self.inputs.health.borrow().agent.clone();
+        let Some(agent) = agent else {
+            return Ok(Action::AwaitChange);
+        };
+        if self.read(uid).await.is_err() {
+            return Ok(Action::Requeue);
+        }
+        let networks = self.reported.as_ref().map(|r| r.status.networks.clone());
+        if networks.is_none() && agent == AgentState::Ready {
+            self.written.set(true);
+            return Ok(Action::AwaitChange);
+        }
+        self.write(uid, networks.unwrap_or_default()).await
+    }
+
+    /// Reads the existing report, unless it is known.
+    pub(super) async fn read(&mut self, uid: &str) -> Result<(), existing::Unread> {
+        let is_known = self.reported.as_ref().is_some_and(|r| r.uid == uid);
+        if is_known && !self.doubted {
+            return Ok(());
+        }
+        let api: kube::Api<NodeRoutes> = kube::Api::all(self.client.clone());
+        let result = tokio::time::timeout(CALL_DEADLINE, api.get_opt(self.node.as_str())).await;
+        let is_answered = matches!(result, Ok(Ok(_) | Err(kube::Error::Api(_))));
+        let found = result.ok().and_then(Result::ok);
+        self.doubted = found.is_none();
+        self.reported = existing::after(self.reported.take(), uid, found).inspect_err(|_| {
+            self.written.set(false);
+            self.is_unanswered = !is_answered;
+        })?;
+        Ok(())
+    }
+
+    /// Adds the node-level fields to the networks' entries.
+    fn status(&self, mut networks: Vec<NetworkRoutes>) -> NodeRoutesStatus {
+        let health = self.inputs.health.borrow().clone();
+        if health.agent == Some(AgentState::Down(Database::Northbound)) {
+            node_conditions::mark_stale(&mut networks);
+        }
+        let existing = self.reported.as_ref();
+        let existing = existing.map_or(&[][..], |report| &report.status.conditions);
+        let mode = match self.inputs.configuration.now().settings.ovn.topology {
+            OvnTopology::Adopt => MODE_ADOPT,
+            OvnTopology::Build => MODE_BUILD,
+        };
+        NodeRoutesStatus {
+            conditions: node_conditions::conditions(&health, &networks, existing),
+            networks,
+            mode: Some(mode.to_owned()),
+            version: Some(env!("CARGO_PKG_VERSION").to_owned()),
+        }
+    }
+
+    /// Writes the report if it differs from the existing one.
+    pub(super) async fn write(
+        &mut self,
+        uid: &str,
+        networks: Vec<NetworkRoutes>,
+    ) -> Result<Action, WriteError> {
+        let key = ObjectKey::new("", self.node.as_str());
+        let status = self.status(networks);
+        // After a failure the object's content is unknown.
+        let before = self.reported.take();
+        if !before.as_ref().is_some_and(|report| report.marked) {
+            self.written.set(false);
+            let body = json!({"metadata": existing::marks(&key.name, uid), "spec": {}});
+            self.writer.apply::<NodeRoutes>(&key, None, body).await?;
+        }
+        if before.is_none_or(|report| report.status != status) {
+            self.written.set(false);
+            let body = serde_json::to_value(&status).unwrap_or_default();
+            self.writer.apply_status::<NodeRoutes>(&key, body).await?;
+        }
+        self.reported = Some(Report {
+            uid: uid.to_owned(),
+            marked: true,
+            status,
+        });
+        self.written.set(true);
+        Ok(Action::Done)
+    }
+}

@@ -1,0 +1,149 @@
+//! Which probes a network needs.
+//! In: its plan, the import's routes, and the verdicts of its paths. Out: the prober's targets, and those that fail unprobed.
+//! Invariant: every remote subnet has either working paths that OVN has applied, or a probe along the pods' route.
+//! Not here: whether the socket can send them (`network`).
+
+use std::collections::BTreeSet;
+
+use model::Prefix;
+use model::path::PodPath;
+use plan_node::probing::{NetworkProbes, Routing};
+use probes::reach::needs_probe;
+use probes::{Cause, Key, Kind, Verdicts};
+
+use crate::loops::import::report::PeerRoutes;
+
+/// The subnets that need a probe along the pods' route. `probed` is the last answer.
+pub(super) fn unverified(
+    plan: &NetworkProbes,
+    routes: &PeerRoutes,
+    verdicts: &Verdicts,
+    is_stalled: bool,
+    probed: &BTreeSet<Prefix>,
+) -> BTreeSet<Prefix> {
+    let is_unverified = |subnet: &Prefix| {
+        let allowed = PodPath::ALL
+            .into_iter()
+            .filter(|path| plan.preference.allows(*path));
+        let targets = allowed.map(|path| (*subnet, path));
+        let targets = targets.filter(|target| plan.peers.contains_key(target));
+        let paths: Vec<_> = targets
+            .map(|target| verdicts.get(&target).copied())
+            .collect();
+        // In build mode, the path's own probes pass through whatever OVN has applied.
+        let is_applied = matches!(plan.routing, Routing::Single(_))
+            || (!is_stalled && routes.steered.contains(subnet));
+        needs_probe(&paths, is_applied, probed.contains(subnet))
+    };
+    plan.owners.keys().copied().filter(is_unverified).collect()
+}
+
+/// All targets, each with the cause that makes it fail without a probe. A path without a BGP route is not a target.
+pub(super) fn all<'a>(
+    plan: &'a NetworkProbes,
+    routes: &'a PeerRoutes,
+    unverified: &'a BTreeSet<Prefix>,
+) -> impl Iterator<Item = (Key, Option<Cause>)> + 'a {
+    let paths = plan.peers.keys().filter_map(|&(subnet, path)| {
+        let (is_routed, is_overridden) = routes.state(&subnet, path);
+        let cause = is_overridden.then_some(Cause::ForeignRoute);
+        (is_routed || is_overridden).then_some(((subnet, Kind::Path(path)), cause))
+    });
+    let subnets = unverified
+        .iter()
+        .filter(|subnet| plan.owners.contains_key(subnet));
+    paths.chain(subnets.map(|subnet| {
+        // Without a fallback, a route that diverts some pods but not the probe is taken to lose their packets.
+        let is_diverted = plan.routing == Routing::Single(PodPath::Host)
+            && routes
+                .overridden
+                .get(subnet)
+                .is_some_and(|route| !route.affects_probes);
+        (
+            (*subnet, Kind::Pods),
+            is_diverted.then_some(Cause::ForeignRoute),
+        )
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use model::NodeName;
+    use model::path::PathPreference;
+    use probes::Verdict;
+
+    use super::*;
+    use crate::loops::import::report::Override;
+
+    fn subnet() -> Prefix {
+        "10.128.2.0/24".parse().unwrap()
+    }
+
+    fn plan(routing: Routing) -> NetworkProbes {
+        let node = NodeName::from("n2");
+        NetworkProbes {
+            device: "ovn-k8s-mp0".to_owned(),
+            port: None,
+            bridge: None,
+            subnets: Vec::new(),
+            preference: PathPreference::Auto,
+            peers: [((subnet(), PodPath::Host), node.clone())].into(),
+            owners: [(subnet(), node)].into(),
+            routing,
+            forwarding: plan_node::adopt::signs::Forwarding::default(),
+            no_direct_path: None,
+        }
+    }
+
+    #[test]
+    fn a_working_path_suffices_in_adopt_mode_only_if_ovn_has_applied_it() {
+        let verdicts = [((subnet(), PodPath::Host), Verdict::Working)].into();
+        for (routing, is_steered, is_stalled, expected) in [
+            (Routing::Steered, true, false, 0),
+            (Routing::Steered, false, false, 1),
+            (Routing::Steered, true, true, 1),
+            (Routing::Single(PodPath::Host), false, true, 0),
+        ] {
+            let mut routes = PeerRoutes::default();
+            routes.steered.extend(is_steered.then(subnet));
+            let found = unverified(&plan(routing), &routes, &verdicts, is_stalled, &[].into());
+            assert_eq!(
+                found.len(),
+                expected,
+                "{routing:?} {is_steered} {is_stalled}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_subnet_without_a_route_is_probed_only_along_the_pods_route() {
+        let (plan, routes) = (plan(Routing::Single(PodPath::Host)), PeerRoutes::default());
+        let found = unverified(&plan, &routes, &Verdicts::new(), false, &[].into());
+        let targets: Vec<_> = all(&plan, &routes, &found).collect();
+        assert_eq!(targets, [((subnet(), Kind::Pods), None)]);
+    }
+
+    #[test]
+    fn a_foreign_route_that_probes_miss_is_an_outage_only_without_a_tunnel() {
+        let foreign = Some(Cause::ForeignRoute);
+        for (routing, affects_probes, expected) in [
+            (Routing::Single(PodPath::Host), false, foreign),
+            (Routing::Single(PodPath::Host), true, None),
+            (Routing::Steered, false, None),
+        ] {
+            let (mut routes, route) = (PeerRoutes::default(), String::new());
+            routes.overridden.insert(
+                subnet(),
+                Override {
+                    route,
+                    affects_probes,
+                },
+            );
+            let (plan, found) = (plan(routing), [subnet()].into());
+            let causes: Vec<_> = all(&plan, &routes, &found)
+                .map(|(_, cause)| cause)
+                .collect();
+            assert_eq!(causes, [foreign, expected], "{routing:?}");
+        }
+    }
+}
