@@ -26,8 +26,8 @@ use crate::state::{Lab, Places, text};
 use crate::up::{Steps, Wanted, own_folder, up};
 use crate::values::Values;
 use crate::{
-    beside, daemons, dataplane, down, failover, frr_k8s, measure, membership, object_to_route,
-    ovn_kubernetes, proof, report, status, supervisor,
+    beside, daemons, dataplane, down, failover, faults, frr_k8s, measure, membership,
+    object_to_route, ovn_kubernetes, proof, report, status, supervisor,
 };
 
 #[derive(Parser)]
@@ -166,6 +166,14 @@ enum Cmd {
     Failover {
         #[command(flatten)]
         wanted: failover::Wanted,
+    },
+    /// Inject faults, and compare `noverlay status` and `noverlay why` with the packets. Exits with 1 on a mismatch.
+    ///
+    /// Within 15 s of each fault they must name the node and the cause, and within 15 s of its repair they must be clean.
+    #[command(after_help = faults::help())]
+    Faults {
+        #[command(flatten)]
+        options: faults::Options,
     },
     /// Add or remove a node.
     #[command(after_help = "Examples:\n  hack/lab node add n4\n  hack/lab node remove n4")]
@@ -411,6 +419,7 @@ pub(crate) fn run() -> Result<bool> {
         Cmd::Measure { seconds, .. } => measure::print(&Lab::running(&name)?, seconds),
         Cmd::Dataplane { wanted } => dataplane::print(&name, &wanted),
         Cmd::Failover { wanted } => locked(&name, |lab| failover::demonstrate(lab, &wanted)),
+        Cmd::Faults { options } => locked(&name, |lab| faults::run(lab, &options)),
         Cmd::Node { change } => {
             let _lock = lock(&name)?;
             node(&mut Lab::running(&name)?, &change, steps)

@@ -424,6 +424,12 @@ pub(crate) fn node_agent_metrics(lab: &Lab, node: &str) -> Option<String> {
     fetch(lab, node, port, "/metrics")
 }
 
+/// The metrics of a node's frr-agent, if it answers.
+pub(crate) fn frr_agent_metrics(lab: &Lab, node: &str) -> Option<String> {
+    let [_, (_, port)] = AGENTS;
+    fetch(lab, node, port, "/metrics")
+}
+
 /// The body of the response to an HTTP GET on a node's loopback address.
 fn fetch(lab: &Lab, node: &str, port: u16, path: &str) -> Option<String> {
     let response = inside(&lab.namespace(node), || {

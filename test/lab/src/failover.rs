@@ -14,7 +14,7 @@ mod frr_stop;
 mod outages;
 mod outcome;
 mod outside;
-mod path_faults;
+pub(crate) mod path_faults;
 mod paths;
 mod pinger;
 mod reflector;

@@ -17,6 +17,7 @@ mod echo;
 mod example;
 mod failover;
 mod family;
+mod faults;
 mod frr_k8s;
 mod kubelets;
 mod look;

@@ -4,7 +4,7 @@
 //! what happens to a node in `up`; leaving is an admin who deletes the Node object and
 //! switches the machine off.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
@@ -27,6 +27,16 @@ pub(crate) fn add(
     patience: Option<Duration>,
     steps: Steps,
 ) -> Result<f64> {
+    let (node, registered) = start(lab, name, steps)?;
+    let nodes = u32::try_from(lab.nodes.len())?;
+    let patience = patience.unwrap_or(WAIT + WAIT_A_NODE * nodes);
+    attach(lab, &[node], patience, steps)?;
+    services::of_default_network(lab)?;
+    Ok(registered.elapsed().as_secs_f64())
+}
+
+/// Starts a node and its daemons, without a pod; returns it with the time at which its Node object was created.
+pub(crate) fn start(lab: &mut Lab, name: &str, steps: Steps) -> Result<(Node, Instant)> {
     check_name("node", name, 12)?;
     if lab.outward.overlay.is_some() {
         bail!("cannot add a node to a lab that was started with --overlay; use up --nodes");
@@ -47,7 +57,7 @@ pub(crate) fn add(
         "node-started",
         &format!("{name}: started OVS, OVN and FRR at {}", lab.address(&node)),
     );
-    let start = now();
+    let registered = now();
     objects::create_nodes(lab, std::slice::from_ref(&node))?;
     unmanaged::apply(lab)?;
     if lab.ovn_kubernetes.is_some() {
@@ -57,11 +67,7 @@ pub(crate) fn add(
     if lab.outward.kubelets {
         crate::kubelets::join(lab, &node)?;
     }
-    let nodes = u32::try_from(lab.nodes.len())?;
-    let patience = patience.unwrap_or(WAIT + WAIT_A_NODE * nodes);
-    attach(lab, &[node], patience, steps)?;
-    services::of_default_network(lab)?;
-    Ok(start.elapsed().as_secs_f64())
+    Ok((node, registered))
 }
 
 /// Deletes the Node object and switches the node off.

@@ -14,11 +14,12 @@ use serde_json::Value;
 use crate::records::Record;
 
 /// The commands that are called with `--json`.
-const REPORTING: [&str; 9] = [
+const REPORTING: [&str; 10] = [
     "up",
     "status",
     "prove",
     "failover",
+    "faults",
     "check-access",
     "check-imitation",
     "check-simulator",

@@ -51,6 +51,7 @@ fn build_mode_attaches_pods_through_the_plugin() {
     lab.prove(&["--only", "pod-to-pod,source-addresses"])
         .assert_all_hold();
     crate::cni::add_check_and_del(&lab);
+    crate::bundle::has_no_secrets_and_gives_the_same_verdict(&lab);
 }
 
 #[test]
