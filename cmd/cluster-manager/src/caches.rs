@@ -157,12 +157,8 @@ impl Caches {
             ),
             namespaces: watch(namespaces, None, api::decode_namespace, everything(queue)),
             egress_ips: settings.features.egress_ip.then(|| {
-                installed.watch(
-                    untyped::<EgressIP>(client.clone(), None),
-                    None,
-                    api::read_egress_ip,
-                    everything(queue),
-                )
+                let objects = untyped::<EgressIP>(client.clone(), None);
+                installed.watch(objects, None, api::read_egress_ip, everything(queue))
             }),
             installed,
         }
