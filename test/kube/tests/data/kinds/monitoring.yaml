@@ -29,6 +29,7 @@ spec:
                   type: object
                   properties:
                     port: {type: string}
+                    interval: {type: string, pattern: '^[0-9]+[sm]$'}
                     scheme: {type: string, enum: [http, https]}
                     bearerTokenSecret:
                       type: object
@@ -71,6 +72,7 @@ spec:
                   required: [name]
                   properties:
                     name: {type: string}
+                    interval: {type: string, pattern: '^[0-9]+[sm]$'}
                     rules:
                       type: array
                       items:
