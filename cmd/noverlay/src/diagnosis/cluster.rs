@@ -1,0 +1,90 @@
+//! Finds the causes that belong to no node.
+//! In: the snapshot and the report. Out: findings about the cluster-manager, networks and RouteAdvertisements.
+//! Invariant: without noverlay's daemons, nothing that only they write is missed.
+//! Not here: nodes.
+
+use api::heartbeat;
+use kube_edge::lease::RENEW_DEADLINE;
+use model::user_network::CUDN_PREFIX;
+
+use super::nodes::since;
+use super::{Finding, list};
+use crate::snapshot::{Kind, Snapshot};
+use crate::status::Report;
+
+/// The findings that explain why nodes have no configuration. `is_installed`: some daemon of noverlay has run.
+pub(super) fn blockers(snapshot: &Snapshot, report: &Report, is_installed: bool) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if let Some(mut message) = no_leader(snapshot).filter(|_| is_installed) {
+        let waiting = report.nodes.iter();
+        let waiting = waiting.filter(|node| node.subnets.is_empty() || !node.knows_sessions());
+        let waiting: Vec<&str> = waiting.map(|node| node.name.as_str()).collect();
+        message.push_str(", so new nodes and changes get no configuration");
+        if !waiting.is_empty() {
+            message.push_str(&format!("; waiting: {}", list(&waiting)));
+        }
+        findings.push(Finding::new("NoClusterManager", message));
+    }
+    if report.route_advertisements.is_empty() {
+        let message = "no RouteAdvertisements: nothing is advertised";
+        findings.push(Finding::new("NoRouteAdvertisements", message));
+    }
+    for line in report.route_advertisements.iter().filter(|ra| !ra.accepted) {
+        let message = format!("{}: {}", line.name, line.message);
+        findings.push(Finding::new("AdvertisementNotAccepted", message));
+    }
+    findings
+}
+
+/// A leader stops working when it misses its renewal deadline, which is before its Lease expires.
+fn no_leader(snapshot: &Snapshot) -> Option<String> {
+    let Some(lease) = &snapshot.leader else {
+        let message = "no cluster-manager has created its Lease";
+        return snapshot.has(Kind::LeaderLease).then(|| message.to_owned());
+    };
+    let holder = lease.spec.as_ref().and_then(|s| s.holder_identity.as_ref());
+    if holder.is_none_or(String::is_empty) {
+        return Some("no cluster-manager holds the Lease".to_owned());
+    }
+    let age = heartbeat::age(lease, snapshot.now).filter(|age| *age > RENEW_DEADLINE)?;
+    let since = since(snapshot.now, age.as_secs());
+    Some(format!("no cluster-manager has renewed the Lease{since}"))
+}
+
+/// The remaining findings. Conditions that only repeat one of the `known` findings are left out.
+pub(super) fn others(
+    snapshot: &Snapshot,
+    report: &Report,
+    is_installed: bool,
+    known: &[Finding],
+) -> Vec<Finding> {
+    let has = |cause: &str| known.iter().any(|finding| finding.cause == cause);
+    let malformed = snapshot.malformed.iter();
+    let malformed = malformed.map(|object| Finding::new("MalformedObject", &object.message));
+    let mut findings: Vec<Finding> = malformed.collect();
+    let is_advertised = !has("NoRouteAdvertisements") && !has("AdvertisementNotAccepted");
+    for line in report.networks.iter().filter(|line| !line.is_well()) {
+        // Only user-defined networks have the condition `NetworkCreated`.
+        let prefix = line.created.map_or("", |_| CUDN_PREFIX);
+        let network = format!("{prefix}{}", line.name);
+        let finding = |cause: &str, text: &str| {
+            let message = format!("network {}: {text}", line.name);
+            Finding::new(cause, message).in_network(Some(&network))
+        };
+        let refused = line.configuration_refused.iter();
+        findings.extend(refused.map(|text| finding("ConfigurationRefused", text)));
+        if line.created == Some(false) || (line.accepted == Some(false) && is_advertised) {
+            findings.push(finding("NetworkNotReady", &line.message));
+        }
+    }
+    let expects_complete = is_installed && !has("FrrConfigurationRejected");
+    for line in report.route_advertisements.iter().filter(|ra| ra.accepted) {
+        let message = format!("{}: {}", line.name, line.message);
+        if !line.complete && expects_complete {
+            findings.push(Finding::new("AdvertisementIncomplete", message));
+        } else if line.sessions_up.as_deref() == Some("False") && known.is_empty() {
+            findings.push(Finding::new("BgpSessionsDown", message));
+        }
+    }
+    findings
+}

@@ -1,0 +1,328 @@
+//! Indexes a snapshot by node, and decides which reports are current.
+//! In: a snapshot. Out: each node's objects, its sessions with their peers' names, and the age of its reports.
+//! Invariant: a missing Lease is an unknown age, never a failure.
+//! Not here: conclusions.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use api::frr_state::{BGPSessionState, FRRNodeState};
+use api::heartbeat::{self, FRR_AGENT, NODE_AGENT};
+use api::node_routes::{
+    AGENT_READY, MODE_ADOPT, MODE_BUILD, NORTHBOUND_DOWN, NetworkRoutes, NodeRoutesStatus,
+    PATHS_VERIFIED,
+};
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::Node as KubeNode;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
+use k8s_openapi::jiff::Timestamp;
+use model::node::Node;
+use plan_cluster::fabric::roles::Role;
+use settings::OvnTopology;
+
+use crate::snapshot::Snapshot;
+use crate::status::agents::Agents;
+use crate::status::sessions::{is_established, is_first_poll, is_from_frr_agent};
+
+/// The age of an agent's Lease, in seconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Freshness {
+    Fresh(u64),
+    Stale(u64),
+    /// The agent has no Lease, or Leases may not be read.
+    Unknown,
+}
+
+impl Freshness {
+    /// `may_be_left_over`: the daemon that wrote the Lease has been replaced by one that has none.
+    fn of(lease: Option<&Lease>, now: Timestamp, may_be_left_over: bool) -> Self {
+        let age = lease.and_then(|lease| heartbeat::age(lease, now));
+        let is_stale = lease.is_some_and(|lease| heartbeat::is_stale(lease, now));
+        match age {
+            Some(age) if !is_stale => Self::Fresh(age.as_secs()),
+            Some(age) if !may_be_left_over => Self::Stale(age.as_secs()),
+            Some(_) | None => Self::Unknown,
+        }
+    }
+
+    pub(crate) const fn is_stale(self) -> bool {
+        matches!(self, Self::Stale(_))
+    }
+
+    pub(crate) const fn seconds(self) -> Option<u64> {
+        match self {
+            Self::Fresh(seconds) | Self::Stale(seconds) => Some(seconds),
+            Self::Unknown => None,
+        }
+    }
+}
+
+/// A BGP session as one node reports it.
+#[derive(Debug, Clone)]
+pub(crate) struct Session<'a> {
+    pub(crate) state: &'a BGPSessionState,
+    /// The peer as reported: an address or an interface.
+    pub(crate) address: &'a str,
+    /// The peer's name if it is a node.
+    pub(crate) peer: Option<&'a str>,
+    pub(crate) bgp: &'a str,
+    pub(crate) established: bool,
+    /// BFD is configured and is not up.
+    pub(crate) bfd_down: bool,
+}
+
+impl<'a> Session<'a> {
+    /// The peer's node name, or its address if it is external.
+    pub(crate) fn peer_name(&self) -> &'a str {
+        self.peer.unwrap_or(self.address)
+    }
+}
+
+/// Everything that is reported about one node.
+#[derive(Debug)]
+pub(crate) struct NodeEvidence<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) object: &'a KubeNode,
+    pub(crate) node: Node,
+    pub(crate) routes: Option<&'a NodeRoutesStatus>,
+    pub(crate) frr: Option<&'a FRRNodeState>,
+    pub(crate) sessions: Vec<Session<'a>>,
+    pub(crate) agent: Freshness,
+    pub(crate) frr_agent: Freshness,
+    pub(crate) mode: Option<OvnTopology>,
+    /// Why the node has no ready node-agent pod.
+    pub(crate) agent_pod: Option<String>,
+    /// Why the node has no ready frr-agent pod.
+    pub(crate) frr_agent_pod: Option<String>,
+}
+
+impl<'a> NodeEvidence<'a> {
+    fn is_stale(&self, lease: Freshness, pod: Option<&String>) -> bool {
+        match lease {
+            Freshness::Fresh(_) => false,
+            Freshness::Stale(_) => true,
+            Freshness::Unknown => self.node.ready == Some(false) || pod.is_some(),
+        }
+    }
+
+    /// Whether its NodeRoutes may be out of date.
+    pub(crate) fn routes_are_stale(&self) -> bool {
+        self.is_stale(self.agent, self.agent_pod.as_ref())
+    }
+
+    /// Whether its FRRNodeState and BGPSessionStates may be out of date.
+    pub(crate) fn sessions_are_stale(&self) -> bool {
+        self.is_stale(self.frr_agent, self.frr_agent_pod.as_ref())
+    }
+
+    /// Whether the route counts are current. Without the Northbound database, the node-agent repeats its last ones.
+    pub(crate) fn route_counts_are_current(&self) -> bool {
+        let failed = self.failed(AGENT_READY);
+        !self.routes_are_stale() && failed.is_none_or(|c| c.reason != NORTHBOUND_DOWN)
+    }
+
+    /// A network's report, even if it is stale.
+    pub(crate) fn network(&self, name: &str) -> Option<&'a NetworkRoutes> {
+        self.routes?.networks.iter().find(|n| n.name == name)
+    }
+
+    /// The reports of all networks, or none if they are stale.
+    pub(crate) fn current_networks(&self) -> &'a [NetworkRoutes] {
+        let current = self.routes.filter(|_| !self.routes_are_stale());
+        current.map_or(&[], |status| &status.networks)
+    }
+
+    /// The sessions, or none if their reports are stale.
+    pub(crate) fn current_sessions(&self) -> &[Session<'a>] {
+        if self.sessions_are_stale() {
+            &[]
+        } else {
+            &self.sessions
+        }
+    }
+
+    /// A node condition of its NodeRoutes, if it is False and current.
+    pub(crate) fn failed(&self, kind: &str) -> Option<&'a Condition> {
+        let status = self.routes.filter(|_| !self.routes_are_stale())?;
+        let mut conditions = status.conditions.iter();
+        conditions.find(|c| c.type_ == kind && c.status == "False")
+    }
+
+    /// Whether current probes show which peers its pods reach.
+    pub(crate) fn is_probed(&self) -> bool {
+        let networks = self.current_networks();
+        let is_probed = |network: &NetworkRoutes| network.expected == 0 || is_conclusive(network);
+        networks.iter().any(|network| network.paths.is_some()) && networks.iter().all(is_probed)
+    }
+
+    /// Whether its current report shows that its pods cannot reach some peer.
+    pub(crate) fn reports_outage(&self) -> bool {
+        let needs_routes = self.mode == Some(OvnTopology::Build) && self.route_counts_are_current();
+        self.current_networks().iter().any(|network| {
+            let is_narrow = |c: &Condition| c.status == "False" && c.reason == "PathTooNarrow";
+            network.paths.as_ref().map_or_else(
+                || {
+                    (needs_routes && network.in_ovn < network.expected)
+                        || network.conditions.iter().any(is_narrow)
+                },
+                |paths| paths.unreachable > 0,
+            )
+        })
+    }
+
+    /// Whether the only subnets that are not steered have working paths, and use the tunnel until their hold-down ends.
+    pub(crate) fn is_held_down(&self, network: &NetworkRoutes) -> bool {
+        let tunnel = network.paths.as_ref().map_or(0, |paths| paths.tunnel);
+        let is_verified = |c: &Condition| c.type_ == PATHS_VERIFIED && c.status == "True";
+        self.mode == Some(OvnTopology::Adopt)
+            && tunnel > 0
+            && network.in_kernel == network.expected
+            && network.in_ovn.saturating_add(tunnel) >= network.expected
+            && network.conditions.iter().any(is_verified)
+    }
+
+    pub(crate) fn mode_name(&self) -> Option<&'static str> {
+        self.mode.map(|mode| match mode {
+            OvnTopology::Adopt => MODE_ADOPT,
+            OvnTopology::Build => MODE_BUILD,
+        })
+    }
+
+    pub(crate) fn is_reflector(&self) -> bool {
+        Role::of(&self.node) == Some(Role::Reflector)
+    }
+}
+
+/// A snapshot, by node.
+#[derive(Debug)]
+pub(crate) struct Evidence<'a> {
+    pub(crate) now: Timestamp,
+    /// Some node-agent runs or has reported. False if OVN-Kubernetes runs no-overlay mode itself.
+    pub(crate) has_agents: bool,
+    nodes: BTreeMap<&'a str, NodeEvidence<'a>>,
+}
+
+impl<'a> Evidence<'a> {
+    pub(crate) fn of(snapshot: &'a Snapshot) -> Self {
+        let routes = snapshot.node_routes.iter();
+        let routes: BTreeMap<_, _> = routes.map(|r| (name(&r.metadata), r)).collect();
+        let states = snapshot.frr_states.iter();
+        let states: BTreeMap<_, _> = states.map(|s| (name(&s.metadata), s)).collect();
+        let leases = snapshot.leases.iter();
+        let leases: BTreeMap<_, _> = leases
+            .filter_map(|lease| Some((heartbeat::holder(lease)?, lease)))
+            .collect();
+        let agents = Agents::of(NODE_AGENT, &snapshot.daemon_pods);
+        let frr_agents = Agents::of(FRR_AGENT, &snapshot.daemon_pods);
+        let configured = snapshot.settings.as_ref().map(|s| s.ovn.topology);
+        let node = |object: &'a KubeNode| {
+            let name = name(&object.metadata);
+            let routes = routes.get(name).and_then(|r| r.status.as_ref());
+            let frr = states.get(name).copied();
+            let is_older = routes.is_some_and(|r| r.version.is_none() && r.mode.is_none());
+            let uses_frr_k8s = frr.is_some_and(|state| !is_from_frr_agent(state));
+            let freshness = |daemon: &'static str, may_be_left_over| {
+                let lease = leases.get(&(daemon, name)).copied();
+                Freshness::of(lease, snapshot.now, may_be_left_over)
+            };
+            let evidence = NodeEvidence {
+                name,
+                object,
+                node: api::decode_node(object),
+                routes,
+                frr,
+                sessions: Vec::new(),
+                agent: freshness(NODE_AGENT, is_older),
+                frr_agent: freshness(FRR_AGENT, is_older || uses_frr_k8s),
+                mode: routes.and_then(mode).or(configured),
+                agent_pod: agents.fault(name),
+                frr_agent_pod: frr_agents.fault(name),
+            };
+            (name, evidence)
+        };
+        let mut evidence = Self {
+            now: snapshot.now,
+            has_agents: !(routes.is_empty() && agents.is_empty()),
+            nodes: snapshot.nodes.iter().map(node).collect(),
+        };
+        evidence.add_sessions(&snapshot.sessions);
+        evidence
+    }
+
+    fn add_sessions(&mut self, sessions: &'a [BGPSessionState]) {
+        let owners = self.owners();
+        for state in sessions {
+            let Some(status) = &state.status else {
+                continue;
+            };
+            let Some(node) = status.node.as_deref().and_then(|n| self.nodes.get_mut(n)) else {
+                continue;
+            };
+            let address = status.peer.as_deref().unwrap_or("?");
+            // An IPv6 address is reported with dashes for colons.
+            let ip = address.replace('-', ":").parse::<IpAddr>().ok();
+            let bfd = status.bfd_status.as_deref().unwrap_or_default();
+            let is_fine = |word: &&str| bfd.eq_ignore_ascii_case(word);
+            let is_provisional =
+                !node.frr.is_some_and(is_from_frr_agent) && is_first_poll(state, self.now);
+            node.sessions.push(Session {
+                state,
+                address,
+                peer: ip.and_then(|ip| *owners.get(&ip)?),
+                bgp: status.bgp_status.as_deref().unwrap_or("unknown"),
+                established: is_established(state),
+                bfd_down: !(["", "N/A", "Up"].iter().any(is_fine) || is_provisional),
+            });
+        }
+    }
+
+    /// The node of each address, or `None` if several have it. An InternalIP takes precedence over other host addresses.
+    fn owners(&self) -> BTreeMap<IpAddr, Option<&'a str>> {
+        let mut owners = BTreeMap::new();
+        for node in self.nodes() {
+            for address in node.node.own_addresses() {
+                let owner = owners.entry(address);
+                owner.and_modify(|o| *o = None).or_insert(Some(node.name));
+            }
+        }
+        for node in self.nodes() {
+            let internal = node.node.internal_ips.iter();
+            owners.extend(internal.map(|address| (*address, Some(node.name))));
+        }
+        owners
+    }
+
+    pub(crate) fn node(&self, name: &str) -> Option<&NodeEvidence<'a>> {
+        self.nodes.get(name)
+    }
+
+    /// All nodes, by name.
+    pub(crate) fn nodes(&self) -> impl ExactSizeIterator<Item = &NodeEvidence<'a>> + Clone {
+        self.nodes.values()
+    }
+
+    pub(crate) fn reflectors(&self) -> impl Iterator<Item = &'a str> {
+        let reflectors = self.nodes().filter(|node| node.is_reflector());
+        reflectors.map(|node| node.name)
+    }
+}
+
+/// Whether the network's probes show which peers its pods reach.
+pub(crate) fn is_conclusive(network: &NetworkRoutes) -> bool {
+    let is_inconclusive = |c: &Condition| {
+        c.type_ == PATHS_VERIFIED && (c.status == "Unknown" || c.reason == "CannotProbe")
+    };
+    network.paths.is_some() && !network.conditions.iter().any(is_inconclusive)
+}
+
+fn name(metadata: &ObjectMeta) -> &str {
+    metadata.name.as_deref().unwrap_or_default()
+}
+
+fn mode(status: &NodeRoutesStatus) -> Option<OvnTopology> {
+    match status.mode.as_deref()? {
+        MODE_ADOPT => Some(OvnTopology::Adopt),
+        MODE_BUILD => Some(OvnTopology::Build),
+        _ => None,
+    }
+}

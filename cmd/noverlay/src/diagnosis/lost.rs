@@ -1,0 +1,67 @@
+//! Finds the nodes that are cut off or powered off.
+//! In: the evidence and the symptoms. Out: names of nodes.
+//! Invariant: silence alone is not enough; the node's peers must have lost it too.
+//! Not here: nodes that still report.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::evidence::{Evidence, Freshness, NodeEvidence};
+use super::symptoms::{Kind, Symptoms};
+
+/// What the peers of one node say.
+#[derive(Debug, Default, Clone, Copy)]
+struct Votes {
+    lost: usize,
+    /// Those of `lost` whose lists are complete.
+    lost_in_complete_lists: usize,
+}
+
+pub(super) fn nodes<'a>(evidence: &Evidence<'a>, symptoms: &Symptoms<'a>) -> BTreeSet<&'a str> {
+    // Without probes, a missing route is the best evidence.
+    let witnesses: BTreeMap<&str, Kind> = (evidence.nodes())
+        .filter(|node| node.current_networks().iter().any(|n| n.expected > 0))
+        .map(|node| match node.is_probed() {
+            true => (node.name, Kind::Unreachable),
+            false => (node.name, Kind::KernelRoute),
+        })
+        .collect();
+    let complete: BTreeSet<&str> = (witnesses.iter())
+        .filter(|(name, kind)| symptoms.extent(**kind, name).is_none())
+        .map(|(name, _)| *name)
+        .collect();
+    let mut votes: BTreeMap<&str, Votes> = BTreeMap::new();
+    for kind in [Kind::Unreachable, Kind::KernelRoute] {
+        for symptom in symptoms.of_kind(kind) {
+            let answers = symptoms.has(Kind::LargeProbe, symptom.reporter, symptom.peer);
+            if witnesses.get(symptom.reporter) == Some(&kind) && !answers {
+                let votes = votes.entry(symptom.peer).or_default();
+                votes.lost += 1;
+                votes.lost_in_complete_lists += usize::from(complete.contains(symptom.reporter));
+            }
+        }
+    }
+    let disconnected: BTreeSet<&str> = symptoms.of_kind(Kind::Session).map(|s| s.peer).collect();
+    let is_lost = |node: &&NodeEvidence<'a>| {
+        let votes = votes.get(node.name).copied().unwrap_or_default();
+        let others = complete.len() - usize::from(complete.contains(node.name));
+        let reached_by = others.saturating_sub(votes.lost_in_complete_lists);
+        let is_disconnected = disconnected.contains(node.name);
+        if node.routes_are_stale() {
+            let is_silent = !matches!(node.frr_agent, Freshness::Fresh(_));
+            is_silent && (votes.lost > reached_by || (reached_by == 0 && is_disconnected))
+        } else {
+            is_disconnected && votes.lost > reached_by && has_noticed_nothing(node)
+        }
+    };
+    evidence.nodes().filter(is_lost).map(|n| n.name).collect()
+}
+
+/// A node that reports no trouble while its peers have lost it has stopped reporting, even if it has no expired Lease.
+fn has_noticed_nothing(node: &NodeEvidence<'_>) -> bool {
+    let networks = node.current_networks();
+    !networks.is_empty()
+        && !node.reports_outage()
+        && !node.sessions.is_empty()
+        && node.sessions.iter().all(|session| session.established)
+        && networks.iter().all(|n| n.in_kernel == n.expected)
+}

@@ -1,0 +1,218 @@
+//! Finds the causes that a node's own objects show.
+//! In: one node's evidence and its line of the report. Out: findings, and what they explain.
+//! Invariant: the only conclusion from a stale report is that it is stale.
+//! Not here: what nodes report about each other (`peers`).
+
+use api::node_routes::{AGENT_READY, NOT_READY, OVN_APPLIED, PATHS_CARRY_MTU, PATHS_VERIFIED};
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+
+use super::Finding;
+use super::evidence::{Freshness, NodeEvidence};
+use super::explained::{Effect, Explained};
+use super::symptoms::probe_kind;
+use crate::status::{self, NodeLine};
+
+/// How frr-agent, in any version, reports a daemon that is hung or stopped.
+const UNRESPONSIVE: [&str; 5] = [
+    "is not responding",
+    "does not answer",
+    "is not running",
+    "does not run",
+    "cannot query",
+];
+
+/// What is known about the whole cluster.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Context {
+    pub(super) now: Timestamp,
+    pub(super) has_agents: bool,
+    /// A finding about the cluster explains why nodes lack their configuration.
+    pub(super) is_unconfigured: bool,
+}
+
+/// Collects the findings of one node.
+pub(super) struct Examination<'e, 'a> {
+    node: &'e NodeEvidence<'a>,
+    context: Context,
+    explained: &'e mut Explained<'a>,
+    findings: Vec<Finding>,
+}
+
+impl<'e, 'a> Examination<'e, 'a> {
+    pub(super) fn new(
+        node: &'e NodeEvidence<'a>,
+        context: Context,
+        explained: &'e mut Explained<'a>,
+    ) -> Self {
+        Self {
+            node,
+            context,
+            explained,
+            findings: Vec::new(),
+        }
+    }
+
+    /// `is_lost`: the node is silent, and its peers cannot reach it.
+    pub(super) fn findings(mut self, line: &NodeLine, is_lost: bool) -> Vec<Finding> {
+        let not_ready = status::not_ready(self.node.object);
+        let is_stale = self.node.routes_are_stale();
+        if is_lost {
+            let since = self.since(self.node.agent);
+            let message = format!("no peer reaches the node, and it has been silent{since}");
+            self.add("NodeUnreachable", message, &[Effect::Everything]);
+        } else if let (Some(message), true) = (&not_ready, is_stale) {
+            self.add("NodeNotReady", message, &[Effect::Everything]);
+        } else if line.subnets.is_empty() {
+            self.annotations();
+            self.unconfigured("NoNodeSubnet", "the node has no pod subnet");
+        } else {
+            self.node_agent();
+            self.networks();
+            self.frr(line);
+            self.annotations();
+            if let Some(message) = not_ready {
+                self.add("NodeNotReady", message, &[]);
+            }
+            self.readiness();
+        }
+        self.findings
+    }
+
+    fn add(&mut self, cause: &str, message: impl Into<String>, effects: &[Effect]) {
+        let finding = Finding::new(cause, message).on(self.node.name);
+        self.findings.push(finding);
+        for effect in effects {
+            self.explained.add(self.node.name, *effect, None);
+        }
+    }
+
+    /// Adds a finding about missing configuration, unless the cluster's findings explain it.
+    fn unconfigured(&mut self, cause: &str, message: &str) {
+        for effect in [Effect::Routing, Effect::Traffic] {
+            self.explained.add(self.node.name, effect, None);
+        }
+        if !self.context.is_unconfigured {
+            self.add(cause, message, &[]);
+        }
+    }
+
+    /// A time, not an age, so that the message does not change every second.
+    fn since(&self, lease: Freshness) -> String {
+        let Freshness::Stale(age) = lease else {
+            return String::new();
+        };
+        since(self.context.now, age)
+    }
+
+    fn node_agent(&mut self) {
+        let node = self.node;
+        let silence = if node.agent.is_stale() {
+            let since = self.since(node.agent);
+            Some(format!("the node-agent has not reported{since}"))
+        } else if node.routes_are_stale() {
+            node.agent_pod.clone()
+        } else {
+            (node.routes.is_none() && self.context.has_agents)
+                .then(|| "the node has no NodeRoutes report".to_owned())
+        };
+        if let Some(message) = silence {
+            self.add("AgentNotReporting", message, &[Effect::Traffic]);
+        }
+        let database = node.failed(AGENT_READY).filter(|c| c.reason != NOT_READY);
+        if let Some(condition) = database.or_else(|| node.failed(OVN_APPLIED)) {
+            self.add(&condition.reason, &condition.message, &[Effect::Traffic]);
+        }
+    }
+
+    /// One finding for each reason, however many networks have it.
+    fn networks(&mut self) {
+        for network in self.node.current_networks() {
+            for condition in &network.conditions {
+                let is_about_peers = condition.type_ == PATHS_CARRY_MTU
+                    || (condition.type_ == PATHS_VERIFIED
+                        && probe_kind(&condition.reason).is_some());
+                let is_failed = condition.status == "False" && !is_about_peers;
+                if is_failed {
+                    let name = Some(network.name.as_str());
+                    self.explained.add(self.node.name, Effect::Traffic, name);
+                } else if condition.reason != "Probing" {
+                    continue;
+                }
+                let mut known = self.findings.iter_mut();
+                if let Some(known) = known.find(|finding| finding.cause == condition.reason) {
+                    known.network = None;
+                } else {
+                    let finding = Finding::new(&condition.reason, &condition.message);
+                    let finding = finding.on(self.node.name).in_network(Some(&network.name));
+                    self.findings.push(finding);
+                }
+            }
+        }
+    }
+
+    fn frr(&mut self, line: &NodeLine) {
+        let node = self.node;
+        if node.sessions_are_stale() {
+            let since = self.since(node.frr_agent);
+            let pod = node.frr_agent_pod.clone();
+            let message = (pod.filter(|_| !node.frr_agent.is_stale()))
+                .unwrap_or_else(|| format!("frr-agent has not reported{since}"));
+            return self.add("FrrAgentNotReporting", message, &[]);
+        }
+        let status = node.frr.and_then(|state| state.status.as_ref());
+        let conversion = status.and_then(|status| status.last_conversion_result.as_deref());
+        let reload = status.and_then(|status| status.last_reload_result.as_deref());
+        let failure = |result: Option<&'a str>| {
+            let result = result.filter(|result| *result != "success")?;
+            Some(result.strip_prefix("failed: ").unwrap_or(result))
+        };
+        let is_unresponsive = |text: &&str| UNRESPONSIVE.iter().any(|words| text.contains(words));
+        let unresponsive = failure(reload).filter(is_unresponsive);
+        let rejected = failure(conversion).or(failure(reload).filter(|_| unresponsive.is_none()));
+        if let Some(message) = unresponsive {
+            let effects = [Effect::Routing, Effect::Traffic];
+            self.add("FrrDaemonUnresponsive", message, &effects);
+        }
+        if let Some(message) = rejected {
+            self.add("FrrConfigurationRejected", message, &[Effect::Routing]);
+        }
+        if line.frr == "unknown" {
+            let message = "neither frr-k8s nor frr-agent has reported a result in FRRNodeState";
+            self.add("FrrAgentNotReporting", message, &[Effect::Routing]);
+        } else if self.findings.is_empty() && !line.knows_sessions() && !line.sessions_pending {
+            self.unconfigured("BgpSessionsDown", "the node reports no BGP session");
+        }
+    }
+
+    fn annotations(&mut self) {
+        let cause = "RouteAdvertisementsEnabled";
+        if let Some(message) = status::ovn_route_advertisements(self.node.object)
+            && !self.findings.iter().any(|finding| finding.cause == cause)
+        {
+            self.add(cause, message, &[Effect::Traffic]);
+        }
+        for message in status::malformed_annotations(&self.node.node) {
+            self.add("NodeAnnotationMalformed", message, &[Effect::Traffic]);
+        }
+    }
+
+    /// An agent is also unready for most of the causes above, so this is reported only without them.
+    fn readiness(&mut self) {
+        let node = self.node;
+        if !self.findings.is_empty() {
+            return;
+        }
+        if let Some(condition) = node.failed(AGENT_READY) {
+            self.add(NOT_READY, &condition.message, &[Effect::Traffic]);
+        } else if let Some(message) = node.agent_pod.as_ref().or(node.frr_agent_pod.as_ref()) {
+            self.add(NOT_READY, message, &[]);
+        }
+    }
+}
+
+/// ` since TIME`, for an event `age` seconds before `now`.
+pub(super) fn since(now: Timestamp, age: u64) -> String {
+    let age = SignedDuration::from_secs(i64::try_from(age).unwrap_or(i64::MAX));
+    let time = now.checked_sub(age).unwrap_or(Timestamp::MIN);
+    format!(" since {time:.0}")
+}

@@ -1,0 +1,169 @@
+//! Turns what nodes report about each other into findings.
+//! In: the symptoms, and the causes that are already known. Out: findings for the symptoms that these do not explain.
+//! Invariant: every symptom is either explained or part of a finding.
+//! Not here: which end is at fault (`blame`), causes that a node reports about itself (`nodes`).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::blame::{self, Blame};
+use super::evidence::Evidence;
+use super::explained::{Effect, Explained};
+use super::symptoms::{Kind, Symptom, Symptoms};
+use super::{Finding, list};
+use crate::status::sessions::is_from_frr_agent;
+
+pub(super) fn findings<'a>(
+    evidence: &Evidence<'a>,
+    symptoms: &Symptoms<'a>,
+    explained: &mut Explained<'a>,
+) -> Vec<Finding> {
+    let sessions = evidence.nodes().flat_map(|node| {
+        let sessions = node.sessions.iter();
+        sessions.map(|session| (node.name, session.peer_name()))
+    });
+    let session_peers = blame::degrees(sessions);
+    let other_nodes = evidence.nodes().len().saturating_sub(1);
+    explain_isolated_nodes(evidence, symptoms, explained);
+    let mut findings = Vec::new();
+    for kind in symptoms.kinds() {
+        let open = symptoms.of_kind(kind);
+        let open: Vec<Symptom<'a>> = open.filter(|s| !explained.covers(kind, s)).collect();
+        let peers = |end: &'a str| {
+            if matches!(kind, Kind::Session | Kind::Bfd) {
+                session_peers.get(end).copied().unwrap_or(0)
+            } else {
+                other_nodes
+            }
+        };
+        let blame = if matches!(kind, Kind::Import | Kind::Dropped) {
+            blame::reporters(&open)
+        } else {
+            blame::blame(&open, peers, |end| symptoms.extent(kind, end))
+        };
+        findings.extend(describe(evidence, kind, &blame));
+        for (node, own) in blame.nodes.iter().filter(|_| kind != Kind::Bfd) {
+            explained.add(node, Effect::Traffic, common_network(own));
+        }
+        for symptom in symptoms.of_kind(kind) {
+            explained.add_pair(kind, &symptom);
+        }
+    }
+    findings
+}
+
+/// A node without any established session loses the routes of all nodes, even if a route reflector is at fault.
+fn explain_isolated_nodes<'a>(
+    evidence: &Evidence<'a>,
+    symptoms: &Symptoms<'a>,
+    explained: &mut Explained<'a>,
+) {
+    let reporters = symptoms.of_kind(Kind::Session).map(|s| s.reporter);
+    let reporters: BTreeSet<&str> = reporters.collect();
+    for node in reporters.into_iter().filter_map(|name| evidence.node(name)) {
+        if node.sessions.iter().all(|session| !session.established) {
+            explained.add(node.name, Effect::Traffic, None);
+        }
+    }
+}
+
+fn common_network<'a>(symptoms: &[Symptom<'a>]) -> Option<&'a str> {
+    let network = symptoms.first()?.network;
+    network.filter(|_| symptoms.iter().all(|symptom| symptom.network == network))
+}
+
+fn describe(evidence: &Evidence<'_>, kind: Kind, blame: &Blame<'_>) -> Vec<Finding> {
+    let name = |end: &str| match evidence.node(end) {
+        None if matches!(kind, Kind::Session | Kind::Bfd) => format!("external peer {end}"),
+        Some(_) | None => end.to_owned(),
+    };
+    let node = |end: &str| evidence.node(end).map(|node| node.name.to_owned());
+    let finding = |symptoms: &[Symptom<'_>], between: String, is_several: bool| {
+        let (cause, mut message) = message(kind, symptoms, &between, is_several);
+        let reporters = symptoms.iter().filter_map(|s| evidence.node(s.reporter));
+        let is_polled = reporters
+            .filter_map(|n| n.frr)
+            .any(|s| !is_from_frr_agent(s));
+        if is_polled && matches!(kind, Kind::Session | Kind::Bfd) {
+            message.push_str("; frr-k8s updates this only every two minutes");
+        }
+        Finding::new(cause, message).in_network(common_network(symptoms))
+    };
+    let mut findings = Vec::new();
+    for (end, symptoms) in &blame.nodes {
+        let others = ends(symptoms).into_keys().filter(|other| other != end);
+        let others: Vec<String> = others.map(name).collect();
+        let between = format!("{} and {}", name(end), list(&others));
+        findings.push(Finding {
+            node: node(end),
+            ..finding(symptoms, between, others.len() > 1)
+        });
+    }
+    for symptom in &blame.pairs {
+        let between = format!("{} and {}", symptom.reporter, name(symptom.peer));
+        findings.push(Finding {
+            node: node(symptom.reporter),
+            peer: node(symptom.peer),
+            ..finding(&[*symptom], between, false)
+        });
+    }
+    if !blame.widespread.is_empty() {
+        let names: Vec<String> = ends(&blame.widespread).into_keys().map(name).collect();
+        findings.push(finding(&blame.widespread, list(&names), true));
+    }
+    findings
+}
+
+fn ends<'a>(symptoms: &[Symptom<'a>]) -> BTreeMap<&'a str, usize> {
+    blame::degrees(symptoms.iter().map(Symptom::pair))
+}
+
+/// The cause and the message. `is_several`: more than one pair of nodes fails.
+fn message(
+    kind: Kind,
+    symptoms: &[Symptom<'_>],
+    between: &str,
+    is_several: bool,
+) -> (&'static str, String) {
+    let (reporter, detail) = symptoms
+        .first()
+        .map_or(("", ""), |s| (s.reporter, s.detail));
+    match kind {
+        Kind::LargeProbe => (
+            "LargePacketsLost",
+            format!("small probes pass between {between}, but probes at the pod MTU are lost"),
+        ),
+        Kind::PathMtu => ("PathTooNarrow", detail.to_owned()),
+        Kind::Session => (
+            "BgpSessionsDown",
+            format!(
+                "BGP is down between {between}; graceful restart keeps the routes only for a limited time, 120 s by default"
+            ),
+        ),
+        Kind::Bfd => (
+            "BfdDown",
+            format!(
+                "BFD is down between {between} although BGP is established, so a node failure would be detected late"
+            ),
+        ),
+        Kind::Import | Kind::KernelRoute | Kind::Steering => (
+            "RouteMissing",
+            format!("routes are missing between {between}; {reporter} lacks {detail}"),
+        ),
+        Kind::Dropped => (
+            "DroppedOnHost",
+            format!("probes between {between} enter the host of {reporter} but do not leave it"),
+        ),
+        Kind::Probe => (
+            if is_several {
+                "NoPeerReplies"
+            } else {
+                "NoReply"
+            },
+            format!("probes between the pod subnets of {between} get no reply"),
+        ),
+        Kind::Unreachable => (
+            "PeersUnreachable",
+            format!("pod traffic is lost between {between}"),
+        ),
+    }
+}

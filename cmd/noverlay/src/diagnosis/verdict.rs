@@ -1,0 +1,132 @@
+//! Sums findings up in a state and one line, for the cluster or for one node.
+//! In: the evidence, and the findings in their order. Out: a verdict.
+//! Invariant: the state is Healthy only without findings, and Degraded only if probes cover every pair of nodes.
+//! Not here: the findings themselves.
+
+use super::{Diagnosis, Evidence, Finding, Freshness, NodeEvidence, NodeState, State, Verdict};
+
+pub(super) fn of_cluster(
+    evidence: &Evidence<'_>,
+    has_outage: bool,
+    findings: Vec<Finding>,
+) -> Verdict {
+    let with_pods = evidence.nodes().filter(|node| has_subnets(node));
+    let unprobed = with_pods.clone().filter(|node| !node.is_probed()).count();
+    // A probe needs both directions, so the peers of one silent node vouch for it.
+    let is_probed = unprobed <= 1 && unprobed < with_pods.count();
+    let state = state(&findings, has_outage, is_probed);
+    let message = match state {
+        State::Healthy => healthy(&evidence.nodes().collect::<Vec<_>>()),
+        State::Degraded | State::Broken | State::Unknown => unhealthy(state, &findings),
+    };
+    Verdict {
+        state,
+        message,
+        findings,
+    }
+}
+
+impl Diagnosis<'_> {
+    /// The verdict for one node: its own findings, the cluster's, and those of other nodes if it is affected.
+    pub(crate) fn verdict_for(&self, node: &NodeEvidence<'_>) -> Verdict {
+        let has_outage = self.outage.contains_key(node.name);
+        let is_affected = has_outage || self.state_of(node.name) == NodeState::Affected;
+        let is_elsewhere = |finding: &&Finding| {
+            finding.nodes().all(|named| named != node.name)
+                && (is_affected || finding.node.is_none())
+        };
+        let elsewhere = self.verdict.findings.iter().filter(is_elsewhere);
+        let findings = self.verdict.findings_on(node.name).chain(elsewhere);
+        let findings: Vec<Finding> = findings.cloned().collect();
+        let is_probed = node.is_probed() || self.verdict.state == State::Degraded;
+        let state = state(&findings, has_outage, is_probed);
+        let message = match (state, self.verdict.state) {
+            (State::Healthy, State::Healthy) => healthy(&[node]),
+            (State::Healthy, cluster) => {
+                format!("{}; the cluster is {cluster:?}", healthy(&[node]))
+            }
+            _ => unhealthy(state, &findings),
+        };
+        Verdict {
+            state,
+            message,
+            findings,
+        }
+    }
+}
+
+fn has_subnets(node: &NodeEvidence<'_>) -> bool {
+    let subnets = node.node.subnets.known();
+    subnets.is_some_and(|subnets| !subnets.is_empty())
+}
+
+fn state(findings: &[Finding], has_outage: bool, is_probed: bool) -> State {
+    let is_only_unknown = |f: &Finding| ["Probing", "MalformedObject"].contains(&f.cause.as_str());
+    if findings.is_empty() {
+        State::Healthy
+    } else if has_outage {
+        State::Broken
+    } else if is_probed && !findings.iter().all(is_only_unknown) {
+        State::Degraded
+    } else {
+        State::Unknown
+    }
+}
+
+/// Says what was checked, and what could not be.
+fn healthy(nodes: &[&NodeEvidence<'_>]) -> String {
+    let mut message = match nodes {
+        [node] => format!("{} has its BGP sessions and routes", node.name),
+        _ => format!(
+            "all {} nodes have their BGP sessions and routes",
+            nodes.len()
+        ),
+    };
+    let on = |count: usize| match count == nodes.len() {
+        true => String::new(),
+        false => format!(" on {count} of them"),
+    };
+    match nodes.iter().filter(|node| !node.is_probed()).count() {
+        0 => message.push_str(", and probes reach every peer"),
+        count => message.push_str(&format!("; packets were not probed{}", on(count))),
+    }
+    let uses_tunnel = |node: &NodeEvidence<'_>| {
+        let mut networks = node.current_networks().iter();
+        networks.any(|network| node.is_held_down(network))
+    };
+    match nodes.iter().filter(|node| uses_tunnel(node)).count() {
+        0 => {}
+        count => message.push_str(&format!(
+            "; some traffic still uses the tunnel{}",
+            on(count)
+        )),
+    }
+    let undated = nodes.iter().filter(|node| node.agent == Freshness::Unknown);
+    match undated.count() {
+        0 => {}
+        count => message.push_str(&format!("; the age of reports is unknown{}", on(count))),
+    }
+    message
+}
+
+fn unhealthy(state: State, findings: &[Finding]) -> String {
+    let traffic = match state {
+        State::Healthy | State::Degraded => "pods still reach each other",
+        State::Broken => "some pods cannot reach each other",
+        State::Unknown => "it is not known whether pods reach each other",
+    };
+    let Some(first) = findings.first() else {
+        return traffic.to_owned();
+    };
+    let place = match (&first.node, &first.peer) {
+        (Some(node), Some(peer)) => format!(" between {node} and {peer}"),
+        (Some(node), None) => format!(" on {node}"),
+        (None, _) => String::new(),
+    };
+    let more = match findings.len() - 1 {
+        0 => String::new(),
+        1 => " and 1 more finding".to_owned(),
+        more => format!(" and {more} more findings"),
+    };
+    format!("{}{place}{more}; {traffic}", first.cause)
+}
