@@ -20,7 +20,7 @@ fn escaped(text: &str, escape: impl Fn(char) -> String) -> String {
 }
 
 /// The text as a single printable line, without a line end.
-pub(super) fn cell(text: &str) -> String {
+pub(crate) fn cell(text: &str) -> String {
     escaped(text, |c| c.escape_default().to_string())
 }
 
@@ -30,7 +30,7 @@ pub(crate) fn line(text: &str) -> String {
 }
 
 /// Serialized JSON with the same value. JSON itself requires escapes only below U+0020.
-pub(super) fn json(text: &str) -> String {
+pub(crate) fn json(text: &str) -> String {
     escaped(text, |c| match c {
         '\n' => c.to_string(),
         _ => format!("\\u{:04x}", u32::from(c)),

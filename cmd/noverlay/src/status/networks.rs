@@ -64,7 +64,7 @@ pub struct NetworkLine {
 }
 
 impl NetworkLine {
-    pub(super) fn is_well(&self) -> bool {
+    pub(crate) fn is_well(&self) -> bool {
         let is_ready = self.created != Some(false) && self.accepted != Some(false);
         (is_ready || self.third_party) && self.configuration_refused.is_empty()
     }

@@ -9,6 +9,7 @@ use kube::ResourceExt;
 use plan_cluster::MANAGED_BY;
 
 use super::NodeLine;
+use crate::snapshot::Snapshot;
 
 /// frr-k8s reports a new session at once, usually before it is established, and then every two minutes.
 const FIRST_REFRESH: SignedDuration = SignedDuration::from_secs(150);
@@ -16,18 +17,37 @@ const FIRST_REFRESH: SignedDuration = SignedDuration::from_secs(150);
 /// The times against which reports are judged.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Clock<'a> {
-    pub(super) now: Timestamp,
+    now: Timestamp,
     /// When the newest RouteAdvertisements was created.
-    pub(super) advertised: Option<&'a Time>,
+    advertised: Option<&'a Time>,
 }
 
-impl Clock<'_> {
-    fn is_recent(self, time: Option<&Time>) -> bool {
-        time.is_some_and(|time| self.now.duration_since(time.0).abs() <= FIRST_REFRESH)
+impl<'a> Clock<'a> {
+    pub(super) fn of(snapshot: &'a Snapshot) -> Self {
+        let ras = snapshot.advertisements.iter();
+        let created = ras.filter_map(|ra| ra.metadata.creation_timestamp.as_ref());
+        Self {
+            now: snapshot.now,
+            advertised: created.max(),
+        }
     }
 }
 
-pub(super) fn is_established(session: &BGPSessionState) -> bool {
+fn is_recent(time: Option<&Time>, now: Timestamp) -> bool {
+    time.is_some_and(|time| now.duration_since(time.0).abs() <= FIRST_REFRESH)
+}
+
+/// Whether frr-k8s may not have refreshed its first report of the session yet.
+pub(crate) fn is_first_poll(session: &BGPSessionState, now: Timestamp) -> bool {
+    is_recent(session.metadata.creation_timestamp.as_ref(), now)
+}
+
+/// Whether frr-agent, not frr-k8s, reports for the node.
+pub(crate) fn is_from_frr_agent(state: &FRRNodeState) -> bool {
+    state.labels().get(MANAGED_BY.0).map(String::as_str) == Some(MANAGED_BY.1)
+}
+
+pub(crate) fn is_established(session: &BGPSessionState) -> bool {
     let status = session.status.as_ref();
     status.and_then(|status| status.bgp_status.as_deref()) == Some("Established")
 }
@@ -39,16 +59,15 @@ pub(super) fn allow_for_polling(
     sessions: &[&BGPSessionState],
     clock: Clock<'_>,
 ) {
-    let is_frr_agent = state.labels().get(MANAGED_BY.0).map(String::as_str) == Some(MANAGED_BY.1);
-    if is_frr_agent || line.has_all_sessions() || line.expected.is_none() {
+    if is_from_frr_agent(state) || line.has_all_sessions() || line.expected.is_none() {
         return;
     }
     let are_new = if sessions.is_empty() {
         let started = state.metadata.creation_timestamp.as_ref();
-        clock.is_recent(clock.advertised) || clock.is_recent(started)
+        is_recent(clock.advertised, clock.now) || is_recent(started, clock.now)
     } else {
         let mut down = sessions.iter().filter(|session| !is_established(session));
-        down.all(|session| clock.is_recent(session.metadata.creation_timestamp.as_ref()))
+        down.all(|session| is_first_poll(session, clock.now))
     };
     line.sessions_pending = are_new && line.expected > Some(0) && line.has_all_routes();
     let note = if line.sessions_pending {

@@ -9,16 +9,33 @@ use comfy_table::{Table, presets};
 
 use super::{FabricLine, NodeLine, Report, escape};
 
+/// The columns that every table of nodes starts with.
+pub(super) const NODE_COLUMNS: [&str; 8] = [
+    "NODE", "ID", "SUBNETS", "SESSIONS", "FRR", "EXPECTED", "KERNEL", "OVN",
+];
+
 impl Report {
     /// The report for people.
     #[must_use]
     pub fn table(&self) -> String {
-        let mut text = self.nodes_table();
-        for n in &self.nodes {
-            for line in n.missing.iter().chain(&n.problems).chain(&n.notes) {
-                text.push_str(&escape::line(&format!("{}: {line}", n.name)));
+        let mut nodes = table(&[&NODE_COLUMNS[..], &["STATE"]].concat());
+        let mut details = String::new();
+        for node in &self.nodes {
+            let mut cells = node_cells(node, true, true);
+            cells.push(if node.is_well() { "ok" } else { "NOT OK" }.to_owned());
+            add_row(&mut nodes, &cells);
+            let failure = (frr_cell(node) != node.frr).then(|| format!("FRR: {}", node.frr));
+            let lines = failure.iter().chain(&node.missing);
+            for line in lines.chain(&node.problems).chain(&node.notes) {
+                details.push_str(&escape::line(&format!("{}: {line}", node.name)));
             }
         }
+        trim_lines(&format!("{nodes}\n{details}{}", self.cluster_tables()))
+    }
+
+    /// Everything but the nodes.
+    pub(super) fn cluster_tables(&self) -> String {
+        let mut text = String::new();
         if let Some(fabric) = &self.fabric {
             text.push('\n');
             text.push_str(&escape::line(&fabric_text(fabric)));
@@ -31,33 +48,7 @@ impl Report {
         for line in &self.definitions {
             text.push_str(&escape::line(line));
         }
-        text.lines()
-            .map(|l| l.trim_end().to_owned() + "\n")
-            .collect()
-    }
-
-    fn nodes_table(&self) -> String {
-        let mut nodes = table(&[
-            "NODE", "ID", "SUBNETS", "SESSIONS", "FRR", "EXPECTED", "KERNEL", "OVN", "STATE",
-        ]);
-        for n in &self.nodes {
-            let frr: String = n.frr.chars().take(40).collect();
-            add_row(
-                &mut nodes,
-                &[
-                    n.name.clone(),
-                    known(n.node_id),
-                    n.subnets.join(","),
-                    sessions_text(n),
-                    frr,
-                    known(n.expected),
-                    known(n.in_kernel),
-                    known(n.in_ovn),
-                    if n.is_well() { "ok" } else { "NOT OK" }.to_owned(),
-                ],
-            );
-        }
-        format!("{nodes}\n")
+        text
     }
 
     fn networks_table(&self) -> String {
@@ -125,22 +116,55 @@ impl Report {
     }
 }
 
-fn table(header: &[&str]) -> Table {
+/// The cells for [`NODE_COLUMNS`]. Values that are not current are unknown.
+pub(super) fn node_cells(
+    node: &NodeLine,
+    sessions_are_current: bool,
+    routes_are_current: bool,
+) -> Vec<String> {
+    let routes = |count: Option<i32>| known(count.filter(|_| routes_are_current));
+    vec![
+        node.name.clone(),
+        known(node.node_id),
+        node.subnets.join(","),
+        known(sessions_are_current.then(|| sessions_text(node))),
+        known(sessions_are_current.then(|| frr_cell(node))),
+        routes(node.expected),
+        routes(node.in_kernel),
+        routes(node.in_ovn),
+    ]
+}
+
+/// One word. The text of a failure is too long for a cell.
+fn frr_cell(node: &NodeLine) -> &str {
+    match node.frr.as_str() {
+        word @ ("success" | "unknown") => word,
+        _ => "failed",
+    }
+}
+
+pub(super) fn trim_lines(text: &str) -> String {
+    text.lines()
+        .flat_map(|line| [line.trim_end(), "\n"])
+        .collect()
+}
+
+pub(super) fn table(header: &[&str]) -> Table {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
     table.set_header(header);
     table
 }
 
-fn add_row(table: &mut Table, cells: &[String]) {
+pub(super) fn add_row(table: &mut Table, cells: &[String]) {
     table.add_row(cells.iter().map(|cell| escape::cell(cell)));
 }
 
-fn known<T: Display>(value: Option<T>) -> String {
+pub(super) fn known<T: Display>(value: Option<T>) -> String {
     value.map_or_else(|| "?".to_owned(), |value| value.to_string())
 }
 
-fn applies<T: Display>(value: Option<T>) -> String {
+pub(super) fn applies<T: Display>(value: Option<T>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 

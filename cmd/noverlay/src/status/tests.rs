@@ -1,11 +1,20 @@
 //! What counts as well, and what the table says.
 
 use super::*;
-use api::cluster_user_defined_network::Transport as UserTransport;
+use api::cluster_user_defined_network::{ClusterUserDefinedNetwork, Transport as UserTransport};
+use api::frr_state::{BGPSessionState, FRRNodeState};
+use api::nad::NetworkAttachmentDefinition;
+use api::node_routes::{NetworkRoutes, NodeRoutes};
+use api::route_advertisements::RouteAdvertisements;
+use k8s_openapi::api::core::v1::{Node as KubeNode, Pod};
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
 use model::network::{MissingRoute, NoOverlay, Routing, Transport};
 use serde_json::json;
 use settings::OvnTopology;
 
+mod formats;
+mod polling;
 mod third_party;
 
 const NOW: &str = "2026-01-01T12:00:00Z";
@@ -23,26 +32,24 @@ struct Objects {
 
 impl Objects {
     fn report(&self, declared: Option<&Transport>) -> Report {
-        let nodes: Vec<Node> = self.nodes.iter().map(api::decode_node).collect();
-        let in_force = networks::InForce::of(&self.nads, &networks::default_attachment(None, ""));
-        let mut networks = vec![networks::default_line(
-            &self.ras, &nodes, in_force, declared,
-        )];
-        networks.extend(networks::lines(&self.cudns, &self.nads, &nodes, None));
-        Report {
-            nodes: node_lines(
-                &self.nodes,
-                &self.routes,
-                &self.states,
-                &self.sessions,
-                &self.pods,
-                clock(&self.ras, NOW.parse().unwrap()),
-            ),
-            fabric: fabric::line(&nodes),
-            networks,
-            route_advertisements: advertisements::lines(&self.ras),
-            definitions: Vec::new(),
-        }
+        let settings = declared.map(|transport| {
+            let mut settings =
+                settings::parse("a.conf", "", "127.0.0.1:0".parse().unwrap()).unwrap();
+            settings.network.transport = transport.clone();
+            settings
+        });
+        Report::of(&Snapshot {
+            settings,
+            nodes: self.nodes.clone(),
+            node_routes: self.routes.clone(),
+            frr_states: self.states.clone(),
+            sessions: self.sessions.clone(),
+            advertisements: self.ras.clone(),
+            networks: self.cudns.clone(),
+            attachments: self.nads.clone(),
+            daemon_pods: self.pods.clone(),
+            ..Snapshot::for_test()
+        })
     }
 }
 
@@ -207,17 +214,10 @@ fn a_whole_cluster_is_well_and_the_table_has_a_line_each() {
 fn what_the_definitions_lack_is_told_a_line_each_and_is_no_fault_of_the_cluster() {
     let mut report = report(|_| {});
     let field = "field spec.network.noOverlayOptions of k8s.ovn.org/v1 ClusterUserDefinedNetwork";
-    let version = "k8s.ovn.org/v1";
-    let why = "no answer".to_owned();
-    report.definitions = told(&Lacking {
-        missing: vec![field.to_owned()],
-        unknown: vec![(version, why)],
-    });
-    assert!(report.is_well(), "the other spelling does");
     let line = format!("the installed CRDs lack {field}");
+    report.definitions = vec![line.clone()];
+    assert!(report.is_well(), "the other spelling does");
     assert!(rows(&report.table()).contains(&line));
-    let line = "cannot check the fields of the k8s.ovn.org/v1 CRDs: no answer";
-    assert!(rows(&report.table()).contains(&line.to_owned()));
 }
 
 #[test]

@@ -1,0 +1,57 @@
+//! The pods of a daemon that runs on every node.
+//! In: the pods in noverlay's namespace. Out: why a node has no ready pod of the daemon.
+//! Invariant: if the daemon has no pods at all, as with frr-k8s in place of frr-agent, no node is at fault.
+//! Not here: Leases.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
+
+use crate::snapshot::APP_LABEL;
+
+/// One daemon's pods, by node.
+pub(crate) struct Agents<'a> {
+    app: &'static str,
+    pods: BTreeMap<Option<&'a str>, Vec<&'a Pod>>,
+}
+
+impl<'a> Agents<'a> {
+    pub(crate) fn of(app: &'static str, all: &'a [Pod]) -> Self {
+        let is_agent = |pod: &&Pod| pod.labels().get(APP_LABEL).map(String::as_str) == Some(app);
+        let mut pods: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for pod in all.iter().filter(is_agent) {
+            let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_deref());
+            pods.entry(node).or_default().push(pod);
+        }
+        Self { app, pods }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.pods.is_empty()
+    }
+
+    /// Why the node's report may be out of date. An agent becomes ready only after it has reported.
+    pub(crate) fn fault(&self, node: &str) -> Option<String> {
+        let own = self.pods.get(&Some(node)).map_or(&[][..], Vec::as_slice);
+        if self.is_empty() || own.iter().any(|pod| is_ready(pod)) {
+            return None;
+        }
+        let names: Vec<String> = own.iter().map(|pod| pod.name_any()).collect();
+        Some(match names.as_slice() {
+            [] => format!("no {} runs on the node: its status may be stale", self.app),
+            names => format!(
+                "its {} (pod {}) is not ready: its status may be stale",
+                self.app,
+                names.join(", ")
+            ),
+        })
+    }
+}
+
+fn is_ready(pod: &Pod) -> bool {
+    let conditions = pod.status.as_ref().and_then(|s| s.conditions.as_ref());
+    let mut conditions = conditions.into_iter().flatten();
+    pod.metadata.deletion_timestamp.is_none()
+        && conditions.any(|c| c.type_ == "Ready" && c.status == "True")
+}

@@ -1,0 +1,259 @@
+//! `noverlay status` as text: the verdict line, the findings, and the tables.
+//! In: a view. Out: text that is safe to print on a terminal.
+//! Invariant: a stale value is `?`, and no value is cut off.
+//! Not here: the tables of networks and RouteAdvertisements (`table`).
+
+use std::collections::BTreeSet;
+
+use api::node_routes::MODE_ADOPT;
+
+use super::escape;
+use super::table::{NODE_COLUMNS, add_row, applies, known, node_cells, table, trim_lines};
+use super::view::{NetworkView, NodeView, PathCounts, View};
+use crate::diagnosis::{Finding, NodeState, State, Verdict};
+use crate::output::{Color, Tone};
+
+/// How many findings, and how many lines about affected nodes, are printed without `-o wide`.
+const SHOWN: usize = 10;
+
+pub(super) fn render(view: &View<'_>, is_wide: bool, color: Color) -> String {
+    let limit = if is_wide { usize::MAX } else { SHOWN };
+    let mut text = verdict_line(&view.verdict, color) + "\n";
+    text.push_str(&findings(&view.verdict.findings, limit));
+    let has_all_columns = is_wide || view.is_single;
+    text.push_str(&nodes(&view.nodes, has_all_columns, color));
+    if !has_all_columns {
+        text.push_str(&ages(&view.nodes));
+    }
+    text.push_str(&details(view, limit));
+    if has_all_columns {
+        text.push_str(&node_networks(&view.nodes));
+    }
+    if view.is_single {
+        text.push_str(&peers(&view.nodes));
+    } else {
+        text.push_str(&view.report.cluster_tables());
+    }
+    trim_lines(&text)
+}
+
+pub(super) fn verdict_line(verdict: &Verdict, color: Color) -> String {
+    let tone = match verdict.state {
+        State::Healthy => Tone::Good,
+        State::Degraded | State::Unknown => Tone::Warning,
+        State::Broken => Tone::Bad,
+    };
+    let state = color.paint(tone, &format!("{:?}", verdict.state));
+    format!("{state}: {}", escape::cell(&verdict.message))
+}
+
+/// Consecutive findings with the same cause share their fix.
+fn findings(all: &[Finding], limit: usize) -> String {
+    let (shown, hidden) = all.split_at(limit.min(all.len()));
+    let mut text = String::new();
+    for group in shown.chunk_by(|a, b| a.cause == b.cause) {
+        text.push('\n');
+        for finding in group {
+            let nodes: Vec<&str> = finding.nodes().collect();
+            let colon = if nodes.is_empty() { "" } else { ": " };
+            let (place, Finding { cause, message, .. }) = (nodes.join(" and "), finding);
+            text.push_str(&escape::line(&format!("{place}{colon}{cause}: {message}")));
+            let network = finding.network.as_ref().filter(|name| *name != "default");
+            text.extend(network.map(|name| escape::line(&format!("  network: {name}"))));
+        }
+        if let Some(Finding { fix, docs, .. }) = group.first() {
+            text.push_str(&format!("  fix: {fix}\n  see: {docs}\n"));
+        }
+    }
+    text + &more(hidden.len())
+}
+
+fn more(count: usize) -> String {
+    match count {
+        0 => String::new(),
+        count => format!("and {count} more; use -o wide to show all\n"),
+    }
+}
+
+fn nodes(nodes: &[NodeView<'_>], is_wide: bool, color: Color) -> String {
+    let has_paths = is_wide || nodes.iter().any(|node| node.mode == Some(MODE_ADOPT));
+    let mut header = NODE_COLUMNS.to_vec();
+    header.extend(has_paths.then_some("PATHS"));
+    if is_wide {
+        header.extend([
+            "UNREACHABLE",
+            "BFD-DOWN",
+            "AGE",
+            "FRR-AGE",
+            "MODE",
+            "VERSION",
+        ]);
+    }
+    header.push("STATE");
+    let mut rows = table(&header);
+    for node in nodes {
+        let mut cells = node_cells(node.line, !node.sessions_stale, !node.routes_stale);
+        cells.extend(has_paths.then(|| paths(&node.networks)));
+        if is_wide {
+            cells.extend([
+                known(total(&node.networks, |network| network.unreachable)),
+                known(node.bfd_down),
+                age(node.report_age_seconds),
+                age(node.frr_report_age_seconds),
+                known(node.mode),
+                known(node.version),
+            ]);
+        }
+        let cells = cells.iter().map(|cell| escape::cell(cell));
+        rows.add_row(cells.chain([state(node.state, color)]));
+    }
+    format!("\n{rows}\n")
+}
+
+fn state(state: NodeState, color: Color) -> String {
+    match state {
+        NodeState::Healthy => color.paint(Tone::Good, "ok"),
+        NodeState::Affected => color.paint(Tone::Warning, "affected"),
+        NodeState::Unknown => color.paint(Tone::Warning, "unknown"),
+        NodeState::AtFault => color.paint(Tone::Bad, "NOT OK"),
+    }
+}
+
+/// The age of each stale report, and of the oldest one among the others.
+fn ages(nodes: &[NodeView<'_>]) -> String {
+    let (mut text, mut oldest) = (String::new(), None);
+    for node in nodes {
+        let reports = [
+            ("routes", node.report_age_seconds, node.is_silent),
+            ("sessions", node.frr_report_age_seconds, node.sessions_stale),
+        ];
+        let mut stale = Vec::new();
+        for (what, seconds, is_stale) in reports {
+            match (is_stale, seconds) {
+                (false, _) => oldest = oldest.max(seconds),
+                (true, None) => stale.push(format!("{what} at an unknown time")),
+                (true, Some(_)) => stale.push(format!("{what} {} ago", age(seconds))),
+            }
+        }
+        if !stale.is_empty() {
+            let line = format!("{}: last reported {}", node.line.name, stale.join(", "));
+            text.push_str(&escape::line(&line));
+        }
+    }
+    let which = if text.is_empty() { "" } else { "other " };
+    text.extend(oldest.map(|_| format!("the {which}reports are at most {} old\n", age(oldest))));
+    text
+}
+
+/// As kubectl prints ages.
+fn age(seconds: Option<u64>) -> String {
+    known(seconds.map(|seconds| match seconds {
+        0..120 => format!("{seconds}s"),
+        120..7_200 => format!("{}m", seconds / 60),
+        7_200..172_800 => format!("{}h", seconds / 3_600),
+        _ => format!("{}d", seconds / 86_400),
+    }))
+}
+
+/// The sum over the networks that have the number, if there are any.
+fn total(
+    networks: &[NetworkView<'_>],
+    number: impl Fn(&NetworkView<'_>) -> Option<i32>,
+) -> Option<i32> {
+    let numbers = networks.iter().filter_map(number);
+    numbers.reduce(i32::saturating_add)
+}
+
+/// Such as `direct=3,tunnel=1`.
+fn paths(networks: &[NetworkView<'_>]) -> String {
+    let sum = |count: fn(PathCounts) -> i32| total(networks, |n| n.paths.map(count));
+    let counts = [
+        ("direct", sum(|paths| paths.direct)),
+        ("host", sum(|paths| paths.host)),
+        ("tunnel", sum(|paths| paths.tunnel)),
+    ];
+    let mut used = Vec::new();
+    for (path, count) in counts {
+        match count {
+            None => return "?".to_owned(),
+            Some(0) => {}
+            Some(count) => used.push(format!("{path}={count}")),
+        }
+    }
+    applies((!used.is_empty()).then(|| used.join(",")))
+}
+
+/// The nodes' own words, except for stale ones and those that a finding repeats.
+fn details(view: &View<'_>, limit: usize) -> String {
+    let shown = view.verdict.findings.iter().take(limit);
+    let shown = shown.filter_map(|finding| Some((finding.node.as_deref()?, finding)));
+    let repeated: BTreeSet<(&str, String)> = shown
+        .flat_map(|(node, Finding { cause, message, .. })| {
+            [
+                (node, message.clone()),
+                (node, format!("{cause}: {message}")),
+            ]
+        })
+        .collect();
+    let (mut text, mut affected) = (String::new(), 0_usize);
+    for node in view.nodes.iter().filter(|node| !node.is_silent) {
+        let line = node.line;
+        let missing = line.missing.iter().filter(|_| !node.routes_stale);
+        let mut seen = BTreeSet::new();
+        for detail in missing.chain(&line.problems).chain(&line.notes) {
+            if !seen.insert(detail) || repeated.contains(&(line.name.as_str(), detail.clone())) {
+                continue;
+            }
+            let is_limited = node.state == NodeState::Affected && !view.is_single;
+            affected += usize::from(is_limited);
+            if !is_limited || affected <= limit {
+                text.push_str(&escape::line(&format!("{}: {detail}", line.name)));
+            }
+        }
+    }
+    text + &more(affected.saturating_sub(limit))
+}
+
+fn node_networks(nodes: &[NodeView<'_>]) -> String {
+    let mut rows = table(&[
+        "NODE",
+        "NETWORK",
+        "EXPECTED",
+        "KERNEL",
+        "OVN",
+        "PATHS",
+        "UNREACHABLE",
+        "UNREACHABLE-NODES",
+    ]);
+    for node in nodes {
+        for network in &node.networks {
+            let cells = [
+                node.line.name.clone(),
+                network.name.to_owned(),
+                known(network.expected),
+                known(network.in_kernel),
+                known(network.in_ovn),
+                paths(std::slice::from_ref(network)),
+                known(network.unreachable),
+                network.unreachable_nodes.join(","),
+            ];
+            add_row(&mut rows, &cells);
+        }
+    }
+    format!("\n{rows}\n")
+}
+
+fn peers(nodes: &[NodeView<'_>]) -> String {
+    let mut rows = table(&["PEER", "NODE", "VRF", "BGP", "BFD"]);
+    for peer in nodes.iter().flat_map(|node| node.peers.iter().flatten()) {
+        let cells = [
+            peer.address.to_owned(),
+            applies(peer.node),
+            applies(peer.vrf),
+            known(peer.bgp),
+            known(peer.bfd),
+        ];
+        add_row(&mut rows, &cells);
+    }
+    format!("\n{rows}\n")
+}
