@@ -45,6 +45,10 @@ pub(super) trait Console {
 pub(super) struct Terminal(Instant);
 
 impl Terminal {
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the real clock; tests inject another"
+    )]
     pub(super) fn new() -> Self {
         Self(Instant::now())
     }

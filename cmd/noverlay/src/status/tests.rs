@@ -35,7 +35,7 @@ impl Objects {
         let settings = declared.map(|transport| {
             let mut settings =
                 settings::parse("a.conf", "", "127.0.0.1:0".parse().unwrap()).unwrap();
-            settings.network.transport = transport.clone();
+            settings.network.transport = *transport;
             settings
         });
         Report::of(&Snapshot {
