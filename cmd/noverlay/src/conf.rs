@@ -3,7 +3,7 @@
 //! Invariant: it decides nothing; merge, text and lints are those that frr-agent uses (`frr`).
 //! Not here: loading.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::Context;
 use model::names::NodeName;
@@ -16,6 +16,9 @@ pub(crate) mod render;
 
 use documents::Documents;
 use render::{Asked, forecast};
+
+use crate::output::printable;
+use crate::source::Source;
 
 /// What `noverlay frr` can do.
 #[derive(Debug, clap::Subcommand)]
@@ -148,23 +151,20 @@ pub(crate) fn render(arguments: &RenderArguments) -> anyhow::Result<Outcome> {
 }
 
 /// `noverlay frr diff`; the cluster is asked only for what no file gives.
-pub(crate) fn diff(
-    arguments: &DiffArguments,
-    kubeconfig: Option<&Path>,
-) -> anyhow::Result<Outcome> {
+pub(crate) fn diff(arguments: &DiffArguments, source: &Source) -> anyhow::Result<Outcome> {
     let asked = arguments.objects.asked()?;
     let from_cluster = arguments.objects.files.is_empty();
     let documents = if from_cluster {
-        cluster::documents(kubeconfig, &arguments.objects)?
+        cluster::documents(source, &arguments.objects)?
     } else {
         arguments.objects.read()?
     };
     let running = match &arguments.against {
         Some(file) => documents::load_within(file, input::limits::FRR_FILE)?.text,
-        None => cluster::running(kubeconfig, asked.node.as_str())?,
+        None => cluster::running(source, asked.node.as_str())?,
     };
     let forecast = forecast(&documents, &asked);
-    let err = forecast.messages();
+    let err = printable(&forecast.messages());
     let Some(text) = &forecast.text else {
         return Ok(Outcome {
             out: String::new(),
@@ -175,7 +175,7 @@ pub(crate) fn diff(
     let text = frr::keep_sequence_numbers(text, &running);
     let differences = frr::compare::compare(&running, &text);
     Ok(Outcome {
-        out: frr::compare::unified(&differences),
+        out: printable(&frr::compare::unified(&differences)),
         err,
         well: differences.is_empty(),
     })

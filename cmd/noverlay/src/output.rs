@@ -44,12 +44,20 @@ pub(crate) fn json(value: &impl Serialize) -> anyhow::Result<String> {
 
 /// One YAML document.
 pub(crate) fn yaml(value: &impl Serialize) -> anyhow::Result<String> {
-    let text = serde_saphyr::to_string(value)?;
+    yaml_or_json(serde_saphyr::to_string(value)?, value)
+}
+
+/// The value's YAML text, unless it contains a control character. JSON is valid YAML and can escape all of them.
+pub(crate) fn yaml_or_json(text: String, value: &impl Serialize) -> anyhow::Result<String> {
     if escape::json(&text) == text {
         return Ok(text);
     }
-    // The serializer left a character unescaped. JSON is valid YAML and can escape all of them.
     json(value)
+}
+
+/// Escapes the control characters in each line.
+pub(crate) fn printable(text: &str) -> String {
+    text.split_terminator('\n').map(escape::line).collect()
 }
 
 /// Writes to standard output. Returns false if the reader has closed it, which is not an error.

@@ -8,8 +8,7 @@ mod files;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context, bail};
 use model::intent::Condition;
@@ -23,17 +22,21 @@ use self::files::{Files, Role};
 use crate::conf::documents::Documents;
 use crate::conf::render::{Asked, Forecast, forecast};
 use crate::conf::{Outcome, cluster};
+use crate::output::{self, printable};
+use crate::source::Source;
+use crate::source::configuration::ConfigurationFile;
 
 /// Arguments of `noverlay plan`.
 #[derive(Debug, Clone, clap::Args)]
 pub struct PlanArguments {
     /// YAML or JSON file with the cluster's objects; can be repeated. Use `-` for standard input. By default,
     /// the objects are read from the cluster.
-    #[arg(long = "world", value_name = "FILE")]
+    #[arg(long = "world", value_name = "FILE", requires = "config")]
     pub world: Vec<String>,
     /// The cluster-manager's configuration file; TOML if the name ends in .toml, otherwise ovnkube.conf (gcfg) syntax.
+    /// By default, it is read from the cluster. Required with --world.
     #[arg(long, value_name = "FILE")]
-    pub config: PathBuf,
+    pub config: Option<PathBuf>,
     /// YAML or JSON file with objects to add or change in the preview; can be repeated. Use `-` for standard input.
     #[arg(short = 'f', long = "file", value_name = "FILE")]
     pub change: Vec<String>,
@@ -55,23 +58,28 @@ pub enum PlanFormat {
     Text,
     /// All resulting objects, as YAML.
     Yaml,
+    /// All resulting objects, as JSON.
+    Json,
 }
 
 /// Runs it; all is well where nothing is refused and every node's configuration loads.
-pub(crate) fn plan(
-    arguments: &PlanArguments,
-    kubeconfig: Option<&std::path::Path>,
-) -> anyhow::Result<Outcome> {
-    let (name, file) = file_of(&arguments.config)?;
-    let settings = settings_of(&name, &file)?;
+pub(crate) fn plan(arguments: &PlanArguments, source: &Source) -> anyhow::Result<Outcome> {
+    if !arguments.world.is_empty() && !source.is_live() {
+        bail!("--world and --from cannot be used together");
+    }
+    let configuration = match &arguments.config {
+        Some(path) => ConfigurationFile::load(path)?,
+        None => source.configuration()?,
+    };
+    let settings = configuration.settings_with_warnings()?;
     let file = File {
         settings: &settings,
-        text: Some((&name, &file)),
+        text: Some((&configuration.name, &configuration.text)),
     };
     let mut files = Files::new(&settings);
     let mut world = Objects::default();
     if arguments.world.is_empty() {
-        world = cluster::world(kubeconfig, settings.openshift.is_some())?;
+        world = source.world(settings.openshift.is_some())?;
     }
     files.read(&arguments.world, Role::World, &mut world)?;
     let mut after = world.clone();
@@ -103,38 +111,24 @@ pub(crate) fn plan(
         .filter(|(lint, _)| !changes || !nodes.earlier.contains(lint));
     let warnings = files.warnings.into_iter().chain(lint_lines(lints));
     let mut err: String = warnings.map(|line| format!("warning: {line}\n")).collect();
+    let failures = failures(&problems, &nodes);
     let out = match arguments.output {
-        PlanFormat::Yaml => {
-            err.push_str(failures(&problems, &nodes).trim_start());
-            input::to_yaml(&offline::state(&plans, &after))?
+        PlanFormat::Yaml | PlanFormat::Json => {
+            err.push_str(failures.trim_start());
+            structured(arguments.output, &offline::state(&plans, &after))?
         }
-        PlanFormat::Text => {
-            text(arguments.diff, &before, &after, &nodes) + &failures(&problems, &nodes)
-        }
+        PlanFormat::Text => printable(&(text(arguments.diff, &before, &after, &nodes) + &failures)),
     };
     let well = nodes.broken.is_empty() && problems.is_empty();
+    let err = printable(&err);
     Ok(Outcome { out, err, well })
 }
 
-/// Name and text of the cluster-manager's file.
-pub(crate) fn file_of(path: &Path) -> anyhow::Result<(String, String)> {
-    let text = input::read_path(path, input::limits::CONFIGURATION_FILE)
-        .with_context(|| format!("cannot read configuration file {}", path.display()))?;
-    Ok((path.display().to_string(), text))
-}
-
-/// The cluster-manager's settings. The warnings that the daemons would log go to standard error.
-pub(crate) fn settings_of(name: &str, text: &str) -> anyhow::Result<Settings> {
-    let metrics = SocketAddr::from(([127, 0, 0, 1], 9160));
-    let settings = settings::parse(name, text, metrics)?;
-    for warning in &settings.warnings {
-        let line = format!("warning: {warning}\n");
-        drop(std::io::Write::write_all(
-            &mut std::io::stderr(),
-            line.as_bytes(),
-        ));
+fn structured(format: PlanFormat, state: &Value) -> anyhow::Result<String> {
+    if format == PlanFormat::Json {
+        return output::json(state);
     }
-    Ok(settings)
+    output::yaml_or_json(input::to_yaml(state)?, state)
 }
 
 fn settle(in_force: &InForce, objects: &mut Objects) -> anyhow::Result<Plans> {

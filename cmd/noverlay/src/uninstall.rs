@@ -4,7 +4,6 @@
 //! Not here: removing rows, rules and tables, and in which order (node-agent).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -16,6 +15,7 @@ use model::node::annotation::{HOST_MTU, UNDERLAY_READY, UNINSTALL};
 use serde_json::json;
 use tokio::time::Instant;
 
+use crate::source::cluster::Cluster;
 use crate::status::escape;
 
 mod leftovers;
@@ -39,17 +39,16 @@ pub struct UninstallArguments {
 
 /// Prints one line, which may contain text from the cluster.
 fn print(line: &str) {
-    crate::print(&escape::line(line));
+    crate::output::print(&escape::line(line));
 }
 
 /// Whether the agents of these nodes have finished and, with `--all`, no remaining object affects pod traffic.
 pub(crate) async fn uninstall(
     arguments: &UninstallArguments,
-    kubeconfig: Option<&Path>,
+    cluster: &Cluster,
 ) -> anyhow::Result<bool> {
-    let client = kube_edge::connect(kubeconfig).await?;
-    let nodes: Api<Node> = Api::all(client.clone());
-    let existing = installed(&nodes).await?;
+    let nodes: Api<Node> = Api::all(cluster.client.clone());
+    let existing = installed(cluster, &nodes).await?;
     if let Some(name) = arguments
         .nodes
         .iter()
@@ -61,8 +60,9 @@ pub(crate) async fn uninstall(
     let mut open: BTreeSet<String> = existing.keys().filter(is_meant).cloned().collect();
     let patch = Patch::Merge(json!({"metadata": {"annotations": {UNINSTALL: "true"}}}));
     for name in &open {
-        let patched = nodes
-            .patch_metadata(name, &PatchParams::default(), &patch)
+        let params = PatchParams::default();
+        let patched = cluster
+            .call(nodes.patch_metadata(name, &params, &patch))
             .await;
         patched.with_context(|| format!("cannot annotate Node {name}"))?;
     }
@@ -72,7 +72,7 @@ pub(crate) async fn uninstall(
     let deadline = Instant::now() + Duration::from_secs(arguments.timeout.into());
     loop {
         // An API server that is away for a moment stops no agent.
-        if let Ok(now) = installed(&nodes).await {
+        if let Ok(now) = installed(cluster, &nodes).await {
             for name in open.extract_if(.., |name| now.get(name) != Some(&true)) {
                 print(&format!(
                     "{name}: {}",
@@ -86,7 +86,7 @@ pub(crate) async fn uninstall(
         tokio::time::sleep(PAUSE).await;
     }
     for name in &open {
-        let why = reported(&Api::all(client.clone()), name).await;
+        let why = reported(cluster, name).await;
         let why = why.as_deref().unwrap_or(
             "its NodeRoutes reports no reason; check that a node-agent with [ovn] topology = adopt runs on the node",
         );
@@ -95,7 +95,7 @@ pub(crate) async fn uninstall(
             arguments.timeout
         ));
     }
-    let is_harmless = !arguments.all || leftovers::report(&client).await;
+    let is_harmless = !arguments.all || leftovers::report(cluster).await;
     Ok(open.is_empty() && is_harmless)
 }
 
@@ -111,8 +111,10 @@ fn ended(had_agent: bool, exists: bool) -> &'static str {
 }
 
 /// By Node, whether it has annotations of a node-agent.
-async fn installed(nodes: &Api<Node>) -> anyhow::Result<BTreeMap<String, bool>> {
-    let all = nodes.list_metadata(&ListParams::default()).await;
+async fn installed(cluster: &Cluster, nodes: &Api<Node>) -> anyhow::Result<BTreeMap<String, bool>> {
+    let all = cluster
+        .call(nodes.list_metadata(&ListParams::default()))
+        .await;
     let all = all.context("cannot list Nodes")?.into_iter().map(|node| {
         let has = |key| node.annotations().contains_key(key);
         (node.name_any(), has(HOST_MTU) || has(UNDERLAY_READY))
@@ -121,8 +123,9 @@ async fn installed(nodes: &Api<Node>) -> anyhow::Result<BTreeMap<String, bool>> 
 }
 
 /// What a node's agent says that it waits for.
-async fn reported(reports: &Api<NodeRoutes>, node: &str) -> Option<String> {
-    let status = reports.get(node).await.ok()?.status?;
+async fn reported(cluster: &Cluster, node: &str) -> Option<String> {
+    let reports: Api<NodeRoutes> = Api::all(cluster.client.clone());
+    let status = cluster.call(reports.get(node)).await.ok()?.status?;
     status.networks.iter().find_map(|network| {
         let mut conditions = network.conditions.iter();
         let built = conditions.find(|c| c.type_ == BUILT && c.status == "False")?;

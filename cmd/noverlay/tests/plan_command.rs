@@ -45,6 +45,8 @@ fn a_world_leads_to_objects_conditions_and_the_frr_conf_of_each_node() {
     let ran = plan(&world, &["-o", "yaml"], "");
     assert_eq!(ran.status, Some(0), "{}", ran.err);
     let state: Value = serde_saphyr::from_str(&ran.out).unwrap();
+    let json = plan(&world, &["-o", "json"], "").out;
+    assert_eq!(serde_json::from_str::<Value>(&json).unwrap(), state);
     let expected =
         std::fs::read_to_string(format!("{WORLDS}/09-cudn-layer3/expected.yaml")).unwrap();
     let expected: Value = serde_saphyr::from_str(&expected).unwrap();

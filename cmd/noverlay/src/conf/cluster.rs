@@ -4,72 +4,48 @@
 //! Not here: files (`documents`).
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use anyhow::Context;
-use api::cluster_user_defined_network::ClusterUserDefinedNetwork;
-use api::egress_ip::EgressIP;
 use api::frr_configuration::FRRConfiguration;
 use api::frr_state::FRRNodeState;
-use api::nad::NetworkAttachmentDefinition;
-use api::operator_network::Network;
-use api::route_advertisements::RouteAdvertisements;
-use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Node as KubeNode, Secret};
+use k8s_openapi::api::core::v1::{Node as KubeNode, Secret};
 use kube::api::ListParams;
-use kube::core::DynamicObject;
 use kube::{Api, ResourceExt};
-use kube_edge::client::found;
 use model::names::ObjectKey;
 use serde::de::DeserializeOwned;
 
 use super::Objects;
 use super::documents::Documents;
-
-/// Waits for one answer of the API server, with the deadline of every call.
-async fn answer<T>(
-    what: &str,
-    call: impl Future<Output = Result<T, kube::Error>>,
-) -> anyhow::Result<T> {
-    let answer = tokio::time::timeout(kube_edge::client::CALL_DEADLINE, call).await;
-    let answer = answer.with_context(|| format!("cannot read {what}: timed out"))?;
-    answer.with_context(|| format!("cannot read {what}"))
-}
-
-fn wait<T>(
-    kubeconfig: Option<&Path>,
-    read: impl AsyncFnOnce(kube::Client) -> anyhow::Result<T>,
-) -> anyhow::Result<T> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the runtime")?;
-    runtime.block_on(async { read(kube_edge::connect(kubeconfig).await?).await })
-}
+use crate::source::Source;
+use crate::source::cluster::Cluster;
 
 /// The FRRConfigurations of the namespace, the node, and the Secrets that the objects refer to.
-pub(super) fn documents(kubeconfig: Option<&Path>, asked: &Objects) -> anyhow::Result<Documents> {
-    wait(kubeconfig, async |client| {
+pub(super) fn documents(source: &Source, asked: &Objects) -> anyhow::Result<Documents> {
+    source.request(async |cluster| {
+        let client = cluster.client.clone();
         let mut out = Documents::default();
         let namespace = asked.namespace.as_str();
         let objects = kube_edge::untyped::<FRRConfiguration>(client.clone(), Some(namespace));
-        let list = answer("frrconfigurations", objects.list(&ListParams::default())).await?;
-        for object in list.items {
+        let list = cluster.call(objects.list(&ListParams::default())).await;
+        for object in list.context("cannot read frrconfigurations")?.items {
             let key = ObjectKey::new(namespace, object.name_any());
             out.add(key, api::read_source(&object));
         }
         let nodes: Api<KubeNode> = Api::all(client.clone());
-        if let Some(node) = get(&nodes, "node", &asked.node).await? {
+        if let Some(node) = get(cluster, &nodes, "node", &asked.node).await? {
             let node = api::decode_node(&node);
             out.nodes.insert(node.name.clone(), node);
         }
         let secrets: Api<Secret> = Api::namespaced(client, namespace);
         for name in secret_names(&out) {
-            let password = match get(&secrets, "secret", &name).await {
+            let secret = cluster.limited(secrets.get_opt(&name)).await;
+            let failure = || format!("cannot read secret {name}");
+            let password = match secret.with_context(failure)? {
                 Ok(None) => continue,
                 Ok(Some(secret)) => api::decode_secret(&secret),
                 // Most people may not read Secrets.
-                Err(error) if is_forbidden(&error) => Ok("not-read".to_owned()),
-                Err(error) => return Err(error),
+                Err(kube::Error::Api(status)) if status.code == 403 => Ok("not-read".to_owned()),
+                Err(error) => return Err(cluster.describe(error).context(failure())),
             };
             out.secrets
                 .insert(ObjectKey::new(namespace, name), password);
@@ -78,75 +54,11 @@ pub(super) fn documents(kubeconfig: Option<&Path>, asked: &Objects) -> anyhow::R
     })
 }
 
-/// Everything that the cluster-manager plans from; with `openshift`, its operator's object and what is kept of it too.
-pub(crate) fn world(
-    kubeconfig: Option<&Path>,
-    openshift: bool,
-) -> anyhow::Result<offline::Objects> {
-    wait(kubeconfig, async |client| {
-        let mut out = offline::Objects::default();
-        list::<KubeNode>(&client, &mut out).await?;
-        list::<Namespace>(&client, &mut out).await?;
-        list::<FRRConfiguration>(&client, &mut out).await?;
-        list::<RouteAdvertisements>(&client, &mut out).await?;
-        list::<ClusterUserDefinedNetwork>(&client, &mut out).await?;
-        list::<EgressIP>(&client, &mut out).await?;
-        list::<NetworkAttachmentDefinition>(&client, &mut out).await?;
-        if openshift {
-            one::<Network>(&client, None, "cluster", &mut out).await?;
-            let namespace = Some("noverlay-system");
-            one::<ConfigMap>(&client, namespace, "noverlay-operator", &mut out).await?;
-        }
-        Ok(out)
-    })
-}
-
-/// All objects of a kind, without who wrote which field.
-async fn list<K>(client: &kube::Client, out: &mut offline::Objects) -> anyhow::Result<()>
-where
-    K: kube::Resource<DynamicType = ()>,
-{
-    let api = kube_edge::untyped::<K>(client.clone(), None);
-    let list = answer(&K::plural(&()), api.list(&ListParams::default())).await?;
-    (list.items.into_iter()).try_for_each(|object| put::<K>(object, out))
-}
-
-/// One object, where it and its kind are there.
-async fn one<K>(
-    client: &kube::Client,
-    namespace: Option<&str>,
-    name: &str,
-    out: &mut offline::Objects,
-) -> anyhow::Result<()>
-where
-    K: kube::Resource<DynamicType = ()>,
-{
-    let api = kube_edge::untyped::<K>(client.clone(), namespace);
-    let what = format!("{} {name}", K::kind(&()));
-    match answer(&what, found(&api, name)).await? {
-        Some(object) => put::<K>(object, out),
-        None => Ok(()),
-    }
-}
-
-/// Puts an object without who wrote which field.
-fn put<K>(mut object: DynamicObject, out: &mut offline::Objects) -> anyhow::Result<()>
-where
-    K: kube::Resource<DynamicType = ()>,
-{
-    object.metadata.managed_fields = None;
-    let mut value = serde_json::to_value(&object)?;
-    if let Some(map) = value.as_object_mut() {
-        map.insert("kind".to_owned(), K::kind(&()).as_ref().into());
-        map.insert("apiVersion".to_owned(), K::api_version(&()).as_ref().into());
-    }
-    out.put(value).map_err(anyhow::Error::msg)
-}
-
 /// `FRRNodeState.status.runningConfig` of the node.
-pub(super) fn running(kubeconfig: Option<&Path>, node: &str) -> anyhow::Result<String> {
-    wait(kubeconfig, async |client| {
-        let state: Option<FRRNodeState> = get(&Api::all(client), "frrnodestate", node).await?;
+pub(super) fn running(source: &Source, node: &str) -> anyhow::Result<String> {
+    source.request(async |cluster| {
+        let states: Api<FRRNodeState> = Api::all(cluster.client.clone());
+        let state = get(cluster, &states, "frrnodestate", node).await?;
         let state = state.with_context(|| {
             format!("FRRNodeState {node} does not exist, so the node's running FRR configuration is unknown; use --against to compare with a file")
         })?;
@@ -157,16 +69,17 @@ pub(super) fn running(kubeconfig: Option<&Path>, node: &str) -> anyhow::Result<S
     })
 }
 
-async fn get<K>(api: &Api<K>, kind: &str, name: &str) -> anyhow::Result<Option<K>>
+async fn get<K>(
+    cluster: &Cluster,
+    api: &Api<K>,
+    kind: &str,
+    name: &str,
+) -> anyhow::Result<Option<K>>
 where
     K: Clone + DeserializeOwned + std::fmt::Debug,
 {
-    answer(&format!("{kind} {name}"), api.get_opt(name)).await
-}
-
-fn is_forbidden(error: &anyhow::Error) -> bool {
-    let cause = error.downcast_ref::<kube::Error>();
-    matches!(cause, Some(kube::Error::Api(status)) if status.code == 403)
+    let object = cluster.call(api.get_opt(name)).await;
+    object.with_context(|| format!("cannot read {kind} {name}"))
 }
 
 /// Names of Secrets that objects refer to.

@@ -4,22 +4,22 @@
 
 use std::collections::BTreeSet;
 
-use api::frr_configuration::FRRConfiguration;
-use api::nad::NetworkAttachmentDefinition;
-use api::route_advertisements::RouteAdvertisements;
-use kube::api::ListParams;
+use anyhow::Context;
+use kube::ResourceExt;
 use kube::core::DynamicObject;
-use kube::{Resource, ResourceExt};
 use model::user_network::attachment::{ROUTE_ADVERTISEMENTS, names_in};
 use plan_cluster::MANAGED_BY;
+use serde_json::value::RawValue;
 
 use super::print;
-use crate::status::read;
+use crate::snapshot::Kind;
+use crate::source::cluster::Cluster;
+use crate::source::store::failure;
 
 /// Prints what remains. Returns false if OVN-Kubernetes acts on any of it, because pods may then be cut off.
-pub(super) async fn report(client: &kube::Client) -> bool {
-    check(client).await.unwrap_or_else(|error| {
-        let error = telemetry::Chain(error.as_ref());
+pub(super) async fn report(cluster: &Cluster) -> bool {
+    check(cluster).await.unwrap_or_else(|error| {
+        let error = crate::source::one_line(&error);
         print(&format!(
             "cannot check for remaining objects that noverlay created: {error}"
         ));
@@ -28,11 +28,10 @@ pub(super) async fn report(client: &kube::Client) -> bool {
     })
 }
 
-async fn check(client: &kube::Client) -> anyhow::Result<bool> {
+async fn check(cluster: &Cluster) -> anyhow::Result<bool> {
     let selector = format!("{}={}", MANAGED_BY.0, MANAGED_BY.1);
-    let ours = ListParams::default().labels(&selector);
-    let advertisements = list::<RouteAdvertisements>(client, &ours).await?;
-    let configurations = list::<FRRConfiguration>(client, &ours).await?;
+    let advertisements = list(cluster, Kind::RouteAdvertisements, &selector).await?;
+    let configurations = list(cluster, Kind::FrrConfiguration, &selector).await?;
     if advertisements.is_empty() && configurations.is_empty() {
         print("no RouteAdvertisements or FRRConfigurations that noverlay created remain");
         return Ok(true);
@@ -46,7 +45,7 @@ async fn check(client: &kube::Client) -> anyhow::Result<bool> {
         "to remove them, roll back to Geneve, or stop the cluster-manager and run: kubectl delete routeadvertisements,frrconfigurations --all-namespaces -l {selector}"
     ));
     // OVN-Kubernetes records on each network the RouteAdvertisements that it has accepted.
-    let attachments = list::<NetworkAttachmentDefinition>(client, &ListParams::default()).await?;
+    let attachments = list(cluster, Kind::NetworkAttachmentDefinition, "").await?;
     let lists = attachments.iter();
     let lists = lists.filter_map(|object| object.annotations().get(ROUTE_ADVERTISEMENTS));
     let accepted: BTreeSet<&str> = lists.flat_map(|list| names_in(list)).collect();
@@ -60,10 +59,15 @@ async fn check(client: &kube::Client) -> anyhow::Result<bool> {
     Ok(harmful.is_empty())
 }
 
-async fn list<K: Resource<DynamicType = ()>>(
-    client: &kube::Client,
-    params: &ListParams,
-) -> anyhow::Result<Vec<DynamicObject>> {
-    let api = kube_edge::untyped::<K>(client.clone(), None);
-    read::or_empty(read::list(api, &K::plural(&()), params).await)
+/// A kind that is not installed counts as empty.
+async fn list(cluster: &Cluster, kind: Kind, selector: &str) -> anyhow::Result<Vec<DynamicObject>> {
+    let mut objects = Vec::new();
+    let mut visit = |object: &RawValue| {
+        objects.push(serde_json::from_str(object.get())?);
+        Ok(())
+    };
+    let (path, params) = (kind.path(None), kind.page().labels(selector));
+    let answer = cluster.list(&path, params, &mut visit).await;
+    answer.with_context(|| failure(kind))?.permitted(kind)?;
+    Ok(objects)
 }

@@ -1,0 +1,56 @@
+//! Reads the objects that the cluster-manager plans from.
+//! In: a store. Out: untyped objects for `plan`.
+//! Invariant: objects of a live cluster are complete except for `managedFields`, so that a change is compared with all of their fields.
+
+use anyhow::{Context, bail};
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use super::store::{Answer, Store, failure};
+use crate::snapshot::Kind;
+
+const REQUIRED: [Kind; 4] = [
+    Kind::Node,
+    Kind::Namespace,
+    Kind::FrrConfiguration,
+    Kind::RouteAdvertisements,
+];
+/// The cluster-manager treats these kinds as empty if they are not installed.
+const OPTIONAL: [Kind; 3] = [
+    Kind::ClusterUserDefinedNetwork,
+    Kind::EgressIp,
+    Kind::NetworkAttachmentDefinition,
+];
+pub(super) const OPENSHIFT: [Kind; 2] = [Kind::OperatorNetwork, Kind::OperatorSettings];
+
+pub(super) async fn read(store: &Store, openshift: bool) -> anyhow::Result<offline::Objects> {
+    let mut out = offline::Objects::default();
+    let operator = OPENSHIFT.into_iter().filter(|_| openshift);
+    for kind in REQUIRED.into_iter().chain(OPTIONAL).chain(operator) {
+        let answer = add(store, kind, &mut out).await?.permitted(kind)?;
+        if answer == Answer::NotInstalled && REQUIRED.contains(&kind) {
+            let failure = failure(kind);
+            bail!("{failure}: its CRD is not installed; see docs/install.md");
+        }
+    }
+    Ok(out)
+}
+
+pub(super) async fn add(
+    store: &Store,
+    kind: Kind,
+    out: &mut offline::Objects,
+) -> anyhow::Result<Answer> {
+    let (version, name) = kind.type_meta();
+    let mut visit = |object: &RawValue| {
+        let mut object: serde_json::Map<String, Value> =
+            serde_json::from_str(object.get()).with_context(|| format!("cannot read a {name}"))?;
+        if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
+            metadata.remove("managedFields");
+        }
+        object.insert("apiVersion".to_owned(), version.into());
+        object.insert("kind".to_owned(), name.into());
+        out.put(object.into()).map_err(anyhow::Error::msg)
+    };
+    store.each(kind, None, &mut visit).await
+}
