@@ -6,21 +6,29 @@ Examples:
   # Check networks, BGP sessions and routes
   noverlay status
 
+  # Find out why one pod cannot reach another
+  noverlay why shop/web shop/database
+
   # Preview a change before you apply it
-  noverlay plan --config noverlay.conf -f advertisement.yaml
+  noverlay plan -f advertisement.yaml
 
 Exit status:
   0  Success
   1  The command found a problem or a difference
   2  The command could not run, for example because the cluster is unreachable";
 
-pub(crate) const STATUS: &str = "\
+pub(crate) const BUNDLE: &str = "\
 Examples:
-  # Show the state of the cluster
-  noverlay status
+  # Save the state of the cluster
+  noverlay bundle -o cluster.tar.gz
 
-  # Print the same report as JSON
-  noverlay status -o json";
+  # Inspect it later, without access to the cluster
+  noverlay status --from cluster.tar.gz";
+
+pub(crate) const VERSION: &str = "\
+Examples:
+  noverlay version
+  noverlay version --client -o json";
 
 pub(crate) const FRR: &str = "\
 Examples:
@@ -46,7 +54,7 @@ Examples:
 pub(crate) const PLAN: &str = "\
 Examples:
   # Preview a new RouteAdvertisements
-  noverlay plan --config noverlay.conf -f advertisement.yaml --diff
+  noverlay plan -f advertisement.yaml --diff
 
   # Preview a deletion, using saved objects instead of a cluster
   noverlay plan --config noverlay.conf --world cluster.yaml --delete RouteAdvertisements/default";

@@ -1,32 +1,43 @@
 //! The admin's command: tells what is true of a cluster, from API objects only, and what objects and changes would become.
-//! In: a kubeconfig with the read-only role, or files. Out: text; exit status 0, 1 (something is wrong) or 2 (cannot be read).
+//! In: a kubeconfig with the read-only role, a bundle, or files. Out: text; exit status 0, 1 (something is wrong) or 2 (cannot be read).
 //! Invariant: but for the annotation of `uninstall-node` it writes nothing to the cluster.
 //! Not here: how a state came about (daemons).
 
+mod bundle;
+mod check;
 mod conf;
 mod convert;
+mod diagnosis;
 mod examples;
 mod output;
 mod pages;
 mod plan;
 mod snapshot;
+mod source;
 mod status;
 mod uninstall;
+mod version;
+mod why;
 
 use std::ffi::OsString;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::Context;
 use clap::{CommandFactory, FromArgMatches};
-use settings::Settings;
 
+pub use bundle::BundleArguments;
+pub use check::CheckArguments;
 pub use conf::{DiffArguments, FrrCommand, Objects, RenderArguments};
 pub use convert::ConvertArguments;
+pub use output::Output;
 pub use plan::{PlanArguments, PlanFormat};
-pub use status::{AdvertisementLine, FabricLine, NetworkLine, NodeLine, Report};
+use source::Source;
+pub use source::SourceArguments;
+pub use status::{AdvertisementLine, FabricLine, NetworkLine, NodeLine, Report, StatusArguments};
 pub use uninstall::UninstallArguments;
+pub use version::VersionArguments;
+pub use why::WhyArguments;
 
 /// Command line.
 #[derive(Debug, clap::Parser)]
@@ -38,8 +49,11 @@ pub use uninstall::UninstallArguments;
 )]
 pub struct Arguments {
     /// Path to the kubeconfig file. Defaults to $KUBECONFIG, ~/.kube/config, or the in-cluster configuration.
-    #[arg(long, global = true)]
+    #[arg(long, global = true, help_heading = source::GLOBAL_OPTIONS)]
     pub kubeconfig: Option<PathBuf>,
+    /// The other global flags.
+    #[command(flatten)]
+    pub source: SourceArguments,
     /// What to do.
     #[command(subcommand)]
     pub command: Command,
@@ -48,20 +62,15 @@ pub struct Arguments {
 /// Commands.
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
-    /// Show networks, RouteAdvertisements, the managed fabric, and each node's BGP sessions and default network routes.
-    #[command(after_help = examples::STATUS)]
-    Status {
-        /// Output format.
-        #[arg(short, long, value_enum, default_value_t = Format::Table)]
-        output: Format,
-        /// Namespace of the FRRConfigurations.
-        #[arg(long, default_value = "frr-k8s-system")]
-        frr_namespace: String,
-        /// The cluster-manager's configuration file; TOML if the name ends in .toml, otherwise ovnkube.conf (gcfg) syntax.
-        /// Needed to show the default network's transport if its routing is not managed.
-        #[arg(long, value_name = "FILE")]
-        config: Option<PathBuf>,
-    },
+    /// Show whether pods can reach each other, and the state of nodes, networks and BGP sessions.
+    Status(StatusArguments),
+    /// Check the installation, or with --pre whether the cluster is ready for it.
+    Check(CheckArguments),
+    /// Explain step by step whether two pods, nodes or addresses can reach each other.
+    Why(WhyArguments),
+    /// Save what status, check, why and plan read to one archive, without secrets.
+    #[command(after_help = examples::BUNDLE)]
+    Bundle(BundleArguments),
     /// Render or compare a node's FRR configuration.
     #[command(subcommand, after_help = examples::FRR)]
     Frr(FrrCommand),
@@ -74,6 +83,9 @@ pub enum Command {
     /// Roll nodes back to Geneve, remove noverlay's state from them, and wait for completion (adopt mode only).
     #[command(after_help = examples::UNINSTALL)]
     UninstallNode(UninstallArguments),
+    /// Print the versions of this command and of the daemons.
+    #[command(after_help = examples::VERSION)]
+    Version(VersionArguments),
     /// Print a shell completion script.
     #[command(after_help = examples::COMPLETION)]
     Completion {
@@ -87,17 +99,6 @@ pub enum Command {
         #[arg(value_name = "DIRECTORY")]
         folder: PathBuf,
     },
-}
-
-/// Forms of output.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub enum Format {
-    /// Human-readable tables.
-    Table,
-    /// One JSON object.
-    Json,
-    /// One YAML document.
-    Yaml,
 }
 
 /// The arguments, or the end of the process with what is wrong with them. Under the name `kubectl-noverlay`, which makes it a plugin of
@@ -122,49 +123,42 @@ pub fn main(arguments: Arguments) -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(1),
         Err(error) => {
-            let _ = writeln!(
-                std::io::stderr(),
-                "error: {}",
-                telemetry::Chain(error.as_ref())
-            );
+            output::note(&format!("error: {}", source::one_line(&error)));
             ExitCode::from(2)
         }
     }
 }
 
+impl Command {
+    const fn reads_bundles(&self) -> bool {
+        matches!(
+            self,
+            Self::Status(_) | Self::Check(_) | Self::Why(_) | Self::Plan(_) | Self::Version(_)
+        )
+    }
+}
+
 fn run(arguments: Arguments) -> anyhow::Result<bool> {
+    let source = Source::new(arguments.kubeconfig, arguments.source)?;
+    anyhow::ensure!(
+        source.is_live() || arguments.command.reads_bundles(),
+        "--from works only with status, check, why, plan and version"
+    );
     match arguments.command {
-        Command::Status {
-            output,
-            frr_namespace,
-            config,
-        } => {
-            let read = |path: &Path| {
-                let (name, text) = plan::file_of(path)?;
-                plan::settings_of(&name, &text)
-            };
-            let settings = config.as_deref().map(read).transpose()?;
-            let kubeconfig = arguments.kubeconfig.as_deref();
-            status(kubeconfig, output, &frr_namespace, settings.as_ref())
-        }
-        Command::Frr(command) => {
-            let outcome = match command {
-                FrrCommand::Render(render) => conf::render(&render)?,
-                FrrCommand::Diff(diff) => conf::diff(&diff, arguments.kubeconfig.as_deref())?,
-            };
-            Ok(shown(&outcome))
-        }
-        Command::Plan(plan) => {
-            let outcome = plan::plan(&plan, arguments.kubeconfig.as_deref())?;
-            Ok(shown(&outcome))
-        }
+        Command::Status(arguments) => status::run(&arguments, &source),
+        Command::Check(arguments) => check::run(&arguments, &source),
+        Command::Why(arguments) => why::run(&arguments, &source),
+        Command::Bundle(arguments) => bundle::run(&arguments, &source),
+        Command::Version(arguments) => version::run(&arguments, &source),
+        Command::Frr(FrrCommand::Render(render)) => Ok(shown(&conf::render(&render)?)),
+        Command::Frr(FrrCommand::Diff(diff)) => Ok(shown(&conf::diff(&diff, &source)?)),
+        Command::Plan(plan) => Ok(shown(&plan::plan(&plan, &source)?)),
         Command::Convert(convert) => Ok(shown(&convert::convert(&convert)?)),
-        Command::UninstallNode(nodes) => runtime()?.block_on(uninstall::uninstall(
-            &nodes,
-            arguments.kubeconfig.as_deref(),
-        )),
+        Command::UninstallNode(nodes) => {
+            source.request(async |cluster| uninstall::uninstall(&nodes, cluster).await)
+        }
         Command::Completion { shell } => {
-            print(&pages::completion(shell));
+            output::print(&pages::completion(shell));
             Ok(true)
         }
         Command::Man { folder } => {
@@ -176,45 +170,7 @@ fn run(arguments: Arguments) -> anyhow::Result<bool> {
 
 /// Prints what a command has to say; whether all is well.
 fn shown(outcome: &conf::Outcome) -> bool {
-    print(&outcome.out);
+    output::print(&outcome.out);
     drop(std::io::stderr().write_all(outcome.err.as_bytes()));
     outcome.well
-}
-
-fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
-    tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the runtime")
-}
-
-fn status(
-    kubeconfig: Option<&Path>,
-    output: Format,
-    frr_namespace: &str,
-    settings: Option<&Settings>,
-) -> anyhow::Result<bool> {
-    let report = runtime()?.block_on(async {
-        let client = kube_edge::connect(kubeconfig).await?;
-        let report = status::gather(client.clone(), frr_namespace, settings).await;
-        // A kind that is not installed is seldom the only one.
-        if report.as_ref().is_err_and(status::lacks_a_kind) {
-            for line in status::definitions(&client).await {
-                drop(writeln!(std::io::stderr(), "{line}"));
-            }
-        }
-        report
-    })?;
-    let text = match output {
-        Format::Table => report.table(),
-        Format::Json => report.json()?,
-        Format::Yaml => serde_saphyr::to_string(&report)?,
-    };
-    print(&text);
-    Ok(report.is_well())
-}
-
-/// A closed pipe is the reader's choice, not a failure of ours.
-fn print(text: &str) {
-    drop(std::io::stdout().write_all(text.as_bytes()));
 }

@@ -1,6 +1,7 @@
 //! `noverlay status`, `frr diff` and `plan` on a real API server, with the rights of the account that only looks.
 #![expect(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 
+mod bundle;
 mod ran;
 
 use kube_tests::{ApiServer, tools, until};

@@ -1,0 +1,322 @@
+//! The bundle's file format: a gzip-compressed tar archive with `manifest.json` and one Kubernetes List for each kind.
+//! In and out: the file.
+//! Invariant: reading is bounded and writes nothing to disk; a file appears complete or not at all, readable only by its owner.
+//! Not here: what the lists contain (`bundle`).
+
+use std::collections::BTreeMap;
+use std::io::{BufReader, BufWriter, Read, Write};
+use std::path::Path;
+
+use anyhow::{Context, anyhow, bail, ensure};
+use flate2::Compression;
+use flate2::read::MultiGzDecoder;
+use flate2::write::GzEncoder;
+use k8s_openapi::jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::snapshot::Kind;
+use crate::source::configuration::Configuration;
+use crate::source::environment::Survey;
+use crate::source::store::{Answer, Page, Visitor};
+
+/// Increase it if an older reader would misread a new bundle.
+pub(super) const FORMAT: u64 = 1;
+const DIRECTORY: &str = "noverlay-bundle";
+const MANIFEST: &str = "manifest.json";
+/// The limit for the decompressed archive.
+const LARGEST: u64 = 512 << 20;
+/// An upper bound for the manifest and tar's headers.
+const OVERHEAD: u64 = 16 << 20;
+
+/// The lists and their files. FRRConfigurations come first, so that their passwords are known when messages are redacted.
+pub(super) const KINDS: [(Kind, &str); 16] = [
+    (Kind::FrrConfiguration, "frrconfigurations.json"),
+    (Kind::Node, "nodes.json"),
+    (Kind::NodeRoutes, "noderoutes.json"),
+    (Kind::FrrNodeState, "frrnodestates.json"),
+    (Kind::BgpSessionState, "bgpsessionstates.json"),
+    (Kind::RouteAdvertisements, "routeadvertisements.json"),
+    (
+        Kind::ClusterUserDefinedNetwork,
+        "clusteruserdefinednetworks.json",
+    ),
+    (
+        Kind::NetworkAttachmentDefinition,
+        "network-attachment-definitions.json",
+    ),
+    (Kind::EgressIp, "egressips.json"),
+    (Kind::Namespace, "namespaces.json"),
+    (Kind::DaemonPod, "daemon-pods.json"),
+    (Kind::Lease, "leases.json"),
+    (Kind::LeaderLease, "leader-lease.json"),
+    (Kind::Pod, "pods.json"),
+    (Kind::OperatorNetwork, "operator-network.json"),
+    (Kind::OperatorSettings, "operator-settings.json"),
+];
+
+/// Everything in a bundle that is not a list of objects.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Manifest {
+    pub(super) format: u64,
+    /// The version of noverlay that wrote it.
+    pub(super) version: String,
+    /// The API server's time.
+    #[serde(with = "time")]
+    pub(super) created: Timestamp,
+    pub(super) not_installed: Vec<Kind>,
+    pub(super) denied: Vec<Kind>,
+    pub(crate) definitions: Vec<String>,
+    pub(crate) configuration: Configuration,
+    pub(crate) survey: Survey,
+}
+
+/// A time in Kubernetes' format.
+mod time {
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+    use k8s_openapi::jiff::Timestamp;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    pub(super) fn serialize<S: Serializer>(time: &Timestamp, to: S) -> Result<S::Ok, S::Error> {
+        Time(*time).serialize(to)
+    }
+
+    pub(super) fn deserialize<'a, D: Deserializer<'a>>(from: D) -> Result<Timestamp, D::Error> {
+        Time::deserialize(from).map(|time| time.0)
+    }
+}
+
+/// A bundle in memory.
+pub(crate) struct Archive {
+    pub(crate) manifest: Manifest,
+    files: BTreeMap<&'static str, Vec<u8>>,
+}
+
+fn file_of(kind: Kind) -> anyhow::Result<&'static str> {
+    let found = KINDS.iter().find(|(known, _)| *known == kind);
+    found
+        .map(|(_, file)| *file)
+        .with_context(|| format!("a bundle has no {}", kind.plural()))
+}
+
+impl Archive {
+    pub(super) fn new(manifest: Manifest) -> Self {
+        let files = BTreeMap::new();
+        Self { manifest, files }
+    }
+
+    /// Adds a list, with one object on each line.
+    pub(super) fn insert(
+        &mut self,
+        kind: Kind,
+        objects: impl Iterator<Item = serde_json::Result<Value>>,
+    ) -> anyhow::Result<()> {
+        let mut bytes = br#"{"apiVersion":"v1","kind":"List","items":["#.to_vec();
+        for (index, object) in objects.enumerate() {
+            bytes.extend_from_slice(if index == 0 { b"\n" } else { b",\n" });
+            serde_json::to_writer(&mut bytes, &object?)?;
+        }
+        bytes.extend_from_slice(b"\n]}\n");
+        self.files.insert(file_of(kind)?, bytes);
+        Ok(())
+    }
+
+    /// Visits the objects of a kind, with the answer that the API server gave.
+    pub(crate) fn each(&self, kind: Kind, visit: Visitor<'_>) -> anyhow::Result<Answer> {
+        if self.manifest.not_installed.contains(&kind) {
+            return Ok(Answer::NotInstalled);
+        }
+        if self.manifest.denied.contains(&kind) {
+            let message = "permission was denied when the bundle was created";
+            return Ok(Answer::Denied(message.to_owned()));
+        }
+        let file = file_of(kind)?;
+        let damaged = || format!("the bundle is damaged: {file}");
+        let bytes = self
+            .files
+            .get(file)
+            .context("it is missing")
+            .with_context(damaged)?;
+        let page: Page<'_> = serde_json::from_slice(bytes).with_context(damaged)?;
+        page.items().try_for_each(visit).with_context(damaged)?;
+        Ok(Answer::Read(Some(self.manifest.created)))
+    }
+
+    /// Writes a temporary file next to `path` and renames it.
+    pub(super) fn save(&self, path: &Path) -> anyhow::Result<()> {
+        let save = || {
+            let size: usize = self.files.values().map(Vec::len).sum();
+            let limit = LARGEST - OVERHEAD;
+            ensure!(
+                u64::try_from(size)? <= limit,
+                "the objects exceed {} MiB",
+                limit >> 20
+            );
+            // A rename would replace a device or a pipe instead of writing to it.
+            let is_special = path.symlink_metadata().is_ok_and(|found| !found.is_file());
+            ensure!(!is_special, "it exists and is not a regular file");
+            let folder = path
+                .parent()
+                .filter(|folder| !folder.as_os_str().is_empty());
+            // Its mode is 0600.
+            let file = tempfile::NamedTempFile::new_in(folder.unwrap_or(Path::new(".")));
+            let file = file.map_err(|error| anyhow!("{}", error.kind()))?;
+            self.write(BufWriter::new(file.as_file()))?;
+            file.as_file().sync_all()?;
+            file.persist(path).map_err(|failure| failure.error)?;
+            Ok(())
+        };
+        save().with_context(|| format!("cannot write bundle {}", path.display()))
+    }
+
+    fn write(&self, to: impl Write) -> anyhow::Result<()> {
+        let manifest = serde_json::to_vec_pretty(&self.manifest)?;
+        let mut tar = tar::Builder::new(GzEncoder::new(to, Compression::default()));
+        for (name, bytes) in std::iter::once((&MANIFEST, &manifest)).chain(&self.files) {
+            let mut header = tar::Header::new_ustar();
+            header.set_size(u64::try_from(bytes.len())?);
+            header.set_mode(0o600);
+            header.set_uid(0);
+            header.set_gid(0);
+            header.set_mtime(u64::try_from(self.manifest.created.as_second()).unwrap_or(0));
+            tar.append_data(&mut header, format!("{DIRECTORY}/{name}"), bytes.as_slice())?;
+        }
+        Ok(tar.into_inner()?.finish()?.flush()?)
+    }
+
+    pub(crate) fn open(path: &Path) -> anyhow::Result<Self> {
+        let open = || Self::read(BufReader::new(std::fs::File::open(path)?), LARGEST);
+        open().with_context(|| format!("cannot read bundle {}", path.display()))
+    }
+
+    fn read(mut from: impl Read, limit: u64) -> anyhow::Result<Self> {
+        const FOREIGN: &str = "it was not written by noverlay bundle";
+        let mut magic = Vec::new();
+        from.by_ref().take(2).read_to_end(&mut magic)?;
+        ensure!(magic == [0x1f, 0x8b], "{FOREIGN} (not a gzip file)");
+        let mut plain = MultiGzDecoder::new(magic.as_slice().chain(from)).take(limit);
+        let files = unpack(&mut plain);
+        ensure!(
+            plain.limit() > 0,
+            "it exceeds {} MiB when decompressed",
+            limit >> 20
+        );
+        // The causes quote bytes of the file.
+        let mut files =
+            files.map_err(|_| anyhow!("it is truncated, damaged or not a tar archive"))?;
+        let Some(manifest) = files.remove(MANIFEST) else {
+            bail!("{FOREIGN} (no {MANIFEST})");
+        };
+        #[derive(Deserialize)]
+        struct Head {
+            format: u64,
+        }
+        let head = serde_json::from_slice::<Head>(&manifest);
+        let format = head
+            .map_err(|_| anyhow!("{FOREIGN} (no format in {MANIFEST})"))?
+            .format;
+        ensure!(
+            format == FORMAT,
+            "it has format {format}, but this noverlay reads format {FORMAT}; use a newer noverlay"
+        );
+        let manifest = serde_json::from_slice(&manifest).context("its manifest is damaged")?;
+        Ok(Self { manifest, files })
+    }
+}
+
+/// The files with known names, in any directory and order.
+fn unpack(plain: &mut impl Read) -> std::io::Result<BTreeMap<&'static str, Vec<u8>>> {
+    let mut files = BTreeMap::new();
+    let mut tar = tar::Archive::new(plain);
+    for entry in tar.entries()?.raw(true) {
+        let mut entry = entry?;
+        let path = entry.path()?.into_owned();
+        let mut names = KINDS.iter().map(|(_, file)| *file).chain([MANIFEST]);
+        let name = names.find(|name| path.ends_with(name));
+        if let Some(name) = name.filter(|_| entry.header().entry_type().is_file()) {
+            let mut bytes = Vec::new();
+            entry.read_to_end(&mut bytes)?;
+            files.insert(name, bytes);
+        }
+    }
+    // gzip's checksum is at the very end.
+    std::io::copy(tar.into_inner(), &mut std::io::sink())?;
+    Ok(files)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn bytes(format: u64) -> Vec<u8> {
+        let mut archive = Archive::new(Manifest {
+            format,
+            version: "1".to_owned(),
+            created: Timestamp::UNIX_EPOCH,
+            not_installed: vec![Kind::EgressIp],
+            denied: vec![Kind::Pod],
+            definitions: Vec::new(),
+            configuration: Configuration::NotFound,
+            survey: Survey::default(),
+        });
+        let nodes = ["n1", "n2"].map(|name| Ok(json!({"metadata": {"name": name}})));
+        archive.insert(Kind::Node, nodes.into_iter()).unwrap();
+        let mut bytes = Vec::new();
+        archive.write(&mut bytes).unwrap();
+        bytes
+    }
+
+    fn error(bytes: &[u8], limit: u64) -> String {
+        Archive::read(bytes, limit).err().unwrap().to_string()
+    }
+
+    #[test]
+    fn a_bundle_repeats_the_api_servers_answers() {
+        let archive = Archive::read(bytes(FORMAT).as_slice(), LARGEST).unwrap();
+        let mut count = 0;
+        let mut answer = |kind| {
+            archive.each(kind, &mut |_| {
+                count += 1;
+                Ok(())
+            })
+        };
+        assert_eq!(
+            answer(Kind::Node).unwrap().time(),
+            Some(Timestamp::UNIX_EPOCH)
+        );
+        assert_eq!(answer(Kind::EgressIp).unwrap(), Answer::NotInstalled);
+        assert!(matches!(answer(Kind::Pod).unwrap(), Answer::Denied(_)));
+        assert!(
+            answer(Kind::Lease).is_err(),
+            "a missing file is not an empty list"
+        );
+        assert_eq!(count, 2);
+    }
+
+    #[test]
+    fn every_truncation_and_a_wrong_checksum_are_errors() {
+        let mut bytes = bytes(FORMAT);
+        for length in 2..bytes.len() {
+            assert!(
+                error(&bytes[..length], LARGEST).contains("truncated"),
+                "{length}"
+            );
+        }
+        let checksum = bytes.len() - 8;
+        bytes[checksum] ^= 1;
+        assert!(error(&bytes, LARGEST).contains("damaged"));
+    }
+
+    #[test]
+    fn foreign_newer_and_oversized_files_are_refused() {
+        let empty = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::fast()));
+        let empty = empty.into_inner().unwrap().finish().unwrap();
+        assert!(error(&empty, LARGEST).contains("no manifest.json"));
+        assert!(error(b"", LARGEST).contains("not a gzip file"));
+        assert!(error(&bytes(FORMAT + 1), LARGEST).contains("use a newer noverlay"));
+        assert!(error(&bytes(FORMAT), 1024).contains("exceeds"));
+    }
+}
