@@ -1,0 +1,107 @@
+//! The steps between a pod and a host outside the cluster.
+//! In: the pod's end and the external address. Out: both directions.
+//! Invariant: the delivery is always unknown, because no probe leaves the cluster.
+//! Not here: EgressIPs, EgressFirewalls and external gateways.
+
+use std::net::IpAddr;
+
+use api::frr_configuration::Neighbor;
+
+use super::Section;
+use super::answer::{Delivery, Direction, Step, StepName, StepState};
+use super::sessions;
+use super::walk::{Context, End};
+
+const UNKNOWN: Delivery = Delivery::Unknown("no probe leaves the cluster");
+
+impl Context<'_> {
+    /// The direction out of the cluster, and the one into it.
+    pub(super) fn external(&self, end: &End<'_>, address: &str) -> [Direction; 2] {
+        let (label, name) = (&*end.endpoint.label, end.name);
+        let network = StepName::Network.passed(format!(
+            "network {}: {}; {address} is in no pod subnet and on no node",
+            self.network.name,
+            end.describe()
+        ));
+        let route = StepName::KernelRoute.unknown("NodeRoutes covers only pod subnets");
+        let router = format!("GR_{}{name}", self.network.name.scope());
+        let imported = StepName::OvnRoute.unknown("NodeRoutes covers only pod subnets");
+        let probe = StepName::Probe.unknown("no probe leaves the cluster");
+        let outbound = [
+            network.clone(),
+            route.run_on(name, &format!("ip route get {address}")),
+            imported.run_on(name, &format!("ovn-nbctl lr-route-list {router}")),
+            self.outbound_snat(end, &router),
+            probe.fix(format!("In a pod on {name}, run: ping -c 3 {address}")),
+        ];
+        let mut inbound = vec![network];
+        let otherwise = if self.network.outbound_snat == Some(true) {
+            "replies go to the node's address"
+        } else {
+            "the routers outside the cluster decide"
+        };
+        inbound.extend(self.advertised_to_routers(end));
+        [
+            Direction::new(
+                (label, address),
+                &outbound,
+                "the default route suffices",
+                UNKNOWN,
+            ),
+            Direction::new((address, label), &inbound, otherwise, UNKNOWN),
+        ]
+    }
+
+    fn outbound_snat(&self, end: &End<'_>, router: &str) -> Step {
+        let (step, name) = (StepName::Snat, end.name);
+        match self.network.outbound_snat {
+            Some(true) => step.passed(format!(
+                "outbound SNAT is enabled, so the host sees the address of {name}"
+            )),
+            Some(false) => step.passed(
+                "outbound SNAT is disabled, so the host sees the pod's address and needs a route to it",
+            ),
+            None => step
+                .unknown("no object shows whether outbound SNAT is enabled")
+                .run_on(name, &format!("ovn-nbctl lr-nat-list {router}")),
+        }
+    }
+
+    /// Whether routers learn the pod's subnet. Replies depend on that only without SNAT.
+    fn advertised_to_routers(&self, end: &End<'_>) -> Vec<Step> {
+        let nodes = self.snapshot.nodes.iter().map(api::decode_node);
+        let nodes: Vec<IpAddr> = nodes.flat_map(|node| node.own_addresses()).collect();
+        let is_router = |neighbor: &Neighbor| {
+            let address = neighbor.address.as_deref().and_then(|a| a.parse().ok());
+            address.is_none_or(|address| !nodes.contains(&address))
+        };
+        let mut configured = self.advertising(end, is_router);
+        if configured.has_failed() {
+            configured.evidence += " to a router";
+            let fix = "Peer with your routers, give them static routes, or enable outbound SNAT.";
+            configured = configured.fix(fix).docs(Section::EXTERNAL);
+        } else if end.subnets.is_empty() {
+            configured = StepName::FrrConfiguration.unknown("the node has no subnet of its own");
+        }
+        let routers = self.sessions(end, |session| session.peer.is_none());
+        let mut steps = vec![
+            self.advertisement(),
+            configured,
+            sessions::judge(end, &routers),
+        ];
+        for step in steps.iter_mut().filter(|s| s.state != StepState::Passed) {
+            *step = match self.network.outbound_snat {
+                Some(false) => continue,
+                Some(true) => step.step.skipped(format!(
+                    "{}; only new connections to the pod would need that",
+                    step.evidence
+                )),
+                None => step.step.unknown(format!(
+                    "{}; replies need that if outbound SNAT is disabled",
+                    step.evidence
+                )),
+            };
+        }
+        steps
+    }
+}

@@ -1,0 +1,198 @@
+//! The step `probe`, and whether packets pass.
+//! In: the probe results in both nodes' NodeRoutes. Out: one step, and a delivery.
+//! Invariant: only a current probe result says that packets pass between nodes.
+//! Not here: which node is at fault, which the diagnosis decides.
+
+use api::node_routes::{BUILT, PATHS_CARRY_MTU, PATHS_VERIFIED, PathFailure, Paths};
+
+use super::answer::{Delivery, Step, StepName, listed};
+use super::network::Carrier;
+use super::routes::{Presence, Table};
+use super::walk::Walk;
+
+const STEP: StepName = StepName::Probe;
+/// NodeRoutes names at most this many unreachable nodes.
+const NAMED: usize = 10;
+
+fn exceeds(count: i32, listed: usize) -> bool {
+    usize::try_from(count).is_ok_and(|count| count > listed)
+}
+
+impl<'a> Walk<'a> {
+    fn reversed(&self) -> Walk<'a> {
+        Walk {
+            context: self.context,
+            from: self.to,
+            to: self.from,
+        }
+    }
+
+    fn paths(&self) -> Option<&'a Paths> {
+        self.from.report?.paths.as_ref()
+    }
+
+    /// The failed paths to the destination. A filtered direct path is not one, because the host path replaces it.
+    pub(super) fn failures(&self) -> impl Iterator<Item = &'a PathFailure> {
+        let subnets: Vec<String> = self.to.subnets.iter().map(ToString::to_string).collect();
+        let failures = self.paths().into_iter().flat_map(|paths| &paths.failures);
+        failures.filter(move |f| subnets.contains(&f.subnet) && f.cause != "DirectPathFiltered")
+    }
+
+    fn has_unlisted_failures(&self) -> bool {
+        self.paths()
+            .is_some_and(|paths| exceeds(paths.failed, paths.failures.len()))
+    }
+
+    /// Whether the source has no results yet, or cannot get any.
+    fn is_probing(&self) -> bool {
+        let mut conditions = self.from.report.iter().flat_map(|r| &r.conditions);
+        conditions.any(|c| {
+            c.type_ == PATHS_VERIFIED && (c.status == "Unknown" || c.reason == "CannotProbe")
+        })
+    }
+
+    /// Whether the source's probes reach the destination by the path in effect, if its report shows that.
+    fn reaches(&self) -> Option<bool> {
+        let paths = self.paths().filter(|_| !self.is_probing())?;
+        let has_failed = self.failures().next().is_some();
+        let named = &paths.unreachable_nodes;
+        if named.iter().any(|node| node == self.to.name) {
+            return Some(self.fails_in_another_family(paths));
+        }
+        let is_older = self.from.node.routes.is_some_and(|r| r.version.is_none());
+        let is_cut = exceeds(paths.unreachable, named.len()) && !(1..NAMED).contains(&named.len());
+        if !is_older && !is_cut {
+            return Some(true);
+        }
+        // Without a complete list, only the failed paths and the routes are evidence.
+        if has_failed {
+            return (!self.context.has_tunnel()).then_some(false);
+        }
+        let is_routed = self.presence(Table::Ovn) == Presence::Present;
+        (is_older && is_routed && !self.has_unlisted_failures()).then_some(true)
+    }
+
+    /// Whether the report names the destination only for a subnet that the endpoints do not use.
+    fn fails_in_another_family(&self, paths: &Paths) -> bool {
+        let network = &self.context.network.name;
+        let all = self
+            .to
+            .node
+            .node
+            .subnets
+            .known()
+            .and_then(|s| s.get(network));
+        let others = all.into_iter().flatten();
+        let mut others = others.filter(|subnet| !self.to.subnets.contains(subnet));
+        let missing = self.from.report.iter().flat_map(|report| &report.missing);
+        let has_other = others.any(|subnet| {
+            let subnet = subnet.to_string();
+            paths
+                .failures
+                .iter()
+                .any(|failure| failure.subnet == subnet)
+                || missing.clone().any(|entry| entry.contains(&subnet))
+        });
+        has_other
+            && self.failures().next().is_none()
+            && !self.has_unlisted_failures()
+            && self.presence(Table::Ovn) == Presence::Present
+    }
+
+    /// The source's report that the path MTU to the destination is too small, if the diagnosis still counts it.
+    fn too_narrow(&self) -> Option<&'a str> {
+        let condition = self.from.failing(PATHS_CARRY_MTU)?;
+        let mut findings = self.context.findings.iter();
+        let is_named = condition
+            .message
+            .contains(&format!("node {} (", self.to.name));
+        (is_named && findings.any(|f| f.cause == condition.reason)).then_some(&*condition.message)
+    }
+
+    pub(super) fn probe(&self) -> Step {
+        let (from, to) = (self.from.name, self.to.name);
+        let reaches = self.reaches();
+        if let Some(first) = self.failures().find(|f| f.cause != "CannotProbe") {
+            let failed = |f: &PathFailure| format!("{} path to {}: {}", f.path, f.subnet, f.cause);
+            let tunnel = match reaches {
+                Some(true) => "; another path carries the traffic",
+                Some(false) | None => "",
+            };
+            let failures = listed(self.failures().map(failed));
+            let evidence = format!("probes from {from} fail ({failures}){tunnel}");
+            return STEP.failed(&first.cause, evidence).on(from);
+        }
+        if let Some(message) = self.too_narrow() {
+            return STEP.failed("PathTooNarrow", message).on(from);
+        }
+        let reason = match (reaches, self.paths()) {
+            (Some(false), _) => {
+                let evidence = format!("the pods of {from} do not reach those of {to}");
+                return STEP.failed("NoReply", evidence).on(to);
+            }
+            (Some(true), Some(paths)) if !self.has_unlisted_failures() => {
+                return STEP.passed(format!(
+                    "{to} answers {from} at the pod MTU (peer subnets by path: {} direct, {} host, {} tunnel)",
+                    paths.direct, paths.host, paths.tunnel
+                ));
+            }
+            _ if self.is_probing() => format!("{from} has no probe results"),
+            (_, Some(_)) => format!("the report of {from} does not name all paths that fail"),
+            (_, None) if self.from.report.is_some() => format!("{from} does not probe the network"),
+            (_, None) => self.from.without_routes(),
+        };
+        let target = self.to.endpoint.addresses.first().copied();
+        let router = || model::path::probe_target(*self.to.subnets.first()?);
+        let target = target.or_else(router).map(|ip| ip.to_string());
+        let target = target.unwrap_or_else(|| "POD_IP".to_owned());
+        STEP.unknown(reason)
+            .fix(format!("In a pod on {from}, run: ping -c 3 {target}"))
+    }
+
+    /// A probe is a round trip, so either node's result counts for both directions.
+    pub(super) fn delivery(&self) -> Delivery {
+        let back = self.reversed();
+        let results = [self.reaches(), back.reaches()];
+        if results.contains(&Some(false)) {
+            let failures: Vec<_> = self.failures().chain(back.failures()).collect();
+            let is_large = failures.iter().any(|f| f.cause == "LargePacketsLost");
+            return if is_large {
+                Delivery::LargeLost
+            } else {
+                Delivery::Lost
+            };
+        }
+        let is_overlay = self.context.network.carrier == Carrier::Overlay;
+        if !results.contains(&Some(true)) {
+            Delivery::Unknown(if self.context.snapshot.node_routes.is_empty() {
+                "no node-agent probes the path"
+            } else if is_overlay {
+                "the network is an overlay, which no probe tests"
+            } else {
+                "neither node reports a current probe result"
+            })
+        } else if is_overlay || self.uses_tunnel() || back.uses_tunnel() {
+            Delivery::Tunnel
+        } else {
+            Delivery::Underlay
+        }
+    }
+
+    /// No probe goes from a pod to a node's address, but those between the nodes cross the same underlay.
+    pub(super) fn host_delivery(&self) -> Delivery {
+        match self.delivery() {
+            Delivery::SameNode | Delivery::Underlay | Delivery::Tunnel => Delivery::Underlay,
+            Delivery::Unknown(_) | Delivery::LargeLost | Delivery::Lost => {
+                Delivery::Unknown("no probe tests traffic to a node's address")
+            }
+        }
+    }
+
+    fn uses_tunnel(&self) -> bool {
+        let only_tunnels = |paths: &Paths| paths.direct == 0 && paths.host == 0;
+        self.context.has_tunnel()
+            && (self.from.failing(BUILT).is_some()
+                || self.paths().is_some_and(only_tunnels)
+                || matches!(self.presence(Table::Ovn), Presence::Missing(_)))
+    }
+}
