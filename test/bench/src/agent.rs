@@ -90,6 +90,7 @@ async fn serve(arguments: &AgentArguments) -> Result<()> {
                 release: None,
                 sets: None,
                 selection: Default::default(),
+                is_local_gateway: false,
             };
             (network(number), inputs)
         })
@@ -109,6 +110,7 @@ async fn serve(arguments: &AgentArguments) -> Result<()> {
             release: None,
             sets,
             selection: plan_node::adopt::selection::Selection::default(),
+            is_local_gateway: false,
         },
         frr: Some(Frr::new(
             arguments.vty_socket.clone(),

@@ -44,6 +44,8 @@ enum What {
     Plan(plan::PlanArguments),
     /// The cluster-manager on a real API server: first start, nodes and networks that come and go, restart.
     Manager(manager::ManagerArguments),
+    /// `noverlay status` and the condition RoutesReady in a large simulated cluster, on a real API server.
+    Status(manager::status::StatusArguments),
     /// `import` into the whole node-agent of a running lab; `hack/bench import --whole` calls it.
     #[command(hide = true)]
     Whole(WholeArguments),
@@ -106,6 +108,7 @@ fn main() -> anyhow::Result<()> {
             Ok(())
         }
         What::Manager(arguments) => manager::manager(&arguments),
+        What::Status(arguments) => manager::status::status(&arguments),
         What::Whole(arguments) => {
             let namespace = arguments.namespace.clone();
             netns_tests::in_namespace_of(&namespace, || cases::whole(arguments));

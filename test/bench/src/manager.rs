@@ -13,6 +13,7 @@ mod config;
 mod daemon;
 mod objects;
 mod record;
+pub(crate) mod status;
 
 use std::collections::BTreeMap;
 

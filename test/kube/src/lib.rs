@@ -229,6 +229,8 @@ impl ApiServer {
             ("endpoint-reconciler-type", "none".to_owned()),
             ("audit-policy-file", path("audit.yaml")),
             ("audit-log-path", path("audit.log")),
+            // In megabytes. Readers of the log do not follow a rotation.
+            ("audit-log-maxsize", "4000".to_owned()),
         ]);
         self.spawn("kube-apiserver", &arguments);
         self.server_arguments = arguments;

@@ -16,8 +16,8 @@ use super::{Size, objects};
 
 const NODES: &str = "/api/v1/nodes";
 const NAMESPACES: &str = "/api/v1/namespaces";
-const CUDNS: &str = "/apis/k8s.ovn.org/v1/clusteruserdefinednetworks";
-const RAS: &str = "/apis/k8s.ovn.org/v1/routeadvertisements";
+pub(super) const CUDNS: &str = "/apis/k8s.ovn.org/v1/clusteruserdefinednetworks";
+pub(super) const RAS: &str = "/apis/k8s.ovn.org/v1/routeadvertisements";
 pub(crate) const CONFIGURATIONS: &str = "/apis/frrk8s.metallb.io/v1beta1/frrconfigurations";
 pub(crate) const STATES: &str = "/apis/frrk8s.metallb.io/v1beta1/frrnodestates";
 
@@ -106,14 +106,17 @@ impl Cluster {
         content: &str,
         body: &Value,
     ) -> kube::Result<String> {
-        let sent = if body.is_null() {
-            Vec::new()
-        } else {
-            body.to_string().into_bytes()
-        };
-        let request = Request::builder().method(method).uri(path);
-        let request = request.header("content-type", content).body(sent);
-        self.client.request_text(request.expect("a request")).await
+        send(&self.client, method, path, content, body).await
+    }
+
+    /// An administrator's client.
+    pub(super) fn client(&self) -> Client {
+        self.client.clone()
+    }
+
+    /// The manager's writes since the last call, or since `until_quiet`.
+    pub(super) fn new_writes(&mut self) -> Vec<Write> {
+        self.record.news()
     }
 
     /// Items of a list.
@@ -186,8 +189,26 @@ impl Cluster {
     }
 }
 
+/// Sends one request, and returns the text of the response.
+pub(super) async fn send(
+    client: &Client,
+    method: &str,
+    path: &str,
+    content: &str,
+    body: &Value,
+) -> kube::Result<String> {
+    let sent = if body.is_null() {
+        Vec::new()
+    } else {
+        body.to_string().into_bytes()
+    };
+    let request = Request::builder().method(method).uri(path);
+    let request = request.header("content-type", content).body(sent);
+    client.request_text(request.expect("a request")).await
+}
+
 /// Whether conditions are True of what the object says now.
-fn is_true(object: &Value, kinds: &[&str]) -> bool {
+pub(super) fn is_true(object: &Value, kinds: &[&str]) -> bool {
     let generation = object.pointer("/metadata/generation");
     let conditions = object
         .pointer("/status/conditions")

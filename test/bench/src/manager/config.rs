@@ -15,13 +15,13 @@ use super::cluster::{CONFIGURATIONS, Cluster};
 use super::count;
 use crate::report::Report;
 
+pub(super) async fn sources(cluster: &Cluster) -> Vec<Source> {
+    let objects = cluster.list(CONFIGURATIONS).await;
+    objects.into_iter().map(source).collect()
+}
+
 pub(crate) async fn sizes(report: &mut Report, case: &str, cluster: &Cluster) {
-    let sources: Vec<Source> = cluster
-        .list(CONFIGURATIONS)
-        .await
-        .into_iter()
-        .map(source)
-        .collect();
+    let sources = sources(cluster).await;
     let nodes = cluster.nodes().await.into_iter().map(|object| {
         let object = serde_json::from_value(object).expect("a Node");
         api::decode_node(&object)
@@ -57,7 +57,7 @@ fn source(object: serde_json::Value) -> Source {
     api::decode_source(key, read)
 }
 
-fn text(sources: &[Source], node: &Node) -> String {
+pub(super) fn text(sources: &[Source], node: &Node) -> String {
     let selected = frr::select(sources, &node.labels);
     let passwords = BTreeMap::new();
     let input = NodeInput {
