@@ -2,6 +2,7 @@
 mod failures;
 mod forwarding;
 mod frozen;
+mod heartbeat;
 mod last_good;
 mod load;
 mod objects;

@@ -74,6 +74,18 @@ fn a_frozen_daemon_is_reported_and_what_was_done_to_another_by_hand_too() {
 }
 
 #[test]
+fn each_hung_daemon_is_named_until_it_resumes() {
+    let Some(fixture) = up() else { return };
+    for daemon in ["zebra", "bfdd", "bgpd"] {
+        fixture.frr.signal(daemon, "STOP").unwrap();
+        let text = format!("{daemon} is not responding");
+        fixture.state_says("lastReloadResult", &text, 10);
+        fixture.frr.signal(daemon, "CONT").unwrap();
+        fixture.state_says("lastReloadResult", "success", 15);
+    }
+}
+
+#[test]
 fn a_hang_is_reported_after_a_period_of_slow_answers() {
     let Some(fixture) = up() else { return };
     // Questions wait for up to 4 s, and are answered within their deadline.
