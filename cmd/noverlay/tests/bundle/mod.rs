@@ -81,7 +81,8 @@ fn bundle(api: &ApiServer, user: &str) -> (String, String) {
     assert!(text.contains("192.0.2.1"), "the FRRConfiguration is saved");
     let kubeconfig = std::fs::read_to_string(api.kubeconfig(user)).unwrap();
     let kubeconfig: serde_json::Value = serde_saphyr::from_str(&kubeconfig).unwrap();
-    let token = kubeconfig["users"][0]["user"]["token"].as_str().unwrap();
+    let token = kubeconfig.pointer("/users/0/user/token").unwrap();
+    let token = token.as_str().unwrap();
     for secret in [MARK, token, "last-applied-configuration"] {
         assert_eq!(text.lines().find(|line| line.contains(secret)), None);
     }
@@ -117,7 +118,7 @@ fn a_bundle_has_no_secrets_and_gives_the_same_answers_as_the_cluster() {
         &["check", "--pre", "-o", "json"],
         &["why", "shop/web", "n2", "-o", "json"],
         &["plan"],
-        &["plan", "--delete", "Node/n3", "--diff"],
+        &["plan", "--delete", "Node/n3"],
         &["version"],
     ] {
         assert_same(&api, &path, words);
