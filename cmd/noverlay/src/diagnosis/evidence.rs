@@ -246,6 +246,10 @@ impl<'a> Evidence<'a> {
             nodes: snapshot.nodes.iter().map(node).collect(),
         };
         evidence.add_sessions(&snapshot.sessions);
+        for node in evidence.nodes.values_mut() {
+            node.sessions
+                .sort_by_key(|session| (session.peer, session.address));
+        }
         evidence
     }
 
