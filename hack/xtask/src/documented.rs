@@ -10,16 +10,18 @@ use crate::top;
 
 /// Words in camel case that are no reasons, beside those that end in `List` and `Status`: kinds, operators and states of other programs,
 /// names of rows and of types, a word that every object replaces by its own.
-const NO_REASONS: [&str; 37] = [
+const NO_REASONS: [&str; 42] = [
     "AdminPolicyBasedExternalRoute",
     "AdvertisedNetwork",
     "BGPSessionState",
+    "CRDs",
     "ClientIP",
     "ClusterNetworkConnect",
     "ClusterNodeIPs",
     "ClusterUserDefinedNetwork",
     "ClusterUserDefinedNetworks",
     "ConfigMap",
+    "DaemonSet",
     "DefaultNetwork",
     "DoesNotExist",
     "EgressIP",
@@ -28,6 +30,7 @@ const NO_REASONS: [&str; 37] = [
     "ExternalName",
     "FRRConfiguration",
     "FilterWatcher",
+    "IPsec",
     "IPv4",
     "IPv6",
     "InternalIP",
@@ -38,6 +41,7 @@ const NO_REASONS: [&str; 37] = [
     "NodeRoutes",
     "NotBuilt",
     "NotIn",
+    "OVNKubernetes",
     "OpenConfirm",
     "OpenFlow15",
     "OpenSent",
@@ -47,6 +51,7 @@ const NO_REASONS: [&str; 37] = [
     "RouteImport",
     "UDNEnabledService",
     "UserDefinedNetwork",
+    "ValidatingWebhookConfiguration",
     "WireType",
 ];
 
