@@ -1,6 +1,6 @@
 //! The steps `advertisement` and `frr-configuration`.
 //! In: RouteAdvertisements, FRRConfigurations and FRRNodeStates. Out: one step each.
-//! Invariant: raw FRR configuration is not interpreted, so a filter that it may change is unknown.
+//! Invariant: of raw FRR configuration only the managed fabric's is interpreted, so a filter that it may change is unknown.
 //! Not here: conflicts between FRRConfigurations, which FRRNodeState reports.
 
 use std::collections::BTreeSet;
@@ -9,6 +9,7 @@ use api::frr_configuration::{AllowMode, FRRConfiguration, Neighbor, Router};
 use api::node_routes::BUILT;
 use kube::ResourceExt;
 use model::Prefix;
+use plan_cluster::fabric::members::LIST as FABRIC_LIST;
 
 use super::Section;
 use super::answer::{Step, StepName, StepState, listed};
@@ -81,23 +82,26 @@ impl Context<'_> {
         let objects = self.configurations(end);
         let (mut names, mut peers) = (BTreeSet::new(), BTreeSet::new());
         for subnet in &end.subnets {
-            let sends = |neighbor: &&Neighbor| wanted(neighbor) && sends(neighbor, subnet);
-            let mut is_sent = false;
-            for object in &objects {
-                let routers = routers(object).filter(|r| includes(r.prefixes.as_ref(), subnet));
-                for neighbor in routers.flat_map(neighbors).filter(sends) {
-                    names.insert(object.name_any());
-                    peers.extend(neighbor.address.iter().chain(&neighbor.interface));
-                    is_sent = true;
-                }
+            let originates = |router: &&Router| includes(router.prefixes.as_ref(), subnet);
+            let origins = objects.iter().copied();
+            let origins = origins.filter(|object| routers(object).any(|r| originates(&r)));
+            let origins: Vec<&FRRConfiguration> = origins.collect();
+            let own = origins.iter().flat_map(|object| routers(object));
+            let own = own.filter(originates).flat_map(neighbors);
+            let mut receivers: Vec<&Neighbor> = own.filter(|n| sends(n, subnet)).collect();
+            if origins.iter().any(|object| fabric_lists(object, subnet)) {
+                receivers.extend(objects.iter().flat_map(|object| fabric_neighbors(object)));
             }
-            if !is_sent {
-                let evidence = format!("no FRRConfiguration of {name} advertises {subnet}");
-                let fix = "Read why the node or its neighbors are left out: \
-                           kubectl describe routeadvertisements";
-                let step = STEP.failed("SubnetNotAdvertised", evidence);
-                return step.on(name).fix(fix).docs(Section::KERNEL_ROUTE);
+            receivers.retain(|neighbor| wanted(neighbor));
+            if receivers.is_empty() {
+                return not_advertised(name, subnet, !origins.is_empty() && has_filters(&objects));
             }
+            names.extend(origins.iter().map(|object| object.name_any()));
+            peers.extend(
+                receivers
+                    .into_iter()
+                    .flat_map(|n| n.address.iter().chain(&n.interface)),
+            );
         }
         let (names, peers) = (listed(names), listed(peers));
         STEP.passed(format!("{name} advertises {subnets} to {peers} ({names})"))
@@ -175,9 +179,7 @@ impl Walk<'_> {
         if let Some(condition) = self.from.failing(BUILT) {
             return STEP.skipped(format!("{evidence} ({})", condition.reason));
         }
-        let raw = objects.iter().flat_map(|object| &object.spec.raw);
-        let mut raw = raw.flat_map(|raw| &raw.raw_config);
-        if raw.any(|text| text.contains("route-map") || text.contains("prefix-list")) {
+        if has_filters(objects) {
             let step = STEP.unknown(evidence + ", unless its raw configuration does");
             return step.run_on(name, "vtysh -c 'show route-map'");
         }
@@ -186,6 +188,48 @@ impl Walk<'_> {
         let step = STEP.failed(NOT_ACCEPTED, evidence);
         step.on(name).fix(fix).docs(Section::KERNEL_ROUTE)
     }
+}
+
+/// `may_be_raw`: raw configuration could advertise the subnet.
+fn not_advertised(node: &str, subnet: &Prefix, may_be_raw: bool) -> Step {
+    let evidence = format!("no FRRConfiguration of {node} advertises {subnet}");
+    if may_be_raw {
+        let step = STEP.unknown(evidence + ", unless its raw configuration does");
+        return step.run_on(node, "vtysh -c 'show route-map'");
+    }
+    let fix = "Read why the node or its neighbors are left out: \
+               kubectl describe routeadvertisements";
+    let step = STEP.failed("SubnetNotAdvertised", evidence);
+    step.on(node).fix(fix).docs(Section::KERNEL_ROUTE)
+}
+
+fn raw(object: &FRRConfiguration) -> &str {
+    let raw = object.spec.raw.as_ref();
+    raw.and_then(|raw| raw.raw_config.as_deref())
+        .unwrap_or_default()
+}
+
+/// Whether raw configuration other than the managed fabric's may change what is advertised or accepted.
+fn has_filters(objects: &[&FRRConfiguration]) -> bool {
+    let texts = objects.iter().map(|object| raw(object));
+    let mut others = texts.filter(|text| !text.contains(FABRIC_LIST));
+    others.any(|text| text.contains("route-map") || text.contains("prefix-list"))
+}
+
+/// Whether the subnet is in the prefix list that the managed fabric advertises.
+fn fabric_lists(object: &FRRConfiguration, subnet: &Prefix) -> bool {
+    let entry = format!(" permit {subnet}");
+    let mut lines = raw(object).lines();
+    lines.any(|line| line.contains(FABRIC_LIST) && line.ends_with(&entry))
+}
+
+/// The neighbors whose outbound route-map refers to that list.
+fn fabric_neighbors(object: &FRRConfiguration) -> impl Iterator<Item = &Neighbor> {
+    let text = raw(object);
+    routers(object).flat_map(neighbors).filter(move |neighbor| {
+        let has_map = |address| text.contains(&format!("route-map {address}-out permit "));
+        text.contains(FABRIC_LIST) && neighbor.address.as_ref().is_some_and(has_map)
+    })
 }
 
 fn routers(object: &FRRConfiguration) -> impl Iterator<Item = &Router> {

@@ -131,9 +131,12 @@ impl<'a> Walk<'a> {
                 return STEP.failed("NoReply", evidence).on(to);
             }
             (Some(true), Some(paths)) if !self.has_unlisted_failures() => {
+                let mut counts = format!("{} direct, {} host", paths.direct, paths.host);
+                if self.context.has_tunnel() {
+                    counts += &format!(", {} tunnel", paths.tunnel);
+                }
                 return STEP.passed(format!(
-                    "{to} answers {from} at the pod MTU (peer subnets by path: {} direct, {} host, {} tunnel)",
-                    paths.direct, paths.host, paths.tunnel
+                    "{to} answers {from} at the pod MTU (peer subnets by path: {counts})"
                 ));
             }
             _ if self.is_probing() => format!("{from} has no probe results"),

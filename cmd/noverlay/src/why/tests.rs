@@ -100,7 +100,7 @@ Degraded: packets pass between app/p1 and app/p2 through Geneve; step session fa
 app/p1 -> app/p2
   passed   network            network default (no overlay): app/p1 has 10.128.1.3 on n1; app/p2 has 10.128.2.3, fd00:0:0:2::3 on n2
   passed   advertisement      RouteAdvertisements pods is accepted and advertises network default
-  passed   frr-configuration  n2 advertises 10.128.2.0/24 to 172.30.0.1, 172.30.0.3 (generated-n2); n1 accepts it (generated-n1)
+  passed   frr-configuration  n2 advertises 10.128.2.0/24 to 172.30.0.1, 172.30.0.3 (generated-n2); n1 accepts it (peers-n1)
 > FAILED   session            n1 to n2 172.30.0.2 Connect (BFD Down); n2 to n1 172.30.0.1 Connect (BFD Down)
                               Cause: BgpSessionsDown on n1
                               Fix: {fix}
@@ -248,6 +248,20 @@ fn a_filter_that_rejects_the_subnet_fails_the_frr_configuration() {
         (cause(&answer, 0), &*states(&answer, 0)),
         ("SubnetNotAccepted", "PPFPFSPF")
     );
+}
+
+#[test]
+fn only_the_raw_configuration_of_the_managed_fabric_is_interpreted() {
+    let mut cluster = Cluster::managed("build");
+    cluster.route_lost(1, 2);
+    assert_eq!(states(&ask(&cluster, "n1", "n2"), 0), "PPPPFSPF");
+    for object in ["generated-n2", "peers-n2"] {
+        for (text, expected) in [("", "PPFPFSPF"), ("route-map own permit 1", "PPUPFSPF")] {
+            let mut cluster = cluster.clone();
+            cluster.get("FRRConfiguration", object)["spec"]["raw"]["rawConfig"] = json!(text);
+            assert_eq!(states(&ask(&cluster, "n1", "n2"), 0), expected, "{object}");
+        }
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Clusters for the tests of `why` and `check`: healthy ones, and the reports that faults leave.
 //! Node `nN` has the address 172.30.0.N, the subnets 10.128.N.0/24 and fd00:0:0:N::/64, and the pod `app/pN`.
 
+use plan_cluster::fabric::members::LIST;
 use serde_json::{Value, json};
 
 use crate::snapshot::Snapshot;
@@ -60,6 +61,9 @@ impl Cluster {
                 }
                 _ => {}
             }
+        }
+        if routing == "managed" {
+            (1..=size).for_each(|n| cluster.fabric(n));
         }
         let conditions = &mut cluster.get("RouteAdvertisements", "pods")["status"]["conditions"];
         push(conditions, condition("Complete", "True", "Complete", ""));
@@ -140,6 +144,30 @@ impl Cluster {
                 "status": {"node": name, "peer": format!("172.30.0.{peer}"), "bgpStatus": "Established", "bfdStatus": "Up"},
             })
         }));
+    }
+
+    /// Splits the node's FRRConfiguration as the managed fabric does: a prefix list, and route-maps that refer to it.
+    fn fabric(&mut self, n: u8) {
+        let own = self.get("FRRConfiguration", &format!("generated-n{n}"));
+        let mut peers = own.clone();
+        let [v4, v6] = subnets(n);
+        own["spec"]["bgp"]["routers"][0]["neighbors"] = json!([]);
+        own["spec"]["raw"]["rawConfig"] = json!(format!(
+            "ip prefix-list {LIST} seq 5 permit {v4}\nipv6 prefix-list {LIST} seq 5 permit {v6}\n"
+        ));
+        let router = &mut peers["spec"]["bgp"]["routers"][0];
+        router["prefixes"] = json!([]);
+        let mut maps = String::new();
+        for neighbor in router["neighbors"].as_array_mut().unwrap() {
+            neighbor["toAdvertise"] = json!({});
+            let address = neighbor["address"].as_str().unwrap();
+            maps += &format!(
+                "route-map {address}-out permit 60000\n match ip address prefix-list {LIST}\nexit\n"
+            );
+        }
+        peers["spec"]["raw"]["rawConfig"] = json!(maps);
+        peers["metadata"]["name"] = json!(format!("peers-n{n}"));
+        self.objects.push(peers);
     }
 
     pub(crate) fn agents(&mut self, n: u8, mode: &str) {
