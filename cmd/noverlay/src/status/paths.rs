@@ -5,6 +5,13 @@
 
 use api::node_routes::{NetworkRoutes, NodeRoutesStatus, PATHS_VERIFIED, Paths};
 
+const COUNTS: &str = "peer subnets by path";
+
+/// Whether a note only counts paths.
+pub(super) fn is_count(note: &str) -> bool {
+    note.contains(COUNTS)
+}
+
 pub(super) fn notes(routes: Option<&NodeRoutesStatus>) -> impl Iterator<Item = String> {
     let networks = routes.into_iter().flat_map(|status| &status.networks);
     networks.flat_map(of_network)
@@ -25,7 +32,7 @@ fn of_network(network: &NetworkRoutes) -> Vec<String> {
         ..
     } = paths;
     notes.push(format!(
-        "network {}: peer subnets by path: {direct} direct, {host} host, {tunnel} tunnel; failed paths: {failed}",
+        "network {}: {COUNTS}: {direct} direct, {host} host, {tunnel} tunnel; failed paths: {failed}",
         network.name
     ));
     notes

@@ -3,30 +3,30 @@
 //! Invariant: a stale value is `?`, and no value is cut off.
 //! Not here: the tables of networks and RouteAdvertisements (`table`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::node_routes::MODE_ADOPT;
 
-use super::escape;
 use super::table::{NODE_COLUMNS, add_row, applies, known, node_cells, table, trim_lines};
 use super::view::{NetworkView, NodeView, PathCounts, View};
+use super::{escape, paths};
 use crate::diagnosis::{Finding, NodeState, State, Verdict};
 use crate::output::{Color, Tone};
 
-/// How many findings, and how many lines about affected nodes, are printed without `-o wide`.
+/// How many findings are printed without `-o wide`.
 const SHOWN: usize = 10;
 
 pub(super) fn render(view: &View<'_>, is_wide: bool, color: Color) -> String {
     let limit = if is_wide { usize::MAX } else { SHOWN };
     let mut text = verdict_line(&view.verdict, color) + "\n";
     text.push_str(&findings(&view.verdict.findings, limit));
-    let has_all_columns = is_wide || view.is_single;
-    text.push_str(&nodes(&view.nodes, has_all_columns, color));
-    if !has_all_columns {
+    let is_complete = is_wide || view.is_single;
+    text.push_str(&nodes(&view.nodes, is_complete, color));
+    if !is_complete {
         text.push_str(&ages(&view.nodes));
     }
-    text.push_str(&details(view, limit));
-    if has_all_columns {
+    text.push_str(&details(view, limit, is_complete));
+    if is_complete {
         text.push_str(&node_networks(&view.nodes));
     }
     if view.is_single {
@@ -65,14 +65,13 @@ fn findings(all: &[Finding], limit: usize) -> String {
             text.push_str(&format!("  fix: {fix}\n  see: {docs}\n"));
         }
     }
-    text + &more(hidden.len())
-}
-
-fn more(count: usize) -> String {
-    match count {
-        0 => String::new(),
-        count => format!("and {count} more; use -o wide to show all\n"),
+    if !hidden.is_empty() {
+        text.push_str(&format!(
+            "and {} more; use -o wide to show all\n",
+            hidden.len()
+        ));
     }
+    text
 }
 
 fn nodes(nodes: &[NodeView<'_>], is_wide: bool, color: Color) -> String {
@@ -93,7 +92,7 @@ fn nodes(nodes: &[NodeView<'_>], is_wide: bool, color: Color) -> String {
     let mut rows = table(&header);
     for node in nodes {
         let mut cells = node_cells(node.line, !node.sessions_stale, !node.routes_stale);
-        cells.extend(has_paths.then(|| paths(&node.networks)));
+        cells.extend(has_paths.then(|| paths_cell(&node.networks)));
         if is_wide {
             cells.extend([
                 known(total(&node.networks, |network| network.unreachable)),
@@ -165,7 +164,7 @@ fn total(
 }
 
 /// Such as `direct=3,tunnel=1`.
-fn paths(networks: &[NetworkView<'_>]) -> String {
+fn paths_cell(networks: &[NetworkView<'_>]) -> String {
     let sum = |count: fn(PathCounts) -> i32| total(networks, |n| n.paths.map(count));
     let counts = [
         ("direct", sum(|paths| paths.direct)),
@@ -184,34 +183,38 @@ fn paths(networks: &[NetworkView<'_>]) -> String {
 }
 
 /// The nodes' own words, except for stale ones and those that a finding repeats.
-fn details(view: &View<'_>, limit: usize) -> String {
-    let shown = view.verdict.findings.iter().take(limit);
-    let shown = shown.filter_map(|finding| Some((finding.node.as_deref()?, finding)));
-    let repeated: BTreeSet<(&str, String)> = shown
-        .flat_map(|(node, Finding { cause, message, .. })| {
-            [
-                (node, message.clone()),
-                (node, format!("{cause}: {message}")),
-            ]
-        })
-        .collect();
-    let (mut text, mut affected) = (String::new(), 0_usize);
-    for node in view.nodes.iter().filter(|node| !node.is_silent) {
-        let line = node.line;
-        let missing = line.missing.iter().filter(|_| !node.routes_stale);
-        let mut seen = BTreeSet::new();
-        for detail in missing.chain(&line.problems).chain(&line.notes) {
-            if !seen.insert(detail) || repeated.contains(&(line.name.as_str(), detail.clone())) {
-                continue;
-            }
-            let is_limited = node.state == NodeState::Affected && !view.is_single;
-            affected += usize::from(is_limited);
-            if !is_limited || affected <= limit {
-                text.push_str(&escape::line(&format!("{}: {detail}", line.name)));
-            }
+/// Without `is_complete`, what the findings explain is left out too.
+fn details(view: &View<'_>, limit: usize, is_complete: bool) -> String {
+    let mut shown: BTreeMap<&str, Vec<&Finding>> = BTreeMap::new();
+    for finding in view.verdict.findings.iter().take(limit) {
+        for node in finding.nodes() {
+            shown.entry(node).or_default().push(finding);
         }
     }
-    text + &more(affected.saturating_sub(limit))
+    let is_listed = |node: &&NodeView<'_>| {
+        !node.is_silent && (is_complete || node.state != NodeState::Affected)
+    };
+    let mut text = String::new();
+    for node in view.nodes.iter().filter(is_listed) {
+        let line = node.line;
+        let missing = line.missing.iter().filter(|_| !node.routes_stale);
+        let mut details: Vec<&String> = missing.chain(&line.problems).chain(&line.notes).collect();
+        for Finding { cause, message, .. } in shown.remove(line.name.as_str()).unwrap_or_default() {
+            let prefix = format!("{cause}: ");
+            let quoted = format!("{prefix}{message}");
+            // A finding that quotes one network's condition does not speak for the others.
+            let is_summary = !line.problems.contains(&quoted);
+            let is_explained =
+                |text: &str| paths::is_count(text) || (is_summary && text.starts_with(&prefix));
+            details.retain(|text| ![message, &quoted].contains(text));
+            details.retain(|text| is_complete || !is_explained(text));
+        }
+        let mut seen = BTreeSet::new();
+        for detail in details.into_iter().filter(|detail| seen.insert(*detail)) {
+            text.push_str(&escape::line(&format!("{}: {detail}", line.name)));
+        }
+    }
+    text
 }
 
 fn node_networks(nodes: &[NodeView<'_>]) -> String {
@@ -233,7 +236,7 @@ fn node_networks(nodes: &[NodeView<'_>]) -> String {
                 known(network.expected),
                 known(network.in_kernel),
                 known(network.in_ovn),
-                paths(std::slice::from_ref(network)),
+                paths_cell(std::slice::from_ref(network)),
                 known(network.unreachable),
                 network.unreachable_nodes.join(","),
             ];

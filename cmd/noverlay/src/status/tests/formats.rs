@@ -79,6 +79,21 @@ fn routes_are_not_called_missing_while_the_northbound_database_is_down() {
 }
 
 #[test]
+fn what_a_finding_explains_is_shown_only_on_request() {
+    let mut cluster = Cluster::managed("build");
+    let cause = |n| if n == 1 { "NoPeerReplies" } else { "NoReply" };
+    cluster.around_n1(|c, n, peer| c.probes_fail(n, peer, cause(n)));
+    let brief = text(&cluster, "");
+    assert!(
+        !brief.contains("details") && !brief.contains("by path"),
+        "{brief}"
+    );
+    let explained = ["n1: NoPeerReplies: details", "n2: NoReply: details"];
+    assert_rows(&text(&cluster, "-o wide"), &explained);
+    assert_rows(&text(&cluster, "n2"), &explained[1..]);
+}
+
+#[test]
 fn json_keeps_the_reports_keys_and_yaml_has_the_same_value() {
     let cluster = powered_off("build");
     let value: Value = serde_json::from_str(&text(&cluster, "-o json")).unwrap();
