@@ -61,27 +61,27 @@ pub(crate) fn nodes(api: &ApiServer) {
     }
 }
 
-/// A network that OVN-Kubernetes runs without an overlay itself.
-fn mk_theirs(api: &ApiServer) {
-    api.apply(
-        "{apiVersion: k8s.ovn.org/v1, kind: ClusterUserDefinedNetwork, metadata: {name: theirs}, \
-         spec: {namespaceSelector: {matchLabels: {tenant: theirs}}, network: {topology: Layer3, layer3: {role: Primary, subnets: [{cidr: 10.152.0.0/16, hostSubnet: 24}]}, \
-         transport: NoOverlay, noOverlay: {outboundSNAT: Enabled, routing: Managed}}}}\n",
-    );
-}
-
 /// Network red as OVN-Kubernetes made it, over tunnels.
 pub(crate) fn mk_red(api: &ApiServer) {
+    mk_red_with(api, "", &json!({}));
+}
+
+/// The same with more fields in `spec.network` and in the attachment's configuration.
+fn mk_red_with(api: &ApiServer, spec: &str, more: &Value) {
     api.apply(
         "{apiVersion: v1, kind: Namespace, metadata: {name: red, labels: {tenant: red, k8s.ovn.org/primary-user-defined-network: ''}}}\n---\n\
          {apiVersion: k8s.ovn.org/v1, kind: ClusterUserDefinedNetwork, metadata: {name: red, finalizers: [k8s.ovn.org/user-defined-network-protection]}, \
-         spec: {namespaceSelector: {matchLabels: {tenant: red}}, network: {topology: Layer3, layer3: {role: Primary, subnets: [{cidr: 10.150.0.0/16, hostSubnet: 24}]}}}}\n",
+         spec: {namespaceSelector: {matchLabels: {tenant: red}}, network: {topology: Layer3, layer3: {role: Primary, subnets: [{cidr: 10.150.0.0/16, hostSubnet: 24}]}MORE}}}\n"
+            .replace("MORE", spec)
+            .as_str(),
     );
     let uid = red(api)["metadata"]["uid"].clone();
-    let config = json!({
+    let mut config = json!({
         "cniVersion": "1.1.0", "type": "ovn-k8s-cni-overlay", "name": "cluster_udn_red", "netAttachDefName": "red/red",
         "topology": "layer3", "role": "primary", "subnets": "10.150.0.0/16/24", "joinSubnet": "100.65.0.0/16,fd99::/64",
     });
+    let more = more.as_object().unwrap().clone();
+    config.as_object_mut().unwrap().extend(more);
     let object = json!({
         "apiVersion": "k8s.cni.cncf.io/v1", "kind": "NetworkAttachmentDefinition",
         "metadata": {
@@ -120,7 +120,6 @@ fn a_network_of_others_is_announced_while_its_annotation_asks_for_it_and_its_obj
     let api = ApiServer::start(tools);
     nodes(&api);
     mk_red(&api);
-    mk_theirs(&api);
     let daemon = Daemon::start(&api, "a", &api.kubeconfig("cluster-manager"), &beside());
     api.kubectl(&["annotate", "node", "n1", READY]);
     announces(&api, "n1", &DEFAULT);
@@ -162,16 +161,34 @@ fn a_network_of_others_is_announced_while_its_annotation_asks_for_it_and_its_obj
     // A label is all that is ours.
     let only_label = json!({"f:metadata": {"f:labels": {"f:k8s.ovn.org/metadata.name": {}}}});
     assert_eq!(writers(&red(&api)), [only_label]);
-    let all = api.items_with_managers(CUDN);
-    let theirs = all
-        .iter()
-        .find(|object| object["metadata"]["name"] == "theirs");
-    assert_eq!(writers(theirs.unwrap()), Vec::<Value>::new());
-    let reported = &theirs.unwrap()["status"]["conditions"][0];
-    assert_eq!(reported["type"], "noverlay.io/TransportAccepted");
-    assert_eq!(reported["reason"], "NoOverlayTransportIgnored");
     let attachments = api.items_with_managers("network-attachment-definitions");
     assert_eq!(attachments.len(), 1);
+    assert_eq!(writers(&attachments[0]), Vec::<Value>::new());
+    drop(daemon);
+}
+
+#[test]
+fn a_network_with_no_overlay_in_its_spec_is_announced_whatever_its_annotation_says() {
+    let Some(tools) = tools() else { return };
+    let api = ApiServer::start(tools);
+    nodes(&api);
+    mk_red_with(
+        &api,
+        ", transport: NoOverlay, noOverlay: {outboundSNAT: Enabled, routing: Managed}",
+        &json!({"transport": "no-overlay", "outboundSNAT": "enabled", "mtu": 1500}),
+    );
+    let daemon = Daemon::start(&api, "a", &api.kubeconfig("cluster-manager"), &beside());
+    api.kubectl(&["annotate", "node", "n1", READY]);
+    announces(&api, "n1", &BOTH);
+    announces(&api, "n2", &[]);
+    says(&api, "True NoOverlayTransportAccepted");
+    api.kubectl(&["annotate", "--overwrite", "node", "n1", BACK]);
+    announces(&api, "n1", &DEFAULT);
+    api.kubectl(&["annotate", CUDN, "red", ASKED]);
+    says(&api, "False NoOverlayAnnotationInvalid");
+    api.kubectl(&["annotate", "--overwrite", "node", "n1", READY]);
+    announces(&api, "n1", &BOTH);
+    let attachments = api.items_with_managers("network-attachment-definitions");
     assert_eq!(writers(&attachments[0]), Vec::<Value>::new());
     drop(daemon);
 }
