@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::blame::{self, Blame};
-use super::evidence::Evidence;
+use super::evidence::{Evidence, NodeEvidence};
 use super::explained::{Effect, Explained};
 use super::symptoms::{Kind, Symptom, Symptoms};
 use super::{Finding, list};
@@ -80,6 +80,12 @@ fn describe(evidence: &Evidence<'_>, kind: Kind, blame: &Blame<'_>) -> Vec<Findi
     let finding = |symptoms: &[Symptom<'_>], between: String, is_several: bool| {
         let (cause, mut message) = message(kind, symptoms, &between, is_several);
         let reporters = symptoms.iter().filter_map(|s| evidence.node(s.reporter));
+        let mut networks = reporters.clone().flat_map(NodeEvidence::current_networks);
+        if kind == Kind::Session && networks.all(|n| n.in_kernel >= n.expected) {
+            message.push_str(
+                "; graceful restart keeps the routes only for a limited time, 120 s by default",
+            );
+        }
         let is_polled = reporters
             .filter_map(|n| n.frr)
             .any(|s| !is_from_frr_agent(s));
@@ -133,12 +139,7 @@ fn message(
             format!("small probes pass between {between}, but probes at the pod MTU are lost"),
         ),
         Kind::PathMtu => ("PathTooNarrow", detail.to_owned()),
-        Kind::Session => (
-            "BgpSessionsDown",
-            format!(
-                "BGP is down between {between}; graceful restart keeps the routes only for a limited time, 120 s by default"
-            ),
-        ),
+        Kind::Session => ("BgpSessionsDown", format!("BGP is down between {between}")),
         Kind::Bfd => (
             "BfdDown",
             format!(

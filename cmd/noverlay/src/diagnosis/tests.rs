@@ -203,6 +203,16 @@ fn without_probes_or_leases_the_verdict_says_what_it_does_not_know() {
 }
 
 #[test]
+fn graceful_restart_is_mentioned_only_while_the_routes_are_there() {
+    let mut cluster = Cluster::managed("build");
+    let message = |cluster: &Cluster| verdict(cluster).findings.remove(0).message;
+    sessions_down(&mut cluster);
+    assert!(message(&cluster).contains("graceful restart"));
+    cluster.around_n1(Cluster::route_lost);
+    assert_eq!(message(&cluster), "BGP is down between n1 and n2, n3");
+}
+
+#[test]
 fn two_silent_nodes_leave_their_traffic_unknown() {
     let mut cluster = Cluster::managed("build");
     cluster.silence("node-agent-n1");
