@@ -47,7 +47,9 @@ pub(super) fn nodes<'a>(evidence: &Evidence<'a>, symptoms: &Symptoms<'a>) -> BTr
         let reached_by = others.saturating_sub(votes.lost_in_complete_lists);
         let is_disconnected = disconnected.contains(node.name);
         if node.routes_are_stale() {
-            let is_silent = !matches!(node.frr_agent, Freshness::Fresh(_));
+            // The Lease of frr-agent may expire a few seconds later.
+            let is_silent = !matches!(node.frr_agent, Freshness::Fresh(_))
+                || (is_disconnected && claims_all_sessions(node));
             is_silent && (votes.lost > reached_by || (reached_by == 0 && is_disconnected))
         } else {
             is_disconnected && votes.lost > reached_by && has_noticed_nothing(node)
@@ -61,7 +63,10 @@ fn has_noticed_nothing(node: &NodeEvidence<'_>) -> bool {
     let networks = node.current_networks();
     !networks.is_empty()
         && !node.reports_outage()
-        && !node.sessions.is_empty()
-        && node.sessions.iter().all(|session| session.established)
+        && claims_all_sessions(node)
         && networks.iter().all(|n| n.in_kernel == n.expected)
+}
+
+fn claims_all_sessions(node: &NodeEvidence<'_>) -> bool {
+    !node.sessions.is_empty() && node.sessions.iter().all(|session| session.established)
 }

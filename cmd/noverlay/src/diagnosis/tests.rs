@@ -147,6 +147,8 @@ const FAULTS: &[Row] = &[
     ("rp_filter is strict", |c| if is_adopt(c) { sysctl(c, "StrictReversePathFilter") },
         [Healthy, Degraded], &["n1 StrictReversePathFilter"]),
     ("the link was just cut, or ovs-vswitchd stopped", cut_off, [Broken; 2], &["n1 NodeUnreachable"]),
+    ("the link is cut, and one Lease has expired", |c| { cut_off(c); c.silence("node-agent-n1"); },
+        [Broken; 2], &["n1 NodeUnreachable"]),
     ("the node is powered off", power_off, [Broken; 2], &["n1 NodeUnreachable"]),
     ("the node is powered off and NotReady", |c| {
         power_off(c);
