@@ -18,6 +18,7 @@ fn check_of(finding: &Finding) -> Option<&'static str> {
         (NO_CLUSTER_MANAGER | CONFIGURATION_REFUSED, _) => return None,
         (PROBING, _) => return None,
         ("MalformedObject", _) => "objects",
+        ("CrdOutdated", _) => "reports",
         ("NodeUnreachable" | "NodeNotReady", _) => "nodes",
         ("AgentNotReporting" | "FrrAgentNotReporting" | "NotReady" | NO_NODE_AGENTS, _) => {
             "reports"

@@ -4,19 +4,20 @@
 //! Not here: finding causes (`diagnosis`).
 
 use super::answer::StepName;
-use crate::diagnosis::{Diagnosis, Finding};
+use crate::diagnosis::{ALL_GENEVE, Diagnosis, Finding};
 use crate::snapshot::{Kind, Snapshot};
 
 pub(crate) const NO_NODE_AGENTS: &str = "NoNodeAgents";
 pub(crate) const PROBING: &str = "Probing";
 pub(crate) const NO_CLUSTER_MANAGER: &str = "NoClusterManager";
 
-/// The findings, except those about missing reports whose CRD is not installed, as with an older frr-k8s.
+/// The findings, except those about missing reports whose CRD is not installed, as with an older frr-k8s,
+/// and the note that all networks use Geneve.
 pub(crate) fn findings(snapshot: &Snapshot, diagnosis: &Diagnosis<'_>) -> Vec<Finding> {
     let can_be_known = |finding: &&Finding| match finding.cause.as_str() {
         "BgpSessionsDown" => snapshot.has(Kind::BgpSessionState),
         "FrrAgentNotReporting" => snapshot.has(Kind::FrrNodeState),
-        _ => true,
+        cause => cause != ALL_GENEVE,
     };
     let all = diagnosis.verdict.findings.iter();
     all.filter(can_be_known).cloned().collect()
@@ -42,6 +43,7 @@ pub(crate) fn step_of(finding: &Finding) -> StepName {
             StepName::KernelRoute
         }
         "AgentNotReporting"
+        | "CrdOutdated"
         | "NotReady"
         | "NorthboundDown"
         | "SouthboundDown"
