@@ -130,6 +130,9 @@ impl<'a> Walk<'a> {
                 let evidence = format!("the pods of {from} do not reach those of {to}");
                 return STEP.failed("NoReply", evidence).on(to);
             }
+            (Some(true), _) if self.reversed().reaches() == Some(false) => {
+                format!("{from} reports no loss, but the probes of {to} do not reach it")
+            }
             (Some(true), Some(paths)) if !self.has_unlisted_failures() => {
                 let mut counts = format!("{} direct, {} host", paths.direct, paths.host);
                 if self.context.has_tunnel() {

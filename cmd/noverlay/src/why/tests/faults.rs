@@ -331,3 +331,15 @@ fn truncated_lists_pass_no_step() {
     assert_eq!(step.state, StepState::Unknown);
     assert_eq!(step.evidence, "n1 lacks 20 routes and names only 10");
 }
+
+#[test]
+fn a_loss_that_only_one_node_reports_passes_neither_probe() {
+    let mut cluster = Cluster::managed("build");
+    cluster.probes_fail(2, 1, "LargePacketsLost");
+    let answer = ask(&cluster, "n1", "n2");
+    assert_eq!(answer.state, Broken);
+    assert_eq!(
+        [states(&answer, 0), states(&answer, 1)],
+        ["PPPPPPPU", "PPPPPPPF"]
+    );
+}
