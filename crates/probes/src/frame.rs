@@ -10,15 +10,16 @@ use model::Mac;
 /// The size of a small probe's IP packet, in bytes.
 pub const SMALL: u16 = 64;
 
-/// The ECN field of a probe that follows the pods' route: ECT(0). The router policies for path probes match only 0. OVN copies the
-/// field to the reply, and unlike a DSCP it selects no other queue in the underlay.
-pub const PODS_ECN: u8 = 2;
+/// The TTL of a path's probe.
+pub const TTL: u8 = 64;
+/// The TTL of a probe that follows the pods' route, which the router policy for the host path's probes does not match. ECN and
+/// DSCP cannot serve as the mark, because OVN 23.03 silently omits both from the flows of a match.
+pub const PODS_TTL: u8 = 128;
 
 const IPV4: u16 = 0x0800;
 const IPV6: u16 = 0x86dd;
 const ICMP: u8 = 1;
 const ICMPV6: u8 = 58;
-const TTL: u8 = 64;
 const DONT_FRAGMENT: u8 = 0x40;
 /// Header lengths in bytes.
 const ETHERNET_HEADER: u16 = 14;
@@ -39,19 +40,19 @@ pub struct Request {
     pub sequence: u64,
     /// The size of the IP packet in bytes. It is raised to [`SMALL`].
     pub size: u16,
-    /// The IP header's ECN field.
-    pub ecn: u8,
+    /// The TTL or hop limit.
+    pub ttl: u8,
 }
 
 impl Request {
     /// The frame, or `None` if the addresses are of different families.
     #[must_use]
     pub fn encode(&self) -> Option<Vec<u8>> {
-        let (size, ecn) = (self.size.max(SMALL), self.ecn & 3);
+        let (size, ttl) = (self.size.max(SMALL), self.ttl);
         let (ether_type, header, message) = match (self.source.1, self.destination.1) {
             (IpAddr::V4(source), IpAddr::V4(destination)) => {
                 let [high, low] = size.to_be_bytes();
-                let start = [0x45, ecn, high, low, 0, 0, DONT_FRAGMENT, 0, TTL, ICMP];
+                let start = [0x45, 0, high, low, 0, 0, DONT_FRAGMENT, 0, ttl, ICMP];
                 let addresses = [source.octets(), destination.octets()].concat();
                 let sum = checksum(&[&start, &addresses]);
                 let header = [&start[..], &sum, &addresses].concat();
@@ -61,11 +62,7 @@ impl Request {
                 let length = size - IPV6_HEADER;
                 let [high, low] = length.to_be_bytes();
                 let addresses = [source.octets(), destination.octets()].concat();
-                let header = [
-                    &[0x60, ecn << 4, 0, 0, high, low, ICMPV6, TTL],
-                    &addresses[..],
-                ]
-                .concat();
+                let header = [&[0x60, 0, 0, 0, high, low, ICMPV6, ttl], &addresses[..]].concat();
                 let pseudo_header = [&addresses[..], &[high, low, 0, ICMPV6]].concat();
                 (IPV6, header, self.message(128, length, &pseudo_header))
             }
@@ -165,7 +162,7 @@ mod tests {
             identifier: 7,
             sequence: u64::MAX - 1,
             size,
-            ecn: PODS_ECN,
+            ttl: PODS_TTL,
         };
         request.encode()
     }
@@ -192,7 +189,7 @@ mod tests {
         );
         let v6 = frame("fd00::2", "fd00:0:0:1::1", 0).unwrap();
         assert_eq!(v6.len(), 14 + 64);
-        assert_eq!([v4[15], v6[15]], [0x02, 0x20], "ECT(0)");
+        assert_eq!([v4[22], v6[21]], [PODS_TTL; 2]);
         assert_eq!(checksum(&[&[0, 24, 0, 58], &v6[22..]]), [0; 2]);
         assert_eq!(frame("10.128.0.0", "fd00::1", 1400), None);
     }

@@ -458,7 +458,12 @@ fn missing_policies(lab: &Lab, node: &Node, steering: &Steering) -> Result<Vec<S
         ("priority=1011", steering.has_direct_path()),
     ] {
         let condition = [priority, "external_ids:noverlay.io/owner=default"];
-        let policies = rows(lab, &node.name, "logical_router_policy", &condition)?.len();
+        let policies = rows(lab, &node.name, "logical_router_policy", &condition)?;
+        // The others are for replies to probes.
+        let for_pods = policies
+            .iter()
+            .filter(|row| word(row, "match").contains("inport"));
+        let policies = for_pods.count();
         if is_needed && policies != families {
             problems.push(format!("{policies} of {families} policies with {priority}"));
         }

@@ -143,7 +143,9 @@ impl Network {
         let Some(port) = self.plan.port.filter(|_| is_due && self.socket.is_ok()) else {
             return;
         };
-        if !self.plan.peers.keys().any(|(_, of)| *of == PodPath::Host) {
+        // During a transition, peers may still reply by the host path.
+        let has_host_path = self.plan.peers.keys().any(|(_, of)| *of == PodPath::Host);
+        if !has_host_path && self.plan.routing != Routing::Transition {
             return;
         }
         self.renewed = Some(Instant::now());
@@ -172,9 +174,9 @@ impl Network {
 
     fn request(&self, port: Port, probe: &Probe, identifier: u16) -> Option<Request> {
         let (subnet, kind) = probe.target;
-        let (path, ecn) = match (kind, self.plan.routing) {
-            (Kind::Path(path), _) | (Kind::Pods, Routing::Single(path)) => (path, 0),
-            (Kind::Pods, routing) => (routing.pod_source(), frame::PODS_ECN),
+        let (path, ttl) = match (kind, self.plan.routing) {
+            (Kind::Path(path), _) | (Kind::Pods, Routing::Single(path)) => (path, frame::TTL),
+            (Kind::Pods, routing) => (routing.pod_source(), frame::PODS_TTL),
         };
         Some(Request {
             source: (port.mac, self.source(path, subnet.family())?),
@@ -185,7 +187,7 @@ impl Network {
                 Size::Full => port.mtu,
                 Size::Small => frame::SMALL,
             },
-            ecn,
+            ttl,
         })
     }
 

@@ -11,6 +11,7 @@ use model::address::{Family, Prefix};
 use model::names::{NetworkName, NodeName};
 use model::nb::{self, BESIDE, Columns, Owner, RowKey, Rows, Table, Value, priority};
 
+use super::probe_policies::steered_replies;
 use crate::north::rows_builder::{RowsBuilder, text, texts};
 use crate::snapshot::NetworkView;
 
@@ -175,23 +176,25 @@ fn steering(view: NetworkView<'_>, builder: &mut RowsBuilder) {
         let port = view.switch_router_port();
         let own = view.share.host_subnets.iter();
         for subnet in own.filter(|subnet| subnet.family() == family) {
-            let Some(management) = subnet.nth(2) else {
+            let Some((router, management)) = subnet.nth(1).zip(subnet.nth(2)) else {
                 continue;
             };
             // What the host sent into OVN is not sent back to it; hairpins and other people's sources stay as they are.
-            let matches = format!(
+            let pods = format!(
                 "inport == \"{port}\" && {ip}.src == {subnet} && {ip}.src != {management} && {ip}.dst == ${name}"
             );
-            let id = nb::policy_id(priority::PODS, &matches);
-            builder.put(
-                RowKey::child(Table::Policy, view.cluster_router().as_str(), id),
-                [
-                    ("priority", Value::Number(priority::PODS)),
-                    ("match", text(matches)),
-                    ("action", text("reroute")),
-                    ("nexthops", texts([management])),
-                ],
-            );
+            for matches in [pods, steered_replies(&router.to_string(), family, &name)] {
+                let id = nb::policy_id(priority::PODS, &matches);
+                builder.put(
+                    RowKey::child(Table::Policy, view.cluster_router().as_str(), id),
+                    [
+                        ("priority", Value::Number(priority::PODS)),
+                        ("match", text(matches)),
+                        ("action", text("reroute")),
+                        ("nexthops", texts([management])),
+                    ],
+                );
+            }
         }
     }
 }

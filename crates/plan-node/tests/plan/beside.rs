@@ -53,6 +53,8 @@ fn what_is_in_the_set_goes_to_the_host_and_nothing_that_comes_from_it() {
     assert_eq!(
         policies,
         [
+            "icmp4.type == 0 && ip4.src == 10.128.1.1 && ip4.dst == $noverlay_routed_default_v4",
+            "icmp6.type == 129 && ip6.src == fd01:0:0:1::1 && ip6.dst == $noverlay_routed_default_v6",
             "inport == \"rtos-n1\" && ip4.src == 10.128.1.0/24 && ip4.src != 10.128.1.2 && ip4.dst == $noverlay_routed_default_v4",
             "inport == \"rtos-n1\" && ip6.src == fd01:0:0:1::/64 && ip6.src != fd01:0:0:1::2 && ip6.dst == $noverlay_routed_default_v6",
         ]
@@ -183,7 +185,7 @@ fn each_step_has_what_those_before_it_have_and_its_own() {
         (Step::Filtered, (3, 0, 3, 0)),
         (Step::Host, (3, 4, 3, 0)),
         (Step::Ready, (3, 4, 3, 0)),
-        (Step::Steering, (6, 4, 3, 1)),
+        (Step::Steering, (7, 4, 3, 1)),
     ] {
         let plan = beside::plan(
             &snapshot,

@@ -111,14 +111,14 @@ fn the_policy_and_the_access_lists_name_the_networks_own_ports() {
             .collect()
     };
     let policies = matches(Table::Policy);
-    assert_eq!(policies.len(), 1);
+    assert_eq!(policies.len(), 2, "for replies to probes, and for pods");
     for part in [
         "rtos-cluster_udn_red_n1",
         "10.150.1.0/24",
         "10.150.1.2",
         "$noverlay_routed_cluster_udn_red_v4",
     ] {
-        assert!(policies[0].contains(part), "{part}: {}", policies[0]);
+        assert!(policies[1].contains(part), "{part}: {}", policies[1]);
     }
     for list in matches(Table::GroupAcl) {
         assert!(list.contains("k8s-cluster_udn_red_n1"), "{list}");

@@ -7,9 +7,9 @@ use model::address::Family;
 use model::direct::PRIORITY;
 use model::nb::{self, BESIDE, Owner, Rows, priority};
 use model::path::{PodPath, probe_targets};
-use probes::frame::PODS_ECN;
 
 use super::{Attachment, constants, own_addresses, own_subnets, policy, set};
+use crate::adopt::probe_policies::{echo_types, steered_replies};
 use crate::north::rows_builder::{RowsBuilder, text, texts};
 use crate::snapshot::NetworkView;
 
@@ -32,7 +32,8 @@ pub(super) fn rows(view: NetworkView<'_>, attachment: &Attachment, steers: bool)
                 set.id
             );
             reroutes.push((PRIORITY, pods));
-            reroutes.push((priority::PROBES, pod_probe_replies(view, family, &set.id)));
+            let replies = steered_replies(&own_addresses(view, family, 1), family, &set.id);
+            reroutes.push((PRIORITY, replies));
             let name = text(&set.id);
             builder.put(set, [("name", name)]);
         }
@@ -43,21 +44,6 @@ pub(super) fn rows(view: NetworkView<'_>, attachment: &Attachment, steers: bool)
         }
     }
     builder.into_rows()
-}
-
-/// The match for replies to probes that follow the pods' route. A reply keeps its request's `inport`, so without this policy it
-/// would take the tunnel, although this node's pods do not.
-fn pod_probe_replies(view: NetworkView<'_>, family: Family, set: &str) -> String {
-    let (ip, (_, reply)) = (family.ovn_protocol(), echo_types(family));
-    let router = own_addresses(view, family, 1);
-    format!("{reply} && ip.ecn == {PODS_ECN} && {ip}.src == {router} && {ip}.dst == ${set}")
-}
-
-const fn echo_types(family: Family) -> (&'static str, &'static str) {
-    match family {
-        Family::V4 => ("icmp4.type == 8", "icmp4.type == 0"),
-        Family::V6 => ("icmp6.type == 128", "icmp6.type == 129"),
-    }
 }
 
 /// The matches for this node's probes, and for the replies to probes that arrived from the join switch.
@@ -75,7 +61,7 @@ fn probes(view: NetworkView<'_>, family: Family) -> [String; 2] {
     let (from_pods, from_join) = (view.switch_router_port(), nb::rtoj(&view.cluster_router()));
     [
         format!(
-            "inport == \"{from_pods}\" && {request} && {ip}.src == {management} && {ip}.dst == {targets} && ip.ecn == 0"
+            "inport == \"{from_pods}\" && {request} && {ip}.src == {management} && {ip}.dst == {targets}"
         ),
         format!(
             "inport == \"{from_join}\" && {reply} && {ip}.src == {router} && {ip}.dst == {sources}"
