@@ -24,6 +24,8 @@ use crate::write::Writer;
 const POLL: Duration = Duration::from_millis(250);
 /// The nodes are counted again after this many renewals.
 const RECOUNT: u32 = 100;
+/// Kubernetes' largest supported cluster.
+const MOST_NODES: usize = 5000;
 /// The pause after a 403 or 404, which only an administrator can resolve.
 const DENIED: Duration = Duration::from_secs(10);
 
@@ -51,6 +53,7 @@ pub struct Heartbeat {
     daemon: &'static str,
     node: String,
     interval: Duration,
+    has_counted: bool,
     is_failing: bool,
 }
 
@@ -77,37 +80,44 @@ impl Heartbeat {
             daemon,
             node: node.to_owned(),
             interval: interval(0),
+            has_counted: false,
             is_failing: false,
         }
     }
 
     /// Renews the Lease forever. `owner` returns the Node's uid, or `None` while a report is unwritten.
     pub async fn run(mut self, owner: impl Fn() -> Option<String>) {
-        let mut until_count = 0;
+        let mut until_count = 0_u32;
         loop {
             let Some(uid) = owner() else {
                 sleep(POLL).await;
                 continue;
             };
-            if until_count == 0 {
-                self.count_nodes().await;
+            if until_count == 0 && self.count_nodes().await {
                 until_count = RECOUNT;
             }
-            until_count -= 1;
+            until_count = until_count.saturating_sub(1);
             let started = Instant::now();
             let pause = self.renew(&uid).await;
             sleep_until(started + pause).await;
         }
     }
 
-    /// Adapts the interval to the number of nodes, which a list of one item reveals. A failure keeps the interval.
-    async fn count_nodes(&mut self) {
+    /// Adapts the interval to the number of nodes, which a list of one item reveals. Returns false on failure.
+    async fn count_nodes(&mut self) -> bool {
         let params = ListParams::default().limit(1);
         let listed = timeout(self.interval, self.nodes.list_metadata(&params)).await;
-        if let Ok(Ok(list)) = listed {
-            let remaining = list.metadata.remaining_item_count.unwrap_or_default();
-            self.interval = interval(list.items.len() + usize::try_from(remaining).unwrap_or(0));
-        }
+        let Ok(Ok(list)) = listed else {
+            // Without any count, this may be a large cluster whose API server is overloaded.
+            if !self.has_counted {
+                self.interval = (self.interval * 2).min(interval(MOST_NODES));
+            }
+            return false;
+        };
+        let remaining = list.metadata.remaining_item_count.unwrap_or_default();
+        self.interval = interval(list.items.len() + usize::try_from(remaining).unwrap_or(0));
+        self.has_counted = true;
+        true
     }
 
     /// Returns the time from the start of this attempt to the next one.
@@ -167,14 +177,16 @@ mod tests {
         leases: mpsc::UnboundedReceiver<(u64, Lease)>,
     }
 
-    /// A heartbeat in a cluster of `nodes`. The API server answers writes with `status`, or never.
+    /// A heartbeat in a cluster of `nodes`; with 0, counting fails. The API server answers writes with `status`, or never.
     fn start(nodes: u32, status: Option<u16>) -> Fixture {
         let (sender, leases) = mpsc::unbounded_channel();
         let started = Instant::now();
         let service = tower::service_fn(move |request: Request<Body>| {
             let sender = sender.clone();
             async move {
-                let (code, body) = if request.method() == Method::GET {
+                let (code, body) = if request.method() == Method::GET && nodes == 0 {
+                    (429, json!({"code": 429}))
+                } else if request.method() == Method::GET {
                     let metadata = json!({"remainingItemCount": nodes - 1});
                     (
                         200,
@@ -218,6 +230,14 @@ mod tests {
                 assert_eq!(api::heartbeat::duration(&lease).as_secs(), duration);
             }
             fixture.written.set(false);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn renewals_slow_down_while_the_cluster_size_is_unknown() {
+        let mut fixture = start(0, Some(200));
+        for expected in [0, 6, 18, 42, 90, 186, 286, 386] {
+            assert_eq!(fixture.leases.recv().await.unwrap().0, expected);
         }
     }
 
