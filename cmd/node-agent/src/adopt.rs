@@ -60,7 +60,9 @@ impl Controller {
         let (preflight, task) = reader::channel(&sources.facts);
         daemon.spawn_source("preflight", preflight::run(task));
         let (ports, node_ports) = tokio::sync::watch::channel(None);
-        let task = node_ports::run(kube.clone(), ports, sources.facts.clone());
+        // With --leave, readiness means that the cleanup is complete.
+        let readiness = (!leave).then(|| daemon.readiness.clone());
+        let task = node_ports::run(kube.clone(), ports, sources.facts.clone(), readiness);
         daemon.spawn_source("node ports", task);
         let (bgpd, task) = reader::channel(&sources.facts);
         let (kube, node) = (kube.clone(), sources.node.clone());

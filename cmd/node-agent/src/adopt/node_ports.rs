@@ -7,15 +7,21 @@ use std::sync::Arc;
 use agent_services::ServiceObject;
 use kube_edge::Cache;
 use plan_node::adopt::node_ports::{DEFAULT_RANGE, NodePorts};
+use telemetry::Readiness;
 use tokio::sync::{Notify, watch};
 
 use crate::planned::FactsChanged;
+
+/// The readiness check that fails while the Services may not be listed.
+const CHECK: &str = "service access";
+const DENIED: &str = "the node-agent may not list Services, so all TCP, UDP and SCTP traffic stays on Geneve; apply the ClusterRole noverlay-node-agent-adopt and its binding";
 
 /// Keeps `ports` current. It stays `None` until the Services have been listed, or the API server has refused that.
 pub(super) async fn run(
     kube: kube::Client,
     ports: watch::Sender<Option<NodePorts>>,
     facts: FactsChanged,
+    readiness: Option<Readiness>,
 ) {
     let changed = Arc::new(Notify::new());
     let notify = Arc::clone(&changed);
@@ -25,6 +31,11 @@ pub(super) async fn run(
     loop {
         changed.notified().await;
         let now = read(&cache);
+        if let Some(readiness) = &readiness {
+            let is_denied = now == Some(NodePorts::Unknown);
+            readiness.explain(CHECK, is_denied.then_some(DENIED));
+            readiness.set(CHECK, !is_denied);
+        }
         if ports.send_replace(now.clone()) != now {
             facts.note();
         }

@@ -93,6 +93,8 @@ pub(crate) struct ApiReconciler {
     written: Written,
     /// The last pass got no answer from the API server.
     is_unanswered: bool,
+    /// The installed CRD lacks fields of the report.
+    is_crd_outdated: bool,
 }
 
 impl ApiReconciler {
@@ -109,6 +111,7 @@ impl ApiReconciler {
             over: BTreeMap::new(),
             written: Written::default(),
             is_unanswered: false,
+            is_crd_outdated: false,
         }
     }
 

@@ -99,8 +99,7 @@ impl ApiReconciler {
         }
         if before.is_none_or(|report| report.status != status) {
             self.written.set(false);
-            let body = serde_json::to_value(&status).unwrap_or_default();
-            self.writer.apply_status::<NodeRoutes>(&key, body).await?;
+            self.apply_status(&key, &status).await?;
         }
         self.reported = Some(Report {
             uid: uid.to_owned(),
@@ -109,5 +108,41 @@ impl ApiReconciler {
         });
         self.written.set(true);
         Ok(Action::Done)
+    }
+
+    /// Applies the status, without its newer fields if the installed CRD lacks them.
+    async fn apply_status(
+        &mut self,
+        key: &ObjectKey,
+        status: &NodeRoutesStatus,
+    ) -> Result<(), WriteError> {
+        let body = serde_json::to_value(status).unwrap_or_default();
+        let result = self.writer.apply_status::<NodeRoutes>(key, body).await;
+        let is_outdated = result
+            .as_ref()
+            .is_err_and(|error| error.words().contains("field not declared in schema"));
+        let was_outdated = std::mem::replace(&mut self.is_crd_outdated, is_outdated);
+        if !is_outdated {
+            return result;
+        }
+        if !was_outdated {
+            tracing::warn!(
+                "the NodeRoutes CRD is outdated, so reports omit the node's conditions and paths; apply the current CRD"
+            );
+        }
+        let body = serde_json::to_value(for_older_crd(status)).unwrap_or_default();
+        self.writer.apply_status::<NodeRoutes>(key, body).await
+    }
+}
+
+/// The fields that the previous release's CRD has.
+fn for_older_crd(status: &NodeRoutesStatus) -> NodeRoutesStatus {
+    let without_paths = |network: &NetworkRoutes| NetworkRoutes {
+        paths: None,
+        ..network.clone()
+    };
+    NodeRoutesStatus {
+        networks: status.networks.iter().map(without_paths).collect(),
+        ..NodeRoutesStatus::default()
     }
 }
