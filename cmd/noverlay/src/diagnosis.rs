@@ -33,6 +33,11 @@ use crate::status::{NodeLine, Report};
 /// How many names a message lists.
 const NAMED: usize = 5;
 
+/// A cause that is no fault: noverlay routes nothing.
+pub(crate) const ALL_GENEVE: &str = "AllNetworksUseGeneve";
+/// A cause that puts every report in doubt.
+const CRD_OUTDATED: &str = "CrdOutdated";
+
 /// The state of the cluster's pod traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub(crate) enum State {
@@ -85,6 +90,8 @@ pub(crate) enum NodeState {
     /// It has not reported enough yet.
     Unknown,
     Healthy,
+    /// It matches `no-hostsubnet-nodes`.
+    Excluded,
 }
 
 impl Finding {
@@ -163,6 +170,9 @@ impl<'a> Diagnosis<'a> {
     }
 
     pub(crate) fn state_of(&self, node: &str) -> NodeState {
+        if self.evidence.is_excluded(node) {
+            return NodeState::Excluded;
+        }
         self.states.get(node).copied().unwrap_or(NodeState::Unknown)
     }
 
@@ -181,13 +191,18 @@ fn examine<'a>(
     lost: &BTreeSet<&'a str>,
 ) -> (Vec<Finding>, BTreeMap<&'a str, NodeState>) {
     let is_installed = evidence.has_agents || snapshot.leader.is_some();
-    let mut findings = cluster::blockers(snapshot, report, is_installed);
+    let mut findings = cluster::blockers(snapshot, evidence, report, is_installed);
     let context = Context {
         now: evidence.now,
         has_agents: evidence.has_agents,
         is_unconfigured: !findings.is_empty(),
+        networks: &cluster::routed_networks(report),
     };
-    let lines = report.nodes.iter();
+    let is_checked = evidence.has_agents && findings.iter().all(|f| f.cause != ALL_GENEVE);
+    let lines = report
+        .nodes
+        .iter()
+        .filter(|n| !evidence.is_excluded(&n.name));
     let lines = lines.filter_map(|line| Some((evidence.node(&line.name)?, line)));
     let mut explained = Explained::default();
     for (node, line) in lines.clone() {
@@ -205,9 +220,9 @@ fn examine<'a>(
     for (node, line) in lines {
         let state = if blamed.contains(node.name) {
             NodeState::AtFault
-        } else if involved.contains(node.name) || explained.has_node(node.name) {
+        } else if involved.contains(node.name) || (is_checked && explained.has_node(node.name)) {
             NodeState::Affected
-        } else if !evidence.has_agents || probing.contains(node.name) {
+        } else if !is_checked || probing.contains(node.name) {
             NodeState::Unknown
         } else if is_well(node, line) {
             NodeState::Healthy

@@ -34,7 +34,9 @@ pub use output::Output;
 pub use plan::{PlanArguments, PlanFormat};
 use source::Source;
 pub use source::SourceArguments;
-pub use status::{AdvertisementLine, FabricLine, NetworkLine, NodeLine, Report, StatusArguments};
+pub use status::{
+    AdvertisementLine, FabricLine, Format, NetworkLine, NodeLine, Report, StatusArguments,
+};
 pub use uninstall::UninstallArguments;
 pub use version::VersionArguments;
 pub use why::WhyArguments;

@@ -25,8 +25,8 @@ mod text;
 mod view;
 
 pub use advertisements::AdvertisementLine;
-pub use command::StatusArguments;
 pub(crate) use command::run;
+pub use command::{Format, StatusArguments};
 pub use fabric::FabricLine;
 pub use networks::NetworkLine;
 pub use nodes::NodeLine;

@@ -21,6 +21,7 @@ const ADVERTISEMENT: &str =
 /// Cause, anchor and fix, the most important cause first. Root causes come before what they can lead to.
 #[rustfmt::skip]
 const CAUSES: &[(&str, &str, &str)] = &[
+    ("CrdOutdated", "a-crd-is-missing-or-outdated", "Apply manifests/crds/noverlay of the version that the daemons run."),
     ("NodeUnreachable", NODE_DOWN, "Check the node's power, its link, and that ovs-vswitchd is running."),
     ("LargePacketsLost", LARGE, MTU),
     ("SwitchDatabaseDown", OVN, "Restart Open vSwitch's ovsdb-server on the node."),
@@ -47,6 +48,7 @@ const CAUSES: &[(&str, &str, &str)] = &[
     ("NoPeerReplies", LOST, FILTER),
     ("NoReply", LOST, FILTER),
     ("PathTooNarrow", LARGE, MTU),
+    ("OverLimit", "a-route-is-missing-from-ovn", "Filter the routes that the node receives, or raise the network's route limit."),
     ("AdvertisementIncomplete", KERNEL, ADVERTISEMENT),
     ("RouteMissing", KERNEL, "Run noverlay why for the two nodes, and check the BGP filters between them."),
     ("PeersUnreachable", LOST, "Run noverlay why for the two nodes. In adopt mode, also allow Geneve (UDP port 6081)."),
@@ -59,7 +61,9 @@ const CAUSES: &[(&str, &str, &str)] = &[
     ("Drained", GENEVE, "After maintenance, remove the Node's annotation noverlay.io/drain."),
     ("NotSteered", GENEVE, "Wait a few seconds. If this stays, check the step that the message names."),
     ("StillSteered", "a-rollback-does-not-finish", "Wait a few seconds. If this stays, check the step that the message names."),
+    ("NetworkNotReported", START, "Wait a few seconds. If this stays, read the node-agent's log."),
     ("Probing", START, "Wait for the first probes, for example with noverlay status --wait."),
+    ("AllNetworksUseGeneve", GENEVE, "None is needed, unless you meant to enable no-overlay mode."),
     ("NoNodeAgents", NODE_DOWN, "If noverlay is installed, check the node-agent's pods. Otherwise use noverlay check and noverlay why."),
 ];
 

@@ -58,8 +58,10 @@ pub(super) fn degrees<'a>(
 }
 
 /// `peers` is the number of a node's peers, and `extent` the number that fail if the node could not list them all.
+/// Explained symptoms count towards a node's share, but cause no blame by themselves.
 pub(super) fn blame<'a>(
     symptoms: &[Symptom<'a>],
+    is_explained: impl Fn(&Symptom<'a>) -> bool,
     peers: impl Fn(&'a str) -> usize,
     extent: impl Fn(&'a str) -> Option<usize>,
 ) -> Blame<'a> {
@@ -80,7 +82,7 @@ pub(super) fn blame<'a>(
     }
     let mut open = BTreeMap::new();
     for symptom in symptoms {
-        let mut is_open = true;
+        let mut is_open = !is_explained(symptom);
         for end in [symptom.reporter, symptom.peer] {
             if let Some(own) = blame.nodes.get_mut(end) {
                 own.push(*symptom);
@@ -91,6 +93,7 @@ pub(super) fn blame<'a>(
             open.entry(symptom.pair()).or_insert(*symptom);
         }
     }
+    blame.nodes.retain(|_, own| !own.iter().all(&is_explained));
     let remaining = degrees(open.keys().copied());
     let is_alone = |end: &str| remaining.get(end) == Some(&1);
     (blame.pairs, blame.widespread) =

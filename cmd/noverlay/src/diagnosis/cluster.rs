@@ -3,20 +3,30 @@
 //! Invariant: without noverlay's daemons, nothing that only they write is missed.
 //! Not here: nodes.
 
+use api::cluster_user_defined_network::Transport;
 use api::heartbeat;
 use kube_edge::lease::RENEW_DEADLINE;
+use model::NetworkName;
 use model::user_network::CUDN_PREFIX;
 
 use super::nodes::since;
-use super::{Finding, list};
+use super::{ALL_GENEVE, CRD_OUTDATED, Evidence, Finding, list};
 use crate::snapshot::{Kind, Snapshot};
-use crate::status::Report;
+use crate::status::{NetworkLine, Report};
 
 /// The findings that explain why nodes have no configuration. `is_installed`: some daemon of noverlay has run.
-pub(super) fn blockers(snapshot: &Snapshot, report: &Report, is_installed: bool) -> Vec<Finding> {
+pub(super) fn blockers(
+    snapshot: &Snapshot,
+    evidence: &Evidence<'_>,
+    report: &Report,
+    is_installed: bool,
+) -> Vec<Finding> {
     let mut findings = Vec::new();
     if let Some(mut message) = no_leader(snapshot).filter(|_| is_installed) {
-        let waiting = report.nodes.iter();
+        let waiting = report
+            .nodes
+            .iter()
+            .filter(|node| !evidence.is_excluded(&node.name));
         let waiting = waiting.filter(|node| node.subnets.is_empty() || !node.knows_sessions());
         let waiting: Vec<&str> = waiting.map(|node| node.name.as_str()).collect();
         message.push_str(", so new nodes and changes get no configuration");
@@ -25,7 +35,11 @@ pub(super) fn blockers(snapshot: &Snapshot, report: &Report, is_installed: bool)
         }
         findings.push(Finding::new("NoClusterManager", message));
     }
-    if report.route_advertisements.is_empty() {
+    let is_geneve = |line: &NetworkLine| line.transport == Some(Transport::Geneve);
+    if report.route_advertisements.is_empty() && report.networks.iter().all(is_geneve) {
+        let message = "all networks use Geneve and nothing is advertised, so no routes or packets were checked";
+        findings.push(Finding::new(ALL_GENEVE, message));
+    } else if report.route_advertisements.is_empty() {
         let message = "no RouteAdvertisements: nothing is advertised";
         findings.push(Finding::new("NoRouteAdvertisements", message));
     }
@@ -34,6 +48,28 @@ pub(super) fn blockers(snapshot: &Snapshot, report: &Report, is_installed: bool)
         findings.push(Finding::new("AdvertisementNotAccepted", message));
     }
     findings
+}
+
+/// The accepted user-defined networks without an overlay, named as in NodeRoutes.
+pub(super) fn routed_networks(report: &Report) -> Vec<NetworkName> {
+    let is_routed = |line: &&NetworkLine| {
+        line.transport == Some(Transport::NoOverlay)
+            && line.created == Some(true)
+            && line.accepted == Some(true)
+    };
+    let lines = report.networks.iter().filter(is_routed);
+    lines
+        .map(|line| format!("{CUDN_PREFIX}{}", line.name).as_str().into())
+        .collect()
+}
+
+/// The API server rejects a report with a field that the CRD lacks, so the stored reports may be frozen.
+fn outdated_definition(snapshot: &Snapshot) -> Option<Finding> {
+    let mut lines = snapshot.definitions.iter();
+    let line = lines
+        .find(|line| line.starts_with("the installed CRDs lack") && line.contains("NodeRoutes"))?;
+    let message = format!("{line}, so the node-agents may be unable to update their reports");
+    Some(Finding::new(CRD_OUTDATED, message))
 }
 
 /// A leader stops working when it misses its renewal deadline, which is before its Lease expires.
@@ -62,6 +98,7 @@ pub(super) fn others(
     let malformed = snapshot.malformed.iter();
     let malformed = malformed.map(|object| Finding::new("MalformedObject", &object.message));
     let mut findings: Vec<Finding> = malformed.collect();
+    findings.extend(outdated_definition(snapshot).filter(|_| is_installed));
     let is_advertised = !has("NoRouteAdvertisements") && !has("AdvertisementNotAccepted");
     for line in report.networks.iter().filter(|line| !line.is_well()) {
         // Only user-defined networks have the condition `NetworkCreated`.

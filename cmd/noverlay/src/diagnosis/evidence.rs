@@ -16,7 +16,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Node as KubeNode;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
-use model::node::Node;
+use model::node::{Fact, Node};
 use plan_cluster::fabric::roles::Role;
 use settings::OvnTopology;
 
@@ -200,6 +200,8 @@ pub(crate) struct Evidence<'a> {
     /// Some node-agent runs or has reported. False if OVN-Kubernetes runs no-overlay mode itself.
     pub(crate) has_agents: bool,
     nodes: BTreeMap<&'a str, NodeEvidence<'a>>,
+    /// The nodes that match `no-hostsubnet-nodes` and have no subnet. They run neither OVN nor FRR.
+    excluded: BTreeMap<&'a str, NodeEvidence<'a>>,
 }
 
 impl<'a> Evidence<'a> {
@@ -240,16 +242,21 @@ impl<'a> Evidence<'a> {
             };
             (name, evidence)
         };
+        let selector = snapshot
+            .settings
+            .as_ref()
+            .and_then(|s| s.no_hostsubnet_nodes.as_ref());
+        let (excluded, nodes) = snapshot.nodes.iter().map(node).partition(|(_, own)| {
+            own.node.subnets == Fact::Absent
+                && selector.is_some_and(|s| s.matches(&own.node.labels))
+        });
         let mut evidence = Self {
             now: snapshot.now,
             has_agents: !(routes.is_empty() && agents.is_empty()),
-            nodes: snapshot.nodes.iter().map(node).collect(),
+            nodes,
+            excluded,
         };
         evidence.add_sessions(&snapshot.sessions);
-        for node in evidence.nodes.values_mut() {
-            node.sessions
-                .sort_by_key(|session| (session.peer, session.address));
-        }
         evidence
     }
 
@@ -278,6 +285,10 @@ impl<'a> Evidence<'a> {
                 bfd_down: !(["", "N/A", "Up"].iter().any(is_fine) || is_provisional),
             });
         }
+        for node in self.nodes.values_mut() {
+            node.sessions
+                .sort_by_key(|session| (session.peer, session.address));
+        }
     }
 
     /// The node of each address, or `None` if several have it. An InternalIP takes precedence over other host addresses.
@@ -297,10 +308,14 @@ impl<'a> Evidence<'a> {
     }
 
     pub(crate) fn node(&self, name: &str) -> Option<&NodeEvidence<'a>> {
-        self.nodes.get(name)
+        self.nodes.get(name).or_else(|| self.excluded.get(name))
     }
 
-    /// All nodes, by name.
+    pub(crate) fn is_excluded(&self, name: &str) -> bool {
+        self.excluded.contains_key(name)
+    }
+
+    /// All nodes that are not excluded, by name.
     pub(crate) fn nodes(&self) -> impl ExactSizeIterator<Item = &NodeEvidence<'a>> + Clone {
         self.nodes.values()
     }

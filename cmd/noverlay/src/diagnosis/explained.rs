@@ -12,6 +12,8 @@ use super::symptoms::{Kind, Symptom};
 pub(super) enum Effect {
     /// BGP and BFD sessions, and the routes that they carry.
     Routing,
+    /// Routes, but not the traffic on those that exist.
+    Routes,
     /// Routes and pod traffic, but no session.
     Traffic,
     /// Anything, because the node is gone.
@@ -23,6 +25,7 @@ impl Effect {
         let is_mtu = matches!(kind, Kind::LargeProbe | Kind::PathMtu);
         match self {
             Self::Routing => matches!(kind, Kind::Session | Kind::Bfd | Kind::KernelRoute),
+            Self::Routes => matches!(kind, Kind::Import | Kind::KernelRoute | Kind::Steering),
             Self::Traffic => !is_mtu && !matches!(kind, Kind::Session | Kind::Bfd),
             Self::Everything => true,
         }

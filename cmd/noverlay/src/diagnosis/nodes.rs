@@ -3,13 +3,19 @@
 //! Invariant: the only conclusion from a stale report is that it is stale.
 //! Not here: what nodes report about each other (`peers`).
 
-use api::node_routes::{AGENT_READY, NOT_READY, OVN_APPLIED, PATHS_CARRY_MTU, PATHS_VERIFIED};
-use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use std::collections::BTreeSet;
 
-use super::Finding;
+use api::node_routes::{
+    AGENT_READY, NOT_READY, OVN_APPLIED, PATHS_CARRY_MTU, PATHS_VERIFIED, WITHDRAWALS_PROCESSED,
+    WITHIN_LIMITS,
+};
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+use model::NetworkName;
+
 use super::evidence::{Freshness, NodeEvidence};
 use super::explained::{Effect, Explained};
 use super::symptoms::probe_kind;
+use super::{Finding, list};
 use crate::status::{self, NodeLine};
 
 /// How frr-agent, in any version, reports a daemon that is hung or stopped.
@@ -23,17 +29,19 @@ const UNRESPONSIVE: [&str; 5] = [
 
 /// What is known about the whole cluster.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Context {
+pub(super) struct Context<'e> {
     pub(super) now: Timestamp,
     pub(super) has_agents: bool,
     /// A finding about the cluster explains why nodes lack their configuration.
     pub(super) is_unconfigured: bool,
+    /// The accepted user-defined networks without an overlay.
+    pub(super) networks: &'e [NetworkName],
 }
 
 /// Collects the findings of one node.
 pub(super) struct Examination<'e, 'a> {
     node: &'e NodeEvidence<'a>,
-    context: Context,
+    context: Context<'e>,
     explained: &'e mut Explained<'a>,
     findings: Vec<Finding>,
 }
@@ -41,7 +49,7 @@ pub(super) struct Examination<'e, 'a> {
 impl<'e, 'a> Examination<'e, 'a> {
     pub(super) fn new(
         node: &'e NodeEvidence<'a>,
-        context: Context,
+        context: Context<'e>,
         explained: &'e mut Explained<'a>,
     ) -> Self {
         Self {
@@ -74,6 +82,7 @@ impl<'e, 'a> Examination<'e, 'a> {
                 self.add("NodeNotReady", message, &[]);
             }
             self.readiness();
+            self.unreported_networks();
         }
         self.findings
     }
@@ -134,7 +143,14 @@ impl<'e, 'a> Examination<'e, 'a> {
                 let is_failed = condition.status == "False" && !is_about_peers;
                 if is_failed {
                     let name = Some(network.name.as_str());
-                    self.explained.add(self.node.name, Effect::Traffic, name);
+                    let is_about_routes = condition.type_ == WITHIN_LIMITS
+                        || (condition.type_ == WITHDRAWALS_PROCESSED && network.retained == 0);
+                    let effect = if is_about_routes {
+                        Effect::Routes
+                    } else {
+                        Effect::Traffic
+                    };
+                    self.explained.add(self.node.name, effect, name);
                 } else if condition.reason != "Probing" {
                     continue;
                 }
@@ -193,6 +209,33 @@ impl<'e, 'a> Examination<'e, 'a> {
         }
         for message in status::malformed_annotations(&self.node.node) {
             self.add("NodeAnnotationMalformed", message, &[Effect::Traffic]);
+        }
+    }
+
+    /// Reported only without another finding, which would be its cause.
+    fn unreported_networks(&mut self) {
+        let node = self.node;
+        if !self.findings.is_empty() || node.routes.is_none() {
+            return;
+        }
+        let subnets = node.node.subnets.known();
+        let reported: BTreeSet<&str> = node.current_networks().iter().map(|n| &*n.name).collect();
+        let has_subnet = |name: &&NetworkName| subnets.is_some_and(|all| all.contains_key(*name));
+        let names = self
+            .context
+            .networks
+            .iter()
+            .filter(has_subnet)
+            .map(NetworkName::as_str);
+        let names: Vec<&str> = names.filter(|name| !reported.contains(name)).collect();
+        if !names.is_empty() {
+            let message = format!(
+                "the node has a subnet of {}, but reports no routes for it",
+                list(&names)
+            );
+            let only = names.first().copied().filter(|_| names.len() == 1);
+            let finding = Finding::new("NetworkNotReported", message);
+            self.findings.push(finding.on(node.name).in_network(only));
         }
     }
 

@@ -26,8 +26,8 @@ pub(super) fn findings<'a>(
     explain_isolated_nodes(evidence, symptoms, explained);
     let mut findings = Vec::new();
     for kind in symptoms.kinds() {
-        let open = symptoms.of_kind(kind);
-        let open: Vec<Symptom<'a>> = open.filter(|s| !explained.covers(kind, s)).collect();
+        let mut all: Vec<Symptom<'a>> = symptoms.of_kind(kind).collect();
+        let is_explained = |symptom: &Symptom<'a>| explained.covers(kind, symptom);
         let peers = |end: &'a str| {
             if matches!(kind, Kind::Session | Kind::Bfd) {
                 session_peers.get(end).copied().unwrap_or(0)
@@ -36,9 +36,10 @@ pub(super) fn findings<'a>(
             }
         };
         let blame = if matches!(kind, Kind::Import | Kind::Dropped) {
-            blame::reporters(&open)
+            all.retain(|symptom| !is_explained(symptom));
+            blame::reporters(&all)
         } else {
-            blame::blame(&open, peers, |end| symptoms.extent(kind, end))
+            blame::blame(&all, is_explained, peers, |end| symptoms.extent(kind, end))
         };
         findings.extend(describe(evidence, kind, &blame));
         for (node, own) in blame.nodes.iter().filter(|_| kind != Kind::Bfd) {

@@ -1,6 +1,7 @@
 //! The verdict for each kind of fault on n1, in both modes, and for reports that are incomplete.
 
 mod large;
+mod overlaps;
 
 use serde_json::json;
 

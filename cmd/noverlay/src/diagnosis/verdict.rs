@@ -3,7 +3,10 @@
 //! Invariant: the state is Healthy only without findings, and Degraded only if probes cover every pair of nodes.
 //! Not here: the findings themselves.
 
-use super::{Diagnosis, Evidence, Finding, Freshness, NodeEvidence, NodeState, State, Verdict};
+use super::{
+    ALL_GENEVE, CRD_OUTDATED, Diagnosis, Evidence, Finding, Freshness, NodeEvidence, NodeState,
+    State, Verdict,
+};
 
 pub(super) fn of_cluster(
     evidence: &Evidence<'_>,
@@ -29,6 +32,16 @@ pub(super) fn of_cluster(
 impl Diagnosis<'_> {
     /// The verdict for one node: its own findings, the cluster's, and those of other nodes if it is affected.
     pub(crate) fn verdict_for(&self, node: &NodeEvidence<'_>) -> Verdict {
+        if self.evidence.is_excluded(node.name) {
+            return Verdict {
+                state: State::Healthy,
+                message: format!(
+                    "{} matches no-hostsubnet-nodes and needs no routes",
+                    node.name
+                ),
+                findings: Vec::new(),
+            };
+        }
         let has_outage = self.outage.contains_key(node.name);
         let is_affected = has_outage || self.state_of(node.name) == NodeState::Affected;
         let is_elsewhere = |finding: &&Finding| {
@@ -61,9 +74,19 @@ fn has_subnets(node: &NodeEvidence<'_>) -> bool {
 }
 
 fn state(findings: &[Finding], has_outage: bool, is_probed: bool) -> State {
-    let is_only_unknown = |f: &Finding| ["Probing", "MalformedObject"].contains(&f.cause.as_str());
+    let is_only_unknown = |f: &Finding| {
+        [
+            "Probing",
+            "MalformedObject",
+            "NetworkNotReported",
+            ALL_GENEVE,
+        ]
+        .contains(&f.cause.as_str())
+    };
     if findings.is_empty() {
         State::Healthy
+    } else if findings.iter().any(|f| f.cause == CRD_OUTDATED) {
+        State::Unknown
     } else if has_outage {
         State::Broken
     } else if is_probed && !findings.iter().all(is_only_unknown) {
@@ -118,6 +141,9 @@ fn unhealthy(state: State, findings: &[Finding]) -> String {
     let Some(first) = findings.first() else {
         return traffic.to_owned();
     };
+    if first.cause == ALL_GENEVE {
+        return first.message.clone();
+    }
     let place = match (&first.node, &first.peer) {
         (Some(node), Some(peer)) => format!(" between {node} and {peer}"),
         (Some(node), None) => format!(" on {node}"),

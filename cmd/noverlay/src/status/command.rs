@@ -70,8 +70,9 @@ pub struct StatusArguments {
     config: Option<PathBuf>,
 }
 
+/// Values of `noverlay status --output`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Format {
+pub enum Format {
     /// The verdict, the findings and tables.
     #[value(alias = "text")]
     Table,

@@ -81,6 +81,7 @@ fn vertex(diagnosis: &Diagnosis<'_>, name: &str, cause: Option<&str>) -> String 
         NodeState::Healthy => ("palegreen", None),
         NodeState::Affected => ("khaki", Some("affected")),
         NodeState::Unknown => ("lightgray", Some("unknown")),
+        NodeState::Excluded => ("white", Some("excluded")),
         NodeState::AtFault => ("lightcoral", cause),
     };
     let role = node.is_reflector().then_some("route reflector");

@@ -114,6 +114,7 @@ fn state(state: NodeState, color: Color) -> String {
         NodeState::Healthy => color.paint(Tone::Good, "ok"),
         NodeState::Affected => color.paint(Tone::Warning, "affected"),
         NodeState::Unknown => color.paint(Tone::Warning, "unknown"),
+        NodeState::Excluded => "excluded".to_owned(),
         NodeState::AtFault => color.paint(Tone::Bad, "NOT OK"),
     }
 }
@@ -192,7 +193,9 @@ fn details(view: &View<'_>, limit: usize, is_complete: bool) -> String {
         }
     }
     let is_listed = |node: &&NodeView<'_>| {
-        !node.is_silent && (is_complete || node.state != NodeState::Affected)
+        !node.is_silent
+            && node.state != NodeState::Excluded
+            && (is_complete || node.state != NodeState::Affected)
     };
     let mut text = String::new();
     for node in view.nodes.iter().filter(is_listed) {
