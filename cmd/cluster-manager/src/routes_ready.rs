@@ -20,7 +20,7 @@ use model::intent::Condition;
 use model::node::Node;
 use model::{NodeName, ObjectKey};
 use plan_cluster::routes_ready::pacing::Turns;
-use plan_cluster::routes_ready::{self, Evaluator, Member, Object, Report, Targets};
+use plan_cluster::routes_ready::{self, Evaluator, Member, Object, Targets};
 use reconcile::{Action, Pace, Reconciler, Timing, WorkQueue};
 use telemetry::Chain;
 use tokio::sync::watch;
@@ -79,7 +79,7 @@ impl Handle {
 pub(crate) struct RoutesReconciler {
     handle: Handle,
     nodes: Cache<Node>,
-    reports: Cache<Option<Arc<Report>>>,
+    reports: Cache<reports::Cached>,
     heartbeats: Heartbeats,
     conditions: Conditions,
     evaluator: Evaluator,
@@ -107,7 +107,7 @@ impl RoutesReconciler {
             reports: caches.installed.watch(
                 untyped::<NodeRoutes>(client.clone(), None),
                 None,
-                reports::decode,
+                reports::cached,
                 move |_| queue.enqueue(()),
             ),
             evaluator: Evaluator::default(),
@@ -151,13 +151,17 @@ impl RoutesReconciler {
     }
 
     fn members(&self, targets: &Targets, silent: &BTreeSet<NodeName>) -> Vec<Member> {
-        let member = |key: &ObjectKey, node: &Node| Member {
-            name: node.name.clone(),
-            subnets: node.subnets.known().cloned().unwrap_or_default(),
-            needs_subnets: targets.needs_subnets(&node.labels),
-            is_unready: node.ready == Some(false),
-            is_silent: silent.contains(&node.name),
-            report: self.reports.with(|all| all.get(key)?.value.clone()),
+        let member = |key: &ObjectKey, node: &Node| {
+            let cached = self.reports.with(|all| Some(all.get(key)?.value.clone()));
+            let is_older = cached.as_ref().is_some_and(|cached| cached.is_older);
+            Member {
+                name: node.name.clone(),
+                subnets: node.subnets.known().cloned().unwrap_or_default(),
+                needs_subnets: targets.needs_subnets(&node.labels),
+                is_unready: node.ready == Some(false),
+                is_silent: !is_older && silent.contains(&node.name),
+                report: cached.and_then(|cached| cached.report),
+            }
         };
         self.nodes
             .with(|all| all.iter().map(|(key, e)| member(key, &e.value)).collect())
@@ -205,7 +209,7 @@ impl Reconciler for RoutesReconciler {
         let Some(wanted) = self.evaluate(&assignment.targets) else {
             return Action::NoChange;
         };
-        let has_reports = (self.reports).with(|all| all.values().any(|e| e.value.is_some()));
+        let has_reports = (self.reports).with(|all| all.values().any(|e| e.value.report.is_some()));
         let updates = self.conditions.updates(&assignment, wanted, has_reports);
         self.write(updates, &assignment.targets).await
     }

@@ -25,8 +25,22 @@ const LOCAL_CAUSES: [&str; 4] = [
     "HostDoesNotForward",
 ];
 
+/// What the cache keeps of a NodeRoutes object.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Cached {
+    pub(super) report: Option<Arc<Report>>,
+    /// Its writer reports no version, and renews no Lease. Any Lease is left over from before a downgrade.
+    pub(super) is_older: bool,
+}
+
+pub(super) fn cached(object: &DynamicObject) -> Cached {
+    let report = decode(object);
+    let is_older = report.is_some() && object.data.pointer("/status/version").is_none();
+    Cached { report, is_older }
+}
+
 /// `None` if the object has no readable status.
-pub(super) fn decode(object: &DynamicObject) -> Option<Arc<Report>> {
+fn decode(object: &DynamicObject) -> Option<Arc<Report>> {
     let status: NodeRoutesStatus =
         serde_json::from_value(object.data.get("status")?.clone()).ok()?;
     let find = |kind, word| find(&status.conditions, kind, word);
@@ -64,14 +78,18 @@ fn routes(network: &NetworkRoutes) -> Routes {
     let unbuilt = find(BUILT, "False").map(|condition| fault(condition, NETWORK_NOT_BUILT));
     Routes {
         fault: unbuilt.or_else(|| Some(fault(local?, PEERS_UNREACHABLE))),
-        missing: missing(network),
+        missing: missing(network, failing.is_some()),
         unreachable: unreachable(network, failing.is_some()),
         is_probing: find(PATHS_VERIFIED, "Unknown").is_some_and(|c| c.reason == "Probing"),
         digest: abridged(&network.digest, LONGEST_TEXT),
     }
 }
 
-fn missing(network: &NetworkRoutes) -> Peers {
+fn missing(network: &NetworkRoutes, is_failing: bool) -> Peers {
+    // Adopt mode takes a subnet out of OVN because its probes fail, so they are the cause.
+    if is_failing && network.in_kernel >= network.expected {
+        return Peers::default();
+    }
     let routed = network.in_kernel.min(network.in_ovn);
     let count = usize::try_from(network.expected.saturating_sub(routed)).unwrap_or(0);
     // Each entry is `NODE SUBNET: WHERE`.
@@ -150,7 +168,8 @@ mod tests {
         let paths =
             json!({"direct": 0, "host": 1, "tunnel": 0, "failed": 1, "failures": [failure]});
         let failing = condition(PATHS_VERIFIED, "False", "NoReply");
-        let routes = network(&json!({"paths": paths, "conditions": [failing]}));
+        let routes = network(&json!({"inOvn": 1, "paths": paths, "conditions": [failing]}));
+        assert_eq!(routes.missing, Peers::default());
         assert_eq!((routes.unreachable.count, routes.fault), (1, None));
     }
 

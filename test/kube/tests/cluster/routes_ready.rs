@@ -47,7 +47,7 @@ fn complete_reports(api: &ApiServer) -> Result<Vec<Value>, String> {
     }
     let reports = entries.into_iter().map(|(node, networks)| {
         json!({"apiVersion": "noverlay.io/v1alpha1", "kind": "NodeRoutes", "metadata": {"name": node.as_str()},
-            "spec": {}, "status": {"networks": networks}})
+            "spec": {}, "status": {"networks": networks, "version": "0.1.0"}})
     });
     Ok(reports.collect())
 }
@@ -122,7 +122,14 @@ fn the_condition_follows_reports_and_heartbeats_and_disturbs_no_other_writer() {
     // The node's clock is far ahead, and only a timer can notice the expiry.
     heartbeat(&api, "2100-01-01T00:00:00.000000Z", 2);
     shows(&api, &["1/2 nodes; n1 has stopped reporting"]);
+    // After a downgrade, the node-agent reports no version and its Lease is a leftover.
+    let mut older = reports[0].clone();
+    older["status"].as_object_mut().unwrap().remove("version");
+    write_status(&api, &older);
     write_status(&api, &reports[1]);
+    wait_for_all(&api);
+    write_status(&api, &reports[0]);
+    shows(&api, &["1/2 nodes; n1 has stopped reporting"]);
     heartbeat(&api, "2000-01-01T00:00:00.000000Z", 600);
     wait_for_all(&api);
     assert_eq!(main_loop_writes(&api), before);
