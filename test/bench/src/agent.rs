@@ -79,21 +79,18 @@ async fn serve(arguments: &AgentArguments) -> Result<()> {
         taken: BTreeSet::new(),
         bgp_default: BgpDefault::Ignore,
     };
-    let more = 1..=arguments.networks;
-    let networks: BTreeMap<NetworkName, Inputs> = more
-        .map(|number| {
-            let inputs = Inputs {
-                learns: true,
-                table: Some(table(number)),
-                scope: scope.clone(),
-                owners: Subnets::default(),
-                release: None,
-                sets: None,
-                selection: Default::default(),
-                is_local_gateway: false,
-            };
-            (network(number), inputs)
-        })
+    let inputs = |table, sets| Inputs {
+        learns: true,
+        table: Some(table),
+        scope: scope.clone(),
+        owners: Subnets::default(),
+        release: None,
+        sets,
+        selection: plan_node::adopt::selection::Selection::default(),
+        is_local_gateway: false,
+    };
+    let networks: BTreeMap<NetworkName, Inputs> = (1..=arguments.networks)
+        .map(|number| (network(number), inputs(table(number), None)))
         .collect();
     // Subnets of a network whose own is a /8.
     let subnets = (0..arguments.sets).map(|at| Ok((subnet(&format!("{}/24", prefix(at)))?, 8)));
@@ -102,16 +99,7 @@ async fn serve(arguments: &AgentArguments) -> Result<()> {
     let agent = Agent::start(AgentConfig {
         networks,
         socket: arguments.north.clone(),
-        inputs: Inputs {
-            learns: true,
-            table: Some(MAIN_TABLE),
-            scope,
-            owners: Subnets::default(),
-            release: None,
-            sets,
-            selection: plan_node::adopt::selection::Selection::default(),
-            is_local_gateway: false,
-        },
+        inputs: inputs(MAIN_TABLE, sets),
         frr: Some(Frr::new(
             arguments.vty_socket.clone(),
             arguments.vty_socket.join("frr.conf"),
