@@ -63,12 +63,13 @@ pub(super) fn routed_networks(report: &Report) -> Vec<NetworkName> {
         .collect()
 }
 
-/// The API server rejects a report with a field that the CRD lacks, so the stored reports may be frozen.
+/// Agents leave out the fields that the CRD lacks. Older agents, which have no Leases, match the older CRD.
 fn outdated_definition(snapshot: &Snapshot) -> Option<Finding> {
+    snapshot.leases.first()?;
     let mut lines = snapshot.definitions.iter();
     let line = lines
         .find(|line| line.starts_with("the installed CRDs lack") && line.contains("NodeRoutes"))?;
-    let message = format!("{line}, so the node-agents may be unable to update their reports");
+    let message = format!("{line}, so the node-agents' reports are incomplete");
     Some(Finding::new(CRD_OUTDATED, message))
 }
 
@@ -98,7 +99,7 @@ pub(super) fn others(
     let malformed = snapshot.malformed.iter();
     let malformed = malformed.map(|object| Finding::new("MalformedObject", &object.message));
     let mut findings: Vec<Finding> = malformed.collect();
-    findings.extend(outdated_definition(snapshot).filter(|_| is_installed));
+    findings.extend(outdated_definition(snapshot));
     let is_advertised = !has("NoRouteAdvertisements") && !has("AdvertisementNotAccepted");
     for line in report.networks.iter().filter(|line| !line.is_well()) {
         // Only user-defined networks have the condition `NetworkCreated`.

@@ -40,6 +40,9 @@ fn an_outdated_crd_for_the_reports_leaves_the_state_unknown() {
     for (kind, state) in [("FRRConfiguration", Healthy), ("NodeRoutes", Unknown)] {
         snapshot.definitions = vec![format!("the installed CRDs lack field a.b of v1 {kind}")];
         assert_eq!(Diagnosis::of(&snapshot).verdict.state, state);
+        // A cluster that runs an earlier release.
+        snapshot.leases.clear();
+        assert_eq!(Diagnosis::of(&snapshot).verdict.state, Healthy);
     }
 }
 
