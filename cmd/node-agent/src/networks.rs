@@ -72,11 +72,7 @@ impl Networks {
                         external_access,
                         has_tunnel: cudn.no_overlay_spec().is_none(),
                     };
-                    (
-                        cudn.network_name(),
-                        cudn.requested().map(wish),
-                        cudn.labels,
-                    )
+                    (cudn.network_name(), cudn.requested().map(wish), cudn.labels)
                 },
                 move |_| changed(),
             )
