@@ -36,8 +36,8 @@ fn a_route_limit_explains_missing_routes_but_not_lost_probes() {
 
 #[test]
 fn an_outdated_crd_for_the_reports_leaves_the_state_unknown() {
-    let mut snapshot = Cluster::managed("build").snapshot();
     for (kind, state) in [("FRRConfiguration", Healthy), ("NodeRoutes", Unknown)] {
+        let mut snapshot = Cluster::managed("build").snapshot();
         snapshot.definitions = vec![format!("the installed CRDs lack field a.b of v1 {kind}")];
         assert_eq!(Diagnosis::of(&snapshot).verdict.state, state);
         // A cluster that runs an earlier release.
