@@ -1,7 +1,9 @@
 //! Watches the node's databases, ovn-northd, ovn-controller and the agent's own readiness.
 //! In: database sessions, `/readyz`, route writes. Out: [`Health`] on change, a gauge, increments of `NB_Global.nb_cfg`.
-//! Invariant: without route writes nothing is written to OVN. Not here: the decision (`monitor`), NodeRoutes (`loops::api`).
+//! Invariant: nothing is written to OVN unless routes change or a daemon stops answering (`liveness`).
+//! Not here: the decision (`monitor`), NodeRoutes (`loops::api`).
 
+mod liveness;
 mod monitor;
 
 use std::sync::Arc;
@@ -126,6 +128,10 @@ pub(crate) fn start(daemon: &mut Daemon, sources: &Sources) -> anyhow::Result<()
     let routes_written = Arc::clone(&sources.routes_written);
     let increments = increment_after_writes(observer.north.probe.clone(), routes_written);
     daemon.spawn_source("nb_cfg", increments);
+    if let Some(directory) = liveness::run_directory(&sources.settings.ovn_north.address) {
+        let increment = Arc::clone(&sources.routes_written);
+        daemon.spawn_source("ovn-liveness", liveness::run(directory, increment));
+    }
     daemon.spawn_source("health", observe(observer, sources.clone(), stalled));
     Ok(())
 }
