@@ -125,12 +125,16 @@ impl<'a> Walk<'a> {
         if let Some(message) = self.too_narrow() {
             return STEP.failed("PathTooNarrow", message).on(from);
         }
+        let back = self.reversed();
+        if reaches.is_none() && back.failures().any(|f| f.cause == "LargePacketsLost") {
+            return back.probe();
+        }
         let reason = match (reaches, self.paths()) {
             (Some(false), _) => {
                 let evidence = format!("the pods of {from} do not reach those of {to}");
                 return STEP.failed("NoReply", evidence).on(to);
             }
-            (Some(true), _) if self.reversed().reaches() == Some(false) => {
+            (Some(true), _) if back.reaches() == Some(false) => {
                 format!("{from} reports no loss, but the probes of {to} do not reach it")
             }
             (Some(true), Some(paths)) if !self.has_unlisted_failures() => {

@@ -266,6 +266,10 @@ impl Walk<'_> {
                 }
             }));
         }
+        // A node that loses large packets may also lose its reports.
+        for narrow in self.findings().filter(|f| f.cause == "LargePacketsLost") {
+            faults.retain(|f| f.node != narrow.node || !f.cause.ends_with("AgentNotReporting"));
+        }
         if self.awaits_manager() {
             faults.retain(|fault| fault.cause == NO_CLUSTER_MANAGER);
         }

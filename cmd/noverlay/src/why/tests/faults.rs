@@ -89,6 +89,21 @@ fn filters_and_a_short_mtu_fail_the_probe() {
 }
 
 #[test]
+fn a_short_mtu_that_also_stops_the_reports_fails_the_probe_in_both_directions() {
+    let mut cluster = Cluster::managed("build");
+    for peer in [2, 3] {
+        cluster.probes_fail(peer, 1, "LargePacketsLost");
+    }
+    cluster.silence("node-agent-n1");
+    cluster.silence("frr-agent-n1");
+    let answer = ask(&cluster, "app/p1", "app/p2");
+    for direction in &answer.directions {
+        assert_eq!(direction.first_failure, Some(StepName::Probe));
+    }
+    assert!(answer.message.ends_with("LargePacketsLost on n1"));
+}
+
+#[test]
 fn a_sysctl_fails_the_probe_although_the_node_withdraws_its_subnet() {
     fn rolled_back(cluster: &mut Cluster, reason: &str, gap: &str) {
         cluster.network_fails(1, "Built", reason);
