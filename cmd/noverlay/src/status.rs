@@ -19,6 +19,7 @@ mod networks;
 mod nodes;
 mod paths;
 mod poll;
+pub(crate) mod repeats;
 pub(crate) mod sessions;
 mod table;
 mod text;

@@ -52,7 +52,7 @@ const CAUSES: &[(&str, &str, &str)] = &[
     ("AdvertisementIncomplete", KERNEL, ADVERTISEMENT),
     ("RouteMissing", KERNEL, "Run noverlay why for the two nodes, and check the BGP filters between them."),
     ("PeersUnreachable", LOST, "Run noverlay why for the two nodes. In adopt mode, also allow Geneve (UDP port 6081)."),
-    ("BfdDown", SESSIONS, "Allow UDP port 3784 between the peers, and check that bfdd runs."),
+    ("BfdDown", SESSIONS, "Allow UDP port 3784 between the peers, and check that bfdd runs. If zebra was restarted, restart bgpd too."),
     ("NetworkNotReady", START, "Correct the network or its RouteAdvertisements, as the message says."),
     ("ConfigurationRefused", START, "Restore the setting in the cluster-manager's configuration file."),
     ("MalformedObject", START, "Correct or delete the object."),

@@ -65,8 +65,11 @@ impl<'e, 'a> Examination<'e, 'a> {
         let not_ready = status::not_ready(self.node.object);
         let is_stale = self.node.routes_are_stale();
         if is_lost {
-            let since = self.since(self.node.agent);
-            let message = format!("no peer reaches the node, and it has been silent{since}");
+            let silence = match self.since(self.node.agent) {
+                since if since.is_empty() => "has stopped reporting".to_owned(),
+                since => format!("has been silent{since}"),
+            };
+            let message = format!("no peer reaches the node, and it {silence}");
             self.add("NodeUnreachable", message, &[Effect::Everything]);
         } else if let (Some(message), true) = (&not_ready, is_stale) {
             self.add("NodeNotReady", message, &[Effect::Everything]);

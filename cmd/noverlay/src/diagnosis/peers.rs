@@ -99,7 +99,8 @@ fn describe(evidence: &Evidence<'_>, kind: Kind, blame: &Blame<'_>) -> Vec<Findi
     for (end, symptoms) in &blame.nodes {
         let others = ends(symptoms).into_keys().filter(|other| other != end);
         let others: Vec<String> = others.map(name).collect();
-        let between = format!("{} and {}", name(end), list(&others));
+        let peers = if others.len() > 1 { "its peers " } else { "" };
+        let between = format!("{} and {peers}{}", name(end), list(&others));
         findings.push(Finding {
             node: node(end),
             ..finding(symptoms, between, others.len() > 1)

@@ -212,7 +212,10 @@ fn graceful_restart_is_mentioned_only_while_the_routes_are_there() {
     sessions_down(&mut cluster);
     assert!(message(&cluster).contains("graceful restart"));
     cluster.around_n1(Cluster::route_lost);
-    assert_eq!(message(&cluster), "BGP is down between n1 and n2, n3");
+    assert_eq!(
+        message(&cluster),
+        "BGP is down between n1 and its peers n2, n3"
+    );
 }
 
 #[test]

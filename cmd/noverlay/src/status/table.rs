@@ -108,7 +108,7 @@ impl Report {
                     ra.accepted.to_string(),
                     ra.complete.to_string(),
                     applies(ra.sessions_up.as_ref().map(|word| word.to_lowercase())),
-                    ra.message.clone(),
+                    super::repeats::fold(&ra.message),
                 ],
             );
         }

@@ -57,6 +57,7 @@ fn findings(all: &[Finding], limit: usize) -> String {
             let nodes: Vec<&str> = finding.nodes().collect();
             let colon = if nodes.is_empty() { "" } else { ": " };
             let (place, Finding { cause, message, .. }) = (nodes.join(" and "), finding);
+            let message = super::repeats::fold(message);
             text.push_str(&escape::line(&format!("{place}{colon}{cause}: {message}")));
             let network = finding.network.as_ref().filter(|name| *name != "default");
             text.extend(network.map(|name| escape::line(&format!("  network: {name}"))));
