@@ -48,6 +48,14 @@ pub(crate) struct Options {
     /// The faulty node (default: the first).
     #[arg(long)]
     node: Option<String>,
+    /// Keep each fault for at least this long. By default, it is repaired a second after the diagnosis is right.
+    #[arg(
+        long,
+        value_name = "SECONDS",
+        default_value_t = 0,
+        hide_default_value = true
+    )]
+    hold: u16,
     /// Save a bundle of the healthy lab and of each fault in this directory. By default, only mismatches are saved, in a temporary directory.
     #[arg(long, value_name = "DIR")]
     bundles: Option<PathBuf>,
@@ -81,6 +89,7 @@ pub(crate) fn run(lab: &Lab, options: &Options) -> Result<bool> {
         target: Target { lab, node, peer },
         directory: options.bundles.clone().unwrap_or_else(temporary),
         saves_all: options.bundles.is_some(),
+        hold: Duration::from_secs(options.hold.into()),
     };
     let result = runner.run_all(&options.only);
     // A daemon that crashed is the likeliest cause of an error.
@@ -93,6 +102,8 @@ struct Runner<'a> {
     /// Where bundles are saved.
     directory: PathBuf,
     saves_all: bool,
+    /// The shortest duration of a fault.
+    hold: Duration,
 }
 
 /// What was observed after an injection or a repair.
@@ -181,6 +192,7 @@ impl Runner<'_> {
         } else {
             STABLE
         };
+        let hold = fault.map_or(Duration::ZERO, |_| self.hold);
         let (start, mut phase) = (now(), Phase::default());
         let mut difference = String::new();
         loop {
@@ -205,7 +217,7 @@ impl Runner<'_> {
                 phase.mismatch = Some(format!("{difference}\n{}", self.evidence(bundle)));
             }
             match phase.agreed_after {
-                Some(since) if at >= since + stable => return phase,
+                Some(since) if at >= hold.max(since + stable) => return phase,
                 None if at > patience * slower() => return phase,
                 Some(_) | None => std::thread::sleep(PAUSE),
             }

@@ -117,7 +117,7 @@ const FRR_AND_AGENTS: &[&str] = &[
 ];
 
 #[rustfmt::skip]
-pub(super) static FAULTS: [Fault; 25] = [
+pub(super) static FAULTS: [Fault; 27] = [
     Fault { name: "pod-sources-dropped", description: "the underlay drops the node's packets from pod addresses",
         actions: &[Path(PathFault::PodSources)],
         outage_in: BUILD, causes: &["NoPeerReplies"], step: "probe", ..DEFAULTS },
@@ -142,12 +142,18 @@ pub(super) static FAULTS: [Fault; 25] = [
     Fault { name: "bgpd-hangs", description: "bgpd hangs",
         actions: &[Freeze("bgpd")],
         causes: &["FrrDaemonUnresponsive"], mentions: "bgpd", step: "session", ..DEFAULTS },
+    Fault { name: "controller-hangs", description: "ovn-controller hangs",
+        actions: &[Freeze("ovn-controller")],
+        causes: &["ControllerStalled"], step: "ovn-route", ..DEFAULTS },
     Fault { name: "controller-hangs-route", description: "ovn-controller hangs, and a withdrawn route returns",
         actions: &[WithdrawRoute, Freeze("ovn-controller"), RestoreRoute],
         causes: &["ControllerStalled"], ..ROUTE_STUCK },
     Fault { name: "controller-hangs-session", description: "ovn-controller hangs, then a BGP session is lost",
         actions: &[Freeze("ovn-controller"), BlockPeer],
         outage_in: WITHOUT_DIRECT_PATH, causes: &["ControllerStalled"], step: "session", ..DEFAULTS },
+    Fault { name: "northd-stopped", description: "ovn-northd is killed",
+        actions: &[Kill(&["ovn-northd"])],
+        causes: &["NorthdStalled"], step: "ovn-route", ..DEFAULTS },
     Fault { name: "northd-stopped-route", description: "ovn-northd is killed, and a withdrawn route returns",
         actions: &[WithdrawRoute, Kill(&["ovn-northd"]), RestoreRoute],
         causes: &["NorthdStalled"], ..ROUTE_STUCK },

@@ -141,6 +141,11 @@ impl<'a> Expected<'a> {
         let marked: Vec<&str> = marked.collect();
         let Some((fault, node)) = self.culprit else {
             ensure!(marked.is_empty(), "why marks {marked:?}");
+            let mut steps = directions().flat_map(|direction| &direction.steps);
+            ensure!(
+                steps.all(|step| step.state != "Unknown"),
+                "a step of why has no evidence"
+            );
             return Ok(());
         };
         ensure!(
