@@ -142,6 +142,7 @@ fn ages(nodes: &[NodeView<'_>]) -> String {
         }
     }
     let which = if text.is_empty() { "" } else { "other " };
+    let oldest = oldest.map(|seconds| seconds.max(1));
     text.extend(oldest.map(|_| format!("the {which}reports are at most {} old\n", age(oldest))));
     text
 }

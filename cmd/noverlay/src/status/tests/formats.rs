@@ -49,7 +49,7 @@ fn a_healthy_cluster_has_the_released_columns() {
         "Healthy: all 3 nodes have their BGP sessions and routes, and probes reach every peer";
     assert!(frame.is_healthy && frame.text.starts_with(verdict));
     let row = "n1 2 10.128.1.0/24,fd00:0:0:1::/64 2/2 success 4 4 4 ok";
-    assert_rows(&frame.text, &[row, "the reports are at most 0s old"]);
+    assert_rows(&frame.text, &[row, "the reports are at most 1s old"]);
 }
 
 #[test]
