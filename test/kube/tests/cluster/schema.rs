@@ -40,7 +40,8 @@ fn the_status_of_route_advertisements_is_a_column(api: &ApiServer) {
         .lines()
         .map(|l| l.split_whitespace().collect())
         .collect();
-    assert_eq!(rows, [["NAME", "STATUS"], ["pods", "Accepted"]]);
+    assert_eq!(rows[0], ["NAME", "STATUS", "READY", "SESSIONS", "AGE"]);
+    assert_eq!(rows[1][..2], ["pods", "Accepted"]);
 }
 
 /// As the node-agent applies its reports.

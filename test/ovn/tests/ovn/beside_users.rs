@@ -228,8 +228,8 @@ async fn rows_of_a_network_that_nobody_knows_any_more_are_found_by_whoever_begin
     let north = client.with_replica(ovn::north::decode).unwrap().unwrap();
     let count: usize = north.owned.values().map(BTreeMap::len).sum();
     assert_eq!(
-        count, 8,
-        "a group, two lists, two sets, a policy, two of NAT"
+        count, 9,
+        "a group, two lists, two sets, two policies, two of NAT"
     );
     drop(northd);
 }
