@@ -4,7 +4,7 @@
 //! no answer. One `ping` a pair; its lines are read when it has ended.
 
 use std::io::Read;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::process::{Child, Stdio};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -14,6 +14,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use super::stream::Way;
+use crate::netns::inside;
 use crate::reach::Attached;
 use crate::run::{slower, tool};
 use crate::state::{Lab, PodAddress};
@@ -46,6 +47,23 @@ pub(super) struct Losses {
     pub(super) by_pair: Vec<(String, u64)>,
     /// Between which two answers, in seconds since 1970, a pair lost most pings in a row, and how many.
     pub(super) worst: (u64, f64, f64),
+}
+
+/// The source address that a new connection to `to` would get.
+///
+/// A ping keeps it, as a connection does. Otherwise a host's ping changes its source with its route, SNAT resolves the clash with ICMP
+/// identifier 0, and the next event reuses that identifier just after it expired, which aborts ovs-vswitchd 3.1.
+fn source_address(namespace: &str, to: IpAddr) -> Result<IpAddr> {
+    let any: IpAddr = match to {
+        IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
+    };
+    let source = inside(namespace, || {
+        let socket = UdpSocket::bind((any, 0))?;
+        socket.connect((to, 9))?;
+        Ok(socket.local_addr()?.ip())
+    });
+    source.with_context(|| format!("{namespace} has no route to {to}"))
 }
 
 impl Pinger {
@@ -82,8 +100,9 @@ impl Pinger {
 
     fn add(&mut self, name: String, namespace: &str, to: IpAddr) -> Result<()> {
         let pace = PACE * f64::from(slower());
+        let source = source_address(namespace, to)?;
         let mut child = tool("ping")
-            .words(&format!("-n -D -i {pace} {to}"))
+            .words(&format!("-n -D -i {pace} -I {source} {to}"))
             .with(|c| {
                 c.stdin(Stdio::null())
                     .stdout(Stdio::piped())
