@@ -43,7 +43,7 @@ impl Agents {
         let (reflectors, members): (Vec<&Node>, Vec<&Node>) = nodes.iter().partition(is_reflector);
         let sources = config::sources(cluster).await;
         for group in [&reflectors, &members] {
-            let running = config::text(&sources, group[0]);
+            let running = shortened(&config::text(&sources, group[0]));
             create(
                 cluster,
                 STATES,
@@ -191,6 +191,16 @@ async fn renew(client: kube::Client, leases: Vec<Value>, interval: Duration) {
             );
         });
     }
+}
+
+/// The lines that fit into 1 MiB of JSON, which is what the frr-agent reports of a running configuration.
+fn shortened(running: &str) -> String {
+    let mut size = 0;
+    let lines = running.split_inclusive('\n').take_while(|line| {
+        size += line.len() + 1;
+        size <= 1 << 20
+    });
+    lines.collect()
 }
 
 fn metadata(name: &str) -> Value {
