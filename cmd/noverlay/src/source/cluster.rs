@@ -24,6 +24,8 @@ const LARGEST_RESPONSE: u64 = 1 << 30;
 /// The API server answers 429 while it starts to serve a kind, or when it is overloaded.
 const THROTTLED_PAUSE: Duration = Duration::from_millis(250);
 const THROTTLED_RETRIES: u32 = 20;
+/// A collection with more objects than this is read from the watch cache.
+const LARGE_COLLECTION: i64 = 250;
 
 /// No kubeconfig was given or found.
 #[derive(Debug)]
@@ -127,6 +129,30 @@ impl Cluster {
                 None => return Ok(Answer::Read(first_date)),
             }
         }
+    }
+
+    /// Like [`Self::list`], but reads a large collection from the API server's watch cache, which spares it from decoding every
+    /// object. The cache can lag by a moment. The first request fails if the server has lost etcd.
+    pub(super) async fn list_cached(
+        &self,
+        path: &str,
+        params: ListParams,
+        visit: Visitor<'_>,
+    ) -> anyhow::Result<Answer> {
+        #[derive(Deserialize)]
+        struct Head {
+            metadata: kube::core::ListMeta,
+        }
+        let request = kube::core::Request::new(path).list(&ListParams::default().limit(1))?;
+        let response = self.fetch(request.uri()).await?;
+        let head = serde_json::from_slice::<Head>(&response.body).ok();
+        let count = head.and_then(|head| head.metadata.remaining_item_count);
+        let params = if count.is_some_and(|count| count >= LARGE_COLLECTION) {
+            ListParams::default().match_any()
+        } else {
+            params
+        };
+        self.list(path, params, visit).await
     }
 
     /// Visits one object, if it exists.

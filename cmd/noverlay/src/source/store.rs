@@ -155,6 +155,14 @@ impl Kind {
         found.map(|(_, name)| name)
     }
 
+    /// Whether it has many small objects in a large cluster. Leases must be current, and FRRNodeStates can be too large for one response.
+    const fn is_per_node(self) -> bool {
+        matches!(
+            self,
+            Self::Node | Self::NodeRoutes | Self::BgpSessionState | Self::DaemonPod
+        )
+    }
+
     /// A page has a few megabytes: small enough to hold one of every kind, large enough to need few round trips.
     pub(crate) fn page(self) -> ListParams {
         let limit = if matches!(self, Self::FrrNodeState | Self::FrrConfiguration) {
@@ -189,6 +197,7 @@ impl Cluster {
         let path = kind.path(namespace.or(kind.namespace()));
         let answer = match kind.name() {
             Some(name) => self.get(&path, name, visit).await,
+            None if kind.is_per_node() => self.list_cached(&path, kind.page(), visit).await,
             None => self.list(&path, kind.page(), visit).await,
         };
         answer.with_context(|| failure(kind))

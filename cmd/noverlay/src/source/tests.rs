@@ -93,6 +93,20 @@ fn a_snapshot_survives_throttling_missing_kinds_denials_and_malformed_objects() 
 }
 
 #[test]
+fn only_a_large_collection_is_read_from_the_watch_cache() {
+    for (remaining, expected) in [(249, "current"), (250, "cached")] {
+        let head = json!({"metadata": {"remainingItemCount": remaining}, "items": []});
+        let snapshot = snapshot_of(move |request| match request {
+            _ if !request.contains("/nodes?") => (404, json!({})),
+            _ if request.contains("limit=1 ") => (200, head.clone()),
+            _ if request.contains("resourceVersion=0") => page(&["cached"], ""),
+            _ => page(&["current"], ""),
+        });
+        assert_eq!(snapshot.unwrap().nodes[0].name_any(), expected);
+    }
+}
+
+#[test]
 fn a_failed_required_read_is_one_line() {
     for (status, expected) in [
         (401, "the API server rejected the credentials: no"),
