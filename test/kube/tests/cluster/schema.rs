@@ -40,8 +40,11 @@ fn the_status_of_route_advertisements_is_a_column(api: &ApiServer) {
         .lines()
         .map(|l| l.split_whitespace().collect())
         .collect();
-    assert_eq!(rows[0], ["NAME", "STATUS", "READY", "SESSIONS", "AGE"]);
-    assert_eq!(rows[1][..2], ["pods", "Accepted"]);
+    let words = rows.concat();
+    let expected = [
+        "NAME", "STATUS", "READY", "SESSIONS", "AGE", "pods", "Accepted",
+    ];
+    assert!(words.starts_with(&expected), "{shown}");
 }
 
 /// As the node-agent applies its reports.
