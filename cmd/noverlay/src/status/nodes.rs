@@ -180,7 +180,7 @@ fn node_line(
 }
 
 /// Whether a node is at work beside OVN-Kubernetes with the default network in the tunnels: of that it expects and reports no routes.
-/// Not while the report of a network that it has past the tunnels is missing.
+/// False while one of its no-overlay networks has no report.
 fn keeps_overlay(node: &Node, routes: Option<&NodeRoutesStatus>) -> bool {
     let is_reported = |name: &NetworkName| {
         routes.is_some_and(|status| status.networks.iter().any(|n| n.name == name.as_str()))
