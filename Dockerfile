@@ -1,7 +1,7 @@
 # The images of hack/image, for pipelines that build with a container engine. The context is the folder of root file systems:
 #
 #   hack/image /tmp/images
-#   docker build -f Dockerfile --target node-agent -t noverlay/node-agent /tmp/images/root
+#   docker build -f Dockerfile --target node-agent -t localhost/noverlay/node-agent /tmp/images/root
 #
 # Files and entry points are those of the OCI layout. Digests and the mode of /tmp differ, and the labels are missing.
 
