@@ -21,6 +21,7 @@ pub(super) const IMAGES: [Image; 4] = [
             "/usr/bin/ovs-dpctl",
             "/usr/bin/ovs-ofctl",
             "/usr/bin/ovs-vsctl",
+            "/usr/bin/busctl",
             "/usr/bin/ip",
             "/usr/sbin/ethtool",
             "/usr/sbin/nft",
