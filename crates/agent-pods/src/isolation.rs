@@ -70,7 +70,7 @@ pub(crate) fn is_applied(
         || group.is_some_and(|group| locked.is_subset(&group.ports) && group.acls == acls(network))
 }
 
-/// Adds the operations that make [`holds`] true.
+/// Adds the operations that make [`is_applied`] true.
 pub(crate) fn ensure(
     mut transaction: Transaction,
     group: Option<&Group>,
