@@ -23,7 +23,7 @@ SHARD_BUDGET_SECONDS = 20 * 60
 
 ABOUT = """\
 Installs what the tests need and runs them. Without an option it runs the gate:
-lints, unit tests, component tests on real servers, and two smoke labs.
+lints, unit tests, component tests on real servers, and three smoke labs.
 The last line is "N passed, N failed". All but --quick and --list need root."""
 ENVIRONMENT = """\
 environment:
@@ -85,7 +85,8 @@ def test_environment(build: Path) -> dict[str, str]:
         return subprocess.check_output([CHECKOUT / "hack/tools", option], text=True).strip()
 
     # UPDATE_GOLDEN would make tests write what they should compare.
-    dropped = ("UPDATE_GOLDEN", "PYTHONPATH", "NOVERLAY_PROFILE", "NOVERLAY_BIN_DIR")
+    dropped = ["UPDATE_GOLDEN", "PYTHONPATH"]
+    dropped += ["NOVERLAY_PROFILE", "NOVERLAY_BIN_DIR", "NOVERLAY_DEBIAN"]
     return {key: value for key, value in os.environ.items() if key not in dropped} | {
         "CARGO_TARGET_DIR": str(build / "target"),
         "PATH": f"{tools('--print-path')}:{os.environ['PATH']}",
@@ -113,7 +114,7 @@ def run_shard(runner: Runner, shard: Group, tests: Sequence[Test], commit: str |
     if not runner.prepare(shard):
         return
     started = time.monotonic()
-    passed = runner.group(shard, tests, may_retry=True)
+    passed = runner.group(shard, tests)
     seconds = round(time.monotonic() - started)
     if seconds > SHARD_BUDGET_SECONDS:
         runner.step(f"{shard.name} took longer than 20 minutes; split it if the machine was idle")
@@ -145,7 +146,7 @@ def run_tiers(
     set_seed(runner, GATE_SEED)
     for stage in stages:
         if runner.prepare(stage):
-            runner.group(stage, members[stage.name], may_retry=False)
+            runner.group(stage, members[stage.name])
     for shard in shards:
         run_shard(runner, shard, members[shard.name], commit)
 

@@ -11,8 +11,6 @@ from .tiers import Known, Test
 OVS_ASSERTION = re.compile(
     r"lib/conntrack\.c:\d+: assertion conn->conn_type == CT_CONN_TYPE_DEFAULT failed"
 )
-# The exit status with which a shard's command reports that assertion.
-OVS_ABORTED = 75
 # The lab restarts an ovn-controller that exits during startup (docs/decisions/0003).
 _RESTARTED = "exited right after starting and was restarted"
 _SKIPPED = re.compile(r"^(?:test \S+ \.\.\. )?skipped: (.*)", re.MULTILINE)

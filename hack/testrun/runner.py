@@ -32,15 +32,12 @@ class Runner:
     def step(self, text: str) -> None:
         print(f"==> test: [{time.monotonic() - self.started:4.0f} s] {text}", flush=True)
 
-    def command(self, line: str, output: Path | None = None, *, may_retry: bool = False) -> bool:
+    def command(self, line: str, output: Path | None = None) -> bool:
         """Runs a shell command. Its failure counts as a failed test."""
         self.step(line)
         redirect = f" >{shlex.quote(str(output))}" if output else ""
         arguments = ["bash", "-o", "pipefail", "-c", line + redirect]
         status = self._run(arguments)
-        if status == results.OVS_ABORTED and may_retry:
-            self.tally.retried.append(f"{line}: ovs-vswitchd aborted")
-            status = self._run(arguments)
         if status != 0:
             self.tally.failed.append(f"{line}: exit status {status}")
         return status == 0
@@ -69,19 +66,19 @@ class Runner:
     def prepare(self, group: Group) -> bool:
         return all(self.command(line) for line in group.prepare)
 
-    def group(self, group: Group, tests: Sequence[Test], *, may_retry: bool) -> bool:
+    def group(self, group: Group, tests: Sequence[Test]) -> bool:
         """Runs a stage of the gate or a shard; True if nothing in it failed."""
         failures = len(self.tally.failed)
         self.step(f"{group.name}: {group.about}")
         if tests:
             outcome = self._tests(group, tests, group.name)
             again = [result.test for result in outcome if result.hit_ovs_assertion()]
-            if again and may_retry:
+            if again and group.retry_ovs_abort:
                 self.tally.retried += [f"{test}: ovs-vswitchd aborted" for test in again]
                 outcome += self._tests(group, again, f"{group.name}-again")
             self.tally.add(tests, outcome, group.known)
         for line in group.commands:
-            self.tally.passed += self.command(line, may_retry=may_retry)
+            self.tally.passed += self.command(line)
         return len(self.tally.failed) == failures
 
     def _tests(self, group: Group, tests: Sequence[Test], report_name: str) -> list[Result]:

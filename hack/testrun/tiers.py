@@ -39,10 +39,12 @@ class Group:
     name: str
     about: str
     tests: Sequence[str] = ()
+    aliases: Sequence[str] = ()
     repeats: Sequence[str] = ()
     commands: Sequence[str] = ()
     prepare: Sequence[str] = ()
-    wrapper: str = ""
+    wrapper: str = "hack/debian"
+    retry_ovs_abort: bool = False
     slots: int = 1
     paths: Sequence[str] = ()
     known: Mapping[str, Known] = field(default_factory=dict)
@@ -63,7 +65,7 @@ class Tiers:
 
     def shard(self, name: str) -> Group:
         for shard in self.shards:
-            if shard.name == name:
+            if name in (shard.name, *shard.aliases):
                 return shard
         allowed = ", ".join(shard.name for shard in self.shards)
         raise UsageError(f"unknown shard {name!r}; allowed: {allowed}")

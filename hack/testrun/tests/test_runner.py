@@ -1,30 +1,33 @@
-"""The counted retry of a shard's commands."""
+"""The counted retry after the conntrack abort of Open vSwitch 3.1."""
 
 import contextlib
 import io
-import os
-import tempfile
 import unittest
 from pathlib import Path
+from unittest import mock
 
-from testrun.results import OVS_ABORTED
+from testrun import tiers
+from testrun.results import Result
 from testrun.runner import Runner
-from testrun.tiers import Group
+
+ABORT = "lib/conntrack.c:1095: assertion conn->conn_type == CT_CONN_TYPE_DEFAULT failed"
 
 
-def run_failing_once(status, may_retry):
-    with tempfile.TemporaryDirectory() as name, contextlib.redirect_stdout(io.StringIO()):
-        directory = Path(name)
-        runner = Runner(directory, directory, directory, dict(os.environ), 0)
-        command = f"[ -e ran ] || {{ touch ran; exit {status}; }}"
-        passed = runner.group(Group("g", "", commands=[command]), [], may_retry=may_retry)
-        return passed, len(runner.tally.retried)
+def run_failing_once(output, **keys):
+    test = tiers.Test("lab::e2e", "smoke")
+    runner = Runner(Path(), Path(), Path(), {}, 0)
+    attempts = [[Result(test, False, output)], [Result(test, True, "")]]
+    with (
+        mock.patch.object(runner, "_tests", side_effect=attempts),
+        contextlib.redirect_stdout(io.StringIO()),
+    ):
+        return runner.group(tiers.Group("g", "", **keys), [test]), len(runner.tally.retried)
 
 
-class CommandRetry(unittest.TestCase):
-    def test_a_shard_repeats_a_command_after_the_ovs_assertion_and_counts_it(self):
-        self.assertEqual(run_failing_once(OVS_ABORTED, True), (True, 1))
+class Retry(unittest.TestCase):
+    def test_a_shard_that_allows_it_repeats_a_test_after_the_abort_and_counts_it(self):
+        self.assertEqual(run_failing_once(ABORT, retry_ovs_abort=True), (True, 1))
 
-    def test_other_failures_and_the_gate_get_no_retry(self):
-        self.assertEqual(run_failing_once(1, True), (False, 0))
-        self.assertEqual(run_failing_once(OVS_ABORTED, False), (False, 0))
+    def test_other_failures_and_other_groups_get_no_retry(self):
+        self.assertEqual(run_failing_once("timed out", retry_ovs_abort=True), (False, 0))
+        self.assertEqual(run_failing_once(ABORT), (False, 0))
