@@ -12,7 +12,7 @@ concurrency:
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    # The lab uses Debian 12's packages.
+    # The oldest supported host. hack/debian provides Debian 13's packages for the tests.
     container:
       image: debian:12
       options: --privileged --init

@@ -11,10 +11,14 @@ jobs:
     uses: ./.github/workflows/shards.yml
   build:
     needs: [gate, shards]
-    runs-on: ubuntu-24.04
-    # The images have Debian 12's packages in them.
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    # Programs built on Debian 12 run with glibc 2.34. hack/debian mounts Debian 13's packages for the images.
     container:
       image: debian:12
+      options: --privileged --init
     timeout-minutes: 60
     steps:
       - name: git, curl and certificates for the steps below
@@ -27,10 +31,9 @@ jobs:
           echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
           "$HOME/.cargo/bin/rustup" toolchain install
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: NOVERLAY_REGISTRY="ghcr.io/${GITHUB_REPOSITORY,,}" hack/release release
-        shell: bash
+      - run: hack/release release
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
-        with: {name: release, path: release, if-no-files-found: error}
+        with: {name: 'part-${{ matrix.runner }}', path: release, if-no-files-found: error}
   publish:
     needs: build
     runs-on: ubuntu-24.04
@@ -40,9 +43,12 @@ jobs:
       id-token: write
       attestations: write
     steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+        with: {persist-credentials: false, fetch-depth: 0}
+      # Outside the checkout, which must be clean.
       - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
-        with: {name: release, path: release}
-      - run: cd release && sha256sum --check SHA256SUMS
+        with: {pattern: 'part-*', path: '${{ runner.temp }}/parts'}
+      - run: NOVERLAY_REGISTRY="ghcr.io/${GITHUB_REPOSITORY,,}" hack/release --merge release "$RUNNER_TEMP"/parts/*
       - uses: actions/attest-build-provenance@e8998f949152b193b063cb0ec769d69d929409be # v2.4.0
         with: {subject-path: 'release/*'}
       # By digest: what the manifests name is what was built.
@@ -52,8 +58,9 @@ jobs:
         run: |
           tar -xf release/noverlay-*-images.tar
           printf %s "$TOKEN" | skopeo login ghcr.io -u "$GITHUB_ACTOR" --password-stdin
-          for name in cluster-manager node-agent frr-agent; do
-            skopeo copy --preserve-digests "oci:$(echo noverlay-*-images):$name" "docker://ghcr.io/${GITHUB_REPOSITORY,,}/$name:$GITHUB_REF_NAME"
+          names=$(jq -er '.manifests[].annotations["org.opencontainers.image.ref.name"]' noverlay-*-images/index.json)
+          for name in $names; do
+            skopeo copy --all --preserve-digests "oci:$(echo noverlay-*-images):$name" "docker://ghcr.io/${GITHUB_REPOSITORY,,}/$name:$GITHUB_REF_NAME"
           done
       - name: the release
         env:

@@ -18,7 +18,7 @@ runs:
     - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
       with:
         path: ~/.cache/noverlay/tools
-        key: noverlay-tools-${{ hashFiles('hack/tools', 'hack/tools.d/**') }}
+        key: noverlay-tools-${{ hashFiles('hack/tools', 'hack/debian', 'hack/tools.d/**') }}
     # No restore-keys: a new lock file starts an empty cache, so it cannot grow without limit.
     - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
       if: inputs.build-cache == 'true'

@@ -189,8 +189,11 @@ impl Root {
 
     /// The shared libraries that a program loads, as the dynamic linker finds them.
     fn libraries(&mut self, program: &Path) -> Result<()> {
-        let said = output(Command::new("ldd").arg(program))
-            .with_context(|| format!("libraries of {}", program.display()))?;
+        let said = match output(Command::new("ldd").arg(program)) {
+            // ldd fails on a static program that is not position-independent, such as the CNI plugin on arm64.
+            Err(error) if error.to_string().ends_with("not a dynamic executable") => return Ok(()),
+            other => other.with_context(|| format!("libraries of {}", program.display()))?,
+        };
         for line in said.lines() {
             if line.contains("not found") {
                 bail!("{}: {}", program.display(), line.trim());

@@ -70,6 +70,13 @@ fn a_release_is_whole(folder: &Path, index: &Value) {
         output(Command::new(&kubectl).arg("kustomize").arg(&cluster))
     };
     let text = kustomized("components: [../manifests/components/images]");
+    let local = kustomized("components: [../manifests/components/local-images]");
+    assert_eq!(
+        local.matches(" image: localhost/noverlay/").count(),
+        text.matches(" image: ").count()
+    );
+    let both = "components: [../manifests/components/local-images, ../manifests/components/images]";
+    assert_eq!(kustomized(both), text);
     // And where somebody has his own, as docs/install.md says, these are taken.
     let own = kustomized(
         "images: [{name: noverlay/node-agent, newName: own.example/node-agent, newTag: v1}]",
