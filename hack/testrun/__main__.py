@@ -46,7 +46,7 @@ def parse_arguments() -> argparse.Namespace:
         "--long",
         nargs="*",
         metavar="SHARD",
-        help="the named shards; without names, those whose paths changed, then the stalest one",
+        help="the named shards; without names, those that --list shows as due",
     )
     tier.add_argument("--all", action="store_true", help="the gate and every shard (hours)")
     parser.add_argument("--list", action="store_true", help="list the shards and run nothing")

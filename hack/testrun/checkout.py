@@ -45,15 +45,10 @@ def clean_commit(checkout: Path) -> str | None:
 def histories(
     checkout: Path, shards: Sequence[str], entries: Mapping[str, Entry]
 ) -> dict[str, History]:
-    """A shard without a usable record is compared with the newest record of any shard."""
-    ages = {}
+    """A record of a commit that this clone lacks counts as no record."""
+    known = {}
     for commit in {entry.commit for entry in entries.values()}:
         if count := git(checkout, "rev-list", "--count", f"{commit}..HEAD", "--"):
-            ages[commit] = int(count)
-    newest = min(ages, key=ages.__getitem__, default="HEAD")
-    result = {}
-    for shard in shards:
-        commit = entries[shard].commit if shard in entries else ""
-        base = commit if commit in ages else newest
-        result[shard] = History(ages.get(commit), changed_since(checkout, base))
-    return result
+            known[commit] = History(int(count), changed_since(checkout, commit))
+    commits = {shard: entry.commit for shard, entry in entries.items()}
+    return {shard: known.get(commits.get(shard, ""), History(None, [])) for shard in shards}

@@ -11,6 +11,8 @@ from .tiers import Group, UsageError
 
 FILE = "hack/shards.tsv"
 HEADER = "# Written by hack/test: shard, last passing commit, seconds.\n"
+# Path patterns miss some dependencies, so a pass expires after this many commits.
+MAX_COMMITS = 100
 
 
 class Entry(NamedTuple):
@@ -56,7 +58,7 @@ def record(checkout: Path, shard: str, entry: Entry) -> None:
 
 
 def due(shards: Sequence[Group], histories: Mapping[str, History]) -> list[Group]:
-    """The shards whose paths changed since they last passed, then the stalest of the others."""
+    """The shards with changed paths, no pass or an old one, then the stalest of the others."""
 
     def is_affected(shard: Group) -> bool:
         changed, patterns = histories[shard.name].changed, shard.all_paths()
@@ -66,6 +68,6 @@ def due(shards: Sequence[Group], histories: Mapping[str, History]) -> list[Group
         commits = histories[shard.name].commits
         return float("inf") if commits is None else commits
 
-    affected = [shard for shard in shards if is_affected(shard)]
-    others = [shard for shard in shards if shard not in affected]
-    return affected + ([max(others, key=staleness)] if others else [])
+    needed = [shard for shard in shards if is_affected(shard) or staleness(shard) > MAX_COMMITS]
+    others = [shard for shard in shards if shard not in needed]
+    return needed + ([max(others, key=staleness)] if others else [])

@@ -57,7 +57,7 @@ class Repository(unittest.TestCase):
         (self.top / "new").write_text("")
         self.assertIsNone(checkout.clean_commit(self.top))
 
-    def test_a_history_starts_at_the_last_pass_or_at_the_newest_record(self):
+    def test_a_history_starts_at_the_last_pass(self):
         second = self.commit({"a": "2"})
         self.commit({"hack/b": "2"})
         entries = {"old": Entry(self.first, 1), "new": Entry(second, 1), "lost": Entry("0" * 10, 1)}
@@ -65,7 +65,7 @@ class Repository(unittest.TestCase):
             checkout.histories(self.top, ["old", "lost", "never"], entries),
             {
                 "old": History(2, ["a", "hack/b"]),
-                "lost": History(None, ["hack/b"]),
-                "never": History(None, ["hack/b"]),
+                "lost": History(None, []),
+                "never": History(None, []),
             },
         )

@@ -1,8 +1,10 @@
 """Which tests and shards run."""
 
+import fnmatch
 import unittest
+from pathlib import Path
 
-from testrun import ledger, tiers
+from testrun import checkout, ledger, tiers
 from testrun.ledger import History
 from testrun.tiers import Test, UsageError
 
@@ -65,8 +67,20 @@ class Rotation(unittest.TestCase):
         history = History(1, ["test/lab/tests/e2e/routing.rs"])
         self.assertEqual(ledger.due(shards, {"first": history, "own": history})[0].name, "own")
 
-    def test_a_shard_that_never_passed_is_the_stalest(self):
-        due = self.due(
-            slow=History(9, ["README.md"]), again=History(None, []), other=History(5, [])
-        )
-        self.assertEqual(due, ["again"])
+    def test_every_shard_that_never_passed_is_due_and_leaves_the_stalest_slot_free(self):
+        due = self.due(slow=History(1, []), again=History(None, []), other=History(None, []))
+        self.assertEqual(due, ["again", "other", "slow"])
+
+    def test_a_pass_expires_after_100_commits(self):
+        due = self.due(slow=History(100, []), again=History(100, []), other=History(101, []))
+        self.assertEqual(due, ["other", "slow"])
+
+    def test_a_former_name_selects_the_shard(self):
+        self.assertEqual(tiers.parse(CONFIG + 'aliases = ["old"]').shard("old").name, "other")
+
+    def test_every_path_pattern_of_this_repository_matches_a_file(self):
+        top = Path(__file__).resolve().parents[3]
+        files = checkout.files(top)
+        shards = tiers.parse((top / "hack/tiers.toml").read_text()).shards
+        patterns = {pattern for shard in shards for pattern in shard.paths}
+        self.assertEqual([p for p in patterns if not fnmatch.filter(files, p)], [])
