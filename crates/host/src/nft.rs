@@ -10,6 +10,7 @@ mod forwarding;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::process::Stdio;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use model::Prefix;
@@ -109,7 +110,7 @@ pub async fn apply(held: &Held, wanted: &Ruleset, complete: bool) -> Result<bool
     let mut changed = false;
     let comes = script(held, wanted, Part::Comes { complete });
     if let Some(script) = comes {
-        run(&["-f", "-"], Some(confined(&script, wanted.table))).await?;
+        run(&["-f", "-"], Some(confined(script, wanted.table).await?)).await?;
         changed = true;
     }
     if !complete && wanted.revoked.is_empty() {
@@ -127,7 +128,7 @@ pub async fn apply(held: &Held, wanted: &Ruleset, complete: bool) -> Result<bool
         revocation(held, wanted)
     };
     if let Some(script) = goes {
-        run(&["-f", "-"], Some(confined(&script, wanted.table))).await?;
+        run(&["-f", "-"], Some(confined(script, wanted.table).await?)).await?;
         changed = true;
     }
     Ok(changed)
@@ -141,14 +142,29 @@ pub async fn check(held: &Held, wanted: &Ruleset) -> Result<(), NftError> {
     let Some(script) = script(held, wanted, Part::Comes { complete: false }) else {
         return Ok(());
     };
-    let script = confined(&script, wanted.table);
+    let script = confined(script, wanted.table).await?;
     run(&["--check", "-f", "-"], Some(script)).await.map(drop)
 }
 
 /// A script for which nft reads this table alone, because it ends by listing it. Otherwise nft reads the sets of all tables, and
 /// Debian 12's (1.0.6) ends with SIGSEGV at one that a newer nft (1.1.3) has declared by `type`, as OVN-Kubernetes does.
-fn confined(script: &str, table: Table) -> String {
-    format!("{script}list table {}\n", table.name())
+///
+/// Later versions get the script unchanged: nft 1.1.3 aborts if it lists an address range in a set that the same script changes.
+async fn confined(script: String, table: Table) -> Result<String, NftError> {
+    Ok(if is_before_1_1().await? {
+        format!("{script}list table {}\n", table.name())
+    } else {
+        script
+    })
+}
+
+async fn is_before_1_1() -> Result<bool, NftError> {
+    static KNOWN: OnceLock<bool> = OnceLock::new();
+    if let Some(known) = KNOWN.get() {
+        return Ok(*known);
+    }
+    let version = run(&["--version"], None).await?;
+    Ok(*KNOWN.get_or_init(|| version.contains(" v1.0.") || version.contains(" v0.")))
 }
 
 async fn run(arguments: &[&str], input: Option<String>) -> Result<String, NftError> {
