@@ -8,6 +8,8 @@
 //! reload tool negates every line that its file lacks, which turns forwarding on.
 
 const FAMILIES: [&str; 2] = ["ip", "ipv6"];
+/// The overlays start zebra with the `no` form, because systemd-networkd deletes nexthop objects together with their routes.
+const NEXTHOP_OBJECTS: &str = "zebra nexthop kernel enable";
 
 /// The family whose forwarding a line sets. Raw configuration may abbreviate words, as vtysh allows.
 fn family(line: &str) -> Option<&'static str> {
@@ -25,10 +27,15 @@ fn unset(wanted: &str) -> Vec<&'static str> {
     FAMILIES.into_iter().filter(is_unset).collect()
 }
 
-/// `wanted`, preceded by the forwarding lines of `running` for the families that it does not set.
+/// `wanted`, preceded by the forwarding lines of `running` for the families that it does not set, and likewise by its
+/// choice of nexthop objects.
 pub(crate) fn carry_over(running: &str, wanted: &str) -> String {
     let of_family = |f| running.lines().find(|line| family(line) == Some(f));
     let carried = unset(wanted).into_iter().filter_map(of_family);
+    let nexthops = running
+        .lines()
+        .find(|line| line.strip_prefix("no ") == Some(NEXTHOP_OBJECTS));
+    let carried = carried.chain(nexthops.filter(|_| !wanted.contains(NEXTHOP_OBJECTS)));
     let mut text: String = carried.flat_map(|line| [line, "\n"]).collect();
     text.push_str(wanted);
     text
@@ -61,6 +68,16 @@ mod tests {
     use super::*;
 
     const OFF: &str = "hostname a\nno ip forwarding\nno ipv6 forwarding\n!\nend\n";
+
+    #[test]
+    fn nexthop_objects_stay_off_unless_the_file_turns_them_on() {
+        let (off, on) = (
+            "no zebra nexthop kernel enable\n",
+            "zebra nexthop kernel enable\n",
+        );
+        assert_eq!(carry_over(off, ""), off);
+        assert_eq!(carry_over(off, on), on);
+    }
 
     #[test]
     fn forwarding_lines_are_carried_over_once_for_each_family() {

@@ -9,7 +9,7 @@ use super::spelling::{self, Numbers};
 use super::{Config, NHT, vtysh};
 
 /// Lines that say nothing about routing, or that FRR takes from elsewhere.
-const IGNORED: [&[&str]; 15] = [
+const IGNORED: [&[&str]; 16] = [
     &["frr"],
     &["hostname"],
     &["domainname"],
@@ -24,6 +24,7 @@ const IGNORED: [&[&str]; 15] = [
     &["no", "ip", "forwarding"],
     &["ipv6", "forwarding"],
     &["no", "ipv6", "forwarding"],
+    &["no", "zebra", "nexthop", "kernel", "enable"],
     &["line", "vty"],
 ];
 
