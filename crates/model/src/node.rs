@@ -257,6 +257,18 @@ impl Node {
         known.peek().is_some() && known.all(|ip| ip.is_ipv6())
     }
 
+    /// An InternalIP in one of the node's own pod subnets. A kubelet without `--node-ip` can pick a management port's address.
+    #[must_use]
+    pub fn internal_ip_of_pods(&self) -> Option<IpAddr> {
+        // A network in its own VRF may overlap the hosts' addresses, which this annotation lists.
+        let host = self.host_cidrs.known()?;
+        let subnets = self.subnets.known()?.values().flatten();
+        self.internal_ips.iter().copied().find(|ip| {
+            host.iter().all(|address| address.ip != *ip)
+                && subnets.clone().any(|subnet| subnet.contains_ip(*ip))
+        })
+    }
+
     /// Every address that counts as the node itself: InternalIPs, primary addresses and host addresses.
     #[must_use]
     pub fn own_addresses(&self) -> BTreeSet<IpAddr> {

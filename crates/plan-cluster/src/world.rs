@@ -354,6 +354,11 @@ fn unfit(node: &Node, seen: &Seen<'_>) -> Option<String> {
     if node.internal_ips.is_empty() {
         return Some("it has no InternalIP in status.addresses".to_owned());
     }
+    if let Some(ip) = node.internal_ip_of_pods() {
+        return Some(format!(
+            "its InternalIP {ip} is a pod address; set the kubelet's --node-ip"
+        ));
+    }
     let mut addresses = node.internal_ips.iter();
     if let Some((ip, other)) = addresses.find_map(|ip| seen.addresses.get(ip).map(|n| (ip, n))) {
         return Some(format!("its InternalIP {ip} is also used by node {other}"));

@@ -1139,3 +1139,16 @@ fn left_out_nodes_count_as_reported_only_if_the_stored_condition_matches() {
     assert!(plan(&world, &ra).left_out_nodes.contains(&n3));
     assert_eq!(reported(&world, &stored), []);
 }
+
+#[test]
+fn no_node_peers_with_the_address_of_a_management_port() {
+    let mut world = mk_managed();
+    let node = world.nodes.get_mut(&NodeName::from("n2")).unwrap();
+    let subnets = node.subnets.known().unwrap().values();
+    let port = subnets.flatten().next().unwrap().nth(2).unwrap();
+    node.host_cidrs = Fact::Known(Vec::new());
+    node.internal_ips = vec![port];
+    assert!(world.unfit_nodes()[&NodeName::from("n2")].contains("--node-ip"));
+    let objects = format!("{:?}", of_fabric(&crate::fabric::complete(world)).desired);
+    assert!(!objects.contains(&port.to_string()), "{objects}");
+}
