@@ -97,7 +97,8 @@ impl World {
         let (kube, configuration) = (self.kube.clone(), self.configuration.clone());
         let mut in_force = NetworkInForce::ask(kube, configuration, move || answered.note());
         let mut memory = Memory::new(node_config(&self.node, &self.settings))
-            .with_load_balancers(self.settings.pod_network.services);
+            .with_load_balancers(self.settings.pod_network.services)
+            .with_optional_uplink(self.settings.gateway.allow_no_uplink);
         let (mut told, mut schema) = (Told::default(), false);
         loop {
             let begun = Instant::now();

@@ -6,11 +6,12 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
+use model::gateway::GatewayMode;
 use settings::{Daemon, Settings};
 
 use crate::bridge;
 use crate::system;
-use crate::uplink::steps::{Datapath, Record};
+use crate::uplink::steps::{Datapath, Kind, Record};
 use crate::vswitch::Directories;
 
 const HOST_PORTS: &str = "/proc/sys/net/ipv4/ip_local_port_range";
@@ -62,13 +63,20 @@ fn gateway_keys(
         gateway.interface,
         record.bridge
     );
+    ensure!(
+        record.kind != Kind::NoUplink
+            || gateway.allow_no_uplink && gateway.mode == GatewayMode::Local,
+        "bridge {} has no uplink; set [gateway] mode = local and allow-no-uplink = true, as in the overlay cni-routed",
+        record.bridge
+    );
     let mut keys = Vec::new();
     let mut routers = record.uplink.default_routers();
     let subnets = &settings.network.cluster_subnets;
     routers.retain(|router| {
-        subnets
-            .iter()
-            .any(|subnet| subnet.cidr.network().is_ipv4() == router.is_ipv4())
+        settings.use_kubeadm_subnets
+            || subnets
+                .iter()
+                .any(|subnet| subnet.cidr.network().is_ipv4() == router.is_ipv4())
     });
     if gateway.next_hops.is_empty() && !routers.is_empty() {
         let routers: Vec<String> = routers.iter().map(IpAddr::to_string).collect();

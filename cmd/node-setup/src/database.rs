@@ -1,5 +1,5 @@
 //! Creates OVSDB database files and converts them to the schema in the image.
-//! Invariant: a database is never replaced by an empty one, because the Northbound database is the only record of pod addresses.
+//! Invariant: only the Southbound database, which OVN derives from the others, is ever replaced while it has content.
 
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -32,6 +32,27 @@ pub(crate) fn serve(options: &Options) -> Result<()> {
 }
 
 pub(crate) fn prepare(file: &Path, schema: &Path) -> Result<()> {
+    let Err(error) = create_or_convert(file, schema) else {
+        return Ok(());
+    };
+    let is_derived =
+        output(command("ovsdb-tool schema-name").arg(schema))?.trim() == "OVN_Southbound";
+    if !file
+        .metadata()
+        .is_ok_and(|found| is_derived || found.len() == 0)
+    {
+        return Err(error);
+    }
+    let damaged = with_suffix(file, ".damaged");
+    system::log(&format!(
+        "warning: {error:#}; moving the file to {}",
+        damaged.display()
+    ));
+    std::fs::rename(file, damaged).with_context(|| format!("cannot rename {}", file.display()))?;
+    create_or_convert(file, schema)
+}
+
+fn create_or_convert(file: &Path, schema: &Path) -> Result<()> {
     let name = file.display();
     if !file
         .try_exists()

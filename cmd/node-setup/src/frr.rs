@@ -4,6 +4,8 @@
 //! They run only while the external bridge exists, and restart whenever its addresses have moved: zebra 8.4 can keep
 //! a connected route on the interface that an address has left, and then fails to install BGP routes.
 
+pub(crate) mod sessions;
+
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
@@ -74,6 +76,12 @@ fn start(children: &mut Children) -> Result<()> {
                 .exited()
                 .unwrap_or_else(|| format!("{name} did not open {socket}"))
         })?;
+        if name == "zebra" {
+            // systemd-networkd deletes nexthop objects. The kernel then silently drops their routes, which zebra never restores.
+            system::output(
+                command("vtysh -d zebra -c configure -c").arg("no zebra nexthop kernel enable"),
+            )?;
+        }
     }
     Ok(())
 }

@@ -7,30 +7,31 @@
 
 use std::net::IpAddr;
 
-use settings::Settings;
+use model::kernel::SERVICE_MARK;
 
 const TABLE: &str = "inet noverlay-host-ports";
 
 /// An `nft` command that replaces the table atomically. Its chain runs before portmap's, which has priority 100.
-pub(crate) fn command(settings: &Settings, node_ips: &[IpAddr]) -> String {
+pub(crate) fn command(node_ips: &[IpAddr]) -> String {
     let mut commands = vec![
         format!("nft add table {TABLE}"),
         format!("flush table {TABLE}"),
         format!("add chain {TABLE} postrouting {{ type nat hook postrouting priority 99 ; }}"),
     ];
-    for subnet in &settings.network.cluster_subnets {
-        let ipv4 = subnet.cidr.network().is_ipv4();
-        let family = if ipv4 { "ip" } else { "ip6" };
-        if let Some(node) = node_ips.iter().find(|ip| ip.is_ipv4() == ipv4) {
-            let rule = format!(
-                "add rule {TABLE} postrouting oifname \"ovn-k8s-mp0\" ct status dnat {family} daddr {}",
-                subnet.cidr
-            );
-            commands.push(format!(
-                "{rule} fib saddr type != local snat {family} to {node}"
-            ));
-            commands.push(format!("{rule} fib saddr type local masquerade"));
-        }
+    for node in node_ips {
+        let (family, protocol) = if node.is_ipv4() {
+            ("ip", "ipv4")
+        } else {
+            ("ip6", "ipv6")
+        };
+        // Marked connections are those to Services that keep the client's address.
+        let rule = format!(
+            "add rule {TABLE} postrouting oifname \"ovn-k8s-mp0\" ct status dnat meta nfproto {protocol} meta mark != {SERVICE_MARK:#x}"
+        );
+        commands.push(format!(
+            "{rule} fib saddr type != local snat {family} to {node}"
+        ));
+        commands.push(format!("{rule} fib saddr type local masquerade"));
     }
     commands.join(" ; ")
 }

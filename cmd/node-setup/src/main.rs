@@ -1,4 +1,4 @@
-//! Prepares a node for the overlay `cni`, and runs Open vSwitch and FRR in their containers.
+//! Prepares a node for the overlays `cni` and `cni-routed`, and runs Open vSwitch and FRR in their containers.
 //! In: a subcommand from a pod template. Out: daemons, the external bridge, and files for the other containers.
 //! Invariant: every subcommand can be killed at any point and run again.
 //! Not here: anything that needs the Kubernetes API; this program only checks that the server accepts connections.
@@ -6,11 +6,14 @@
 mod agent_config;
 mod api_server;
 mod bridge;
+mod bus;
 mod children;
 mod database;
 mod frr;
 mod host_ports;
 mod plugin;
+mod resolver;
+mod sysctls;
 mod system;
 mod uplink;
 mod vswitch;
@@ -39,6 +42,8 @@ enum Command {
     },
     /// Run ovsdb-server and ovs-vswitchd, and create the external bridge.
     Openvswitch(vswitch::Options),
+    /// Remove the external bridge if no pod runs Open vSwitch. `openvswitch` starts this on the host.
+    Guard(vswitch::Host),
     /// Check that `openvswitch` in this container is working or is on standby.
     Probe(vswitch::Directories),
     /// Wait until the external bridge works.
@@ -47,6 +52,8 @@ enum Command {
     Database(database::Options),
     /// Run the FRR daemons.
     Frr(vswitch::Directories),
+    /// Check that FRR has loaded its configuration and established its BGP sessions.
+    FrrStarted,
     /// Wait for the external bridge, then add this node's settings to the node-agent's configuration.
     AgentConfig(agent_config::Options),
     /// Install the CNI plugin, and its network configuration when the node-agent can attach pods. Runs until it is stopped.
@@ -54,12 +61,17 @@ enum Command {
 }
 
 fn run(command: Command) -> Result<()> {
+    system::set_file_limit()?;
     match command {
         Command::Kubeconfig {
             kubelet_config,
             output,
         } => api_server::write_kubeconfig(&kubelet_config, &output),
-        Command::Openvswitch(options) => vswitch::run(&options),
+        Command::Openvswitch(options) => {
+            vswitch::run(&options).inspect_err(|error| options.report(error))
+        }
+        Command::Guard(host) => vswitch::guard::run(&host),
+        Command::FrrStarted => frr::sessions::check(),
         Command::Probe(directories) => vswitch::probe(&directories),
         Command::WaitForBridge(directories) => bridge::wait(&directories).map(drop),
         Command::Database(options) => database::serve(&options),

@@ -51,7 +51,6 @@ pub(crate) fn install(options: &Options) -> Result<()> {
     let portmap = options.bin_dir.join("portmap").exists();
     if portmap {
         system::output(&mut system::command(&host_ports::command(
-            &settings,
             &options.node_ips,
         )))?;
     } else {
@@ -102,13 +101,13 @@ fn status(plugin: &Path, socket: &Path) -> Result<()> {
 }
 
 /// The version is not 1.1.0. containerd 1.6 rejects it, and newer runtimes would poll STATUS and make the node NotReady
-/// whenever the node-agent restarts.
+/// whenever the node-agent restarts. CHECK is off because a restarted CRI-O replaces every pod for which it fails.
 fn configuration(socket: &Path, portmap: bool) -> Value {
     let mut plugins = vec![json!({"type": PLUGIN, "socket": socket})];
     if portmap {
         plugins.push(json!({"type": "portmap", "capabilities": {"portMappings": true}}));
     }
-    json!({"cniVersion": "1.0.0", "name": "noverlay", "plugins": plugins})
+    json!({"cniVersion": "1.0.0", "name": "noverlay", "disableCheck": true, "plugins": plugins})
 }
 
 /// Runtimes use the first configuration by name.

@@ -9,6 +9,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 /// Writes a line to the container's log.
 pub(crate) fn log(message: &str) {
@@ -41,6 +42,13 @@ pub(crate) fn output(command: &mut Command) -> Result<String> {
         message.trim()
     );
     Ok(String::from_utf8_lossy(&result.stdout).into_owned())
+}
+
+/// Runtimes pass on either 1,024 open files, too few for a route reflector, or a billion, for each of which FRR allocates memory.
+pub(crate) fn set_file_limit() -> Result<()> {
+    let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
+    setrlimit(Resource::RLIMIT_NOFILE, hard.min(65535), hard)
+        .context("cannot set the limit of open files")
 }
 
 /// Reads a text file.

@@ -2,6 +2,7 @@
 //! In: the JSON output of `ip`. Out: an [`Uplink`], or why the interface cannot be used.
 //! Invariant: an interface whose routes cannot be recreated is refused before anything changes.
 
+pub(crate) mod risks;
 pub(crate) mod steps;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -16,7 +17,7 @@ use serde_json::Value;
 /// Route protocols that FRR and the node-agent install again by themselves: noverlay, zebra, bgp and FRR's static routes.
 const REINSTALLED: [&str; 4] = ["85", "11", "186", "196"];
 
-/// An entry of `ip -json address show`.
+/// An entry of `ip -json -details address show`.
 #[derive(Debug, Deserialize)]
 pub(crate) struct Link {
     ifname: String,
@@ -24,6 +25,8 @@ pub(crate) struct Link {
     address: Option<String>,
     mtu: u32,
     master: Option<String>,
+    #[serde(default)]
+    linkinfo: Value,
     #[serde(default)]
     addr_info: Vec<Address>,
 }
@@ -106,7 +109,7 @@ impl Route {
 }
 
 /// An interface as it was before it joined the bridge.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Uplink {
     pub(crate) name: String,
     mac: String,
@@ -128,8 +131,25 @@ impl Uplink {
         let link = link.with_context(|| {
             format!("no interface has the node's address {node} or a default route")
         })?;
-        Self::describe(link, routes)
-            .with_context(|| format!("cannot use interface {} as the uplink", link.ifname))
+        Self::named(links, routes, &link.ifname)
+    }
+
+    pub(crate) fn named(links: &[Link], routes: &[Route], name: &str) -> Result<Self> {
+        let link = links.iter().find(|link| link.ifname == name);
+        link.context("it does not exist")
+            .and_then(|link| Self::describe(link, routes))
+            .with_context(|| format!("cannot use interface {name} as the uplink"))
+    }
+
+    /// A bridge that already has the node's addresses. Only its default routers matter.
+    pub(crate) fn of_bridge(routes: &[Route], name: &str) -> Self {
+        let defaults = routes
+            .iter()
+            .filter(|route| route.is_default() && route.uses(name));
+        Self {
+            routes: defaults.cloned().collect(),
+            ..Self::default()
+        }
     }
 
     fn describe(link: &Link, routes: &[Route]) -> Result<Self> {
@@ -137,6 +157,12 @@ impl Uplink {
         let mac = mac.with_context(|| {
             format!("its type is {}; only Ethernet is supported", link.link_type)
         })?;
+        ensure!(
+            link.linkinfo
+                .get("info_kind")
+                .is_none_or(|kind| kind != "dummy"),
+            "it is a dummy interface, which carries no traffic; name a NIC with --uplink"
+        );
         if let Some(master) = &link.master {
             bail!("it is already a port of {master}");
         }

@@ -16,7 +16,7 @@ use report::{CheckState, Outcome, Report};
 use crate::diagnosis::Diagnosis;
 use crate::output::{self, Color, Output};
 use crate::snapshot::{Kind, Scope, Snapshot};
-use crate::source::{self, Source};
+use crate::source::Source;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -54,7 +54,7 @@ pub(crate) fn run(arguments: &CheckArguments, source: &Source) -> anyhow::Result
     let config = arguments.config.as_deref();
     let snapshot = source.snapshot(&Scope {
         frr_namespace: arguments.frr_namespace.clone(),
-        settings: config.map(source::settings_file).transpose()?,
+        settings: config.map(|path| source.settings_file(path)).transpose()?,
         frr_configurations: true,
         environment: true,
         ..Scope::default()

@@ -68,6 +68,7 @@ pub(crate) fn plan(arguments: &PlanArguments, source: &Source) -> anyhow::Result
         bail!("--world and --from cannot be used together");
     }
     let configuration = match &arguments.config {
+        Some(path) if arguments.world.is_empty() => source.configuration_file(path)?,
         Some(path) => ConfigurationFile::load(path)?,
         None => source.configuration()?,
     };

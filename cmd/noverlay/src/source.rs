@@ -95,6 +95,21 @@ impl Source {
         found.into_file()
     }
 
+    /// The file of `--config`, with the ranges that it takes from a live cluster.
+    pub(crate) fn configuration_file(&self, path: &Path) -> anyhow::Result<ConfigurationFile> {
+        let file = ConfigurationFile::load(path)?;
+        if !(self.is_live() && file.settings()?.use_kubeadm_subnets) {
+            return Ok(file);
+        }
+        self.request(async |cluster| configuration::with_kubeadm_ranges(cluster, file).await)?
+            .into_file()
+    }
+
+    /// Reads the file of `--config`, and prints its warnings.
+    pub(crate) fn settings_file(&self, path: &Path) -> anyhow::Result<Settings> {
+        self.configuration_file(path)?.settings_with_warnings()
+    }
+
     /// The namespace of the kubeconfig context, or `default`.
     pub(crate) fn default_namespace(&self) -> String {
         match self.store() {
@@ -136,11 +151,6 @@ impl Source {
         };
         Ok(self.store.get_or_init(|| store))
     }
-}
-
-/// Reads the file of `--config`, and prints its warnings.
-pub(crate) fn settings_file(path: &Path) -> anyhow::Result<Settings> {
-    ConfigurationFile::load(path)?.settings_with_warnings()
 }
 
 /// An error and its causes as one printable line. Libraries often quote a cause in their own message; it appears once.

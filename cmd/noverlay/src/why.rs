@@ -25,7 +25,7 @@ pub(crate) use section::Section;
 use crate::diagnosis::State;
 use crate::output::{self, Color, Output};
 use crate::snapshot::{Scope, Snapshot};
-use crate::source::{self, Source};
+use crate::source::Source;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -71,7 +71,7 @@ pub(crate) fn run(arguments: &WhyArguments, source: &Source) -> anyhow::Result<b
     let ends = [&*arguments.source, &*arguments.destination];
     let snapshot = source.snapshot(&Scope {
         frr_namespace: arguments.frr_namespace.clone(),
-        settings: config.map(source::settings_file).transpose()?,
+        settings: config.map(|path| source.settings_file(path)).transpose()?,
         frr_configurations: true,
         pods: !ends.iter().all(|end| end.starts_with("node/")),
         environment: true,

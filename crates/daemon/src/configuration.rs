@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use settings::kubeadm::ClusterConfiguration;
 use settings::{Kept, Settings, SettingsError};
 use tokio::sync::watch;
 
@@ -67,12 +68,51 @@ impl Configuration {
         // As it is now: what it was when the settings were read is seen at the first look.
         let text = std::fs::read_to_string(path).unwrap_or_default();
         followed.file = Some((path.display().to_string(), text));
-        let (sender, now) = watch::channel(Arc::new(followed));
         let file = File {
             path: path.to_owned(),
             daemon,
+            ranges: None,
             last: None,
         };
+        Self::start(file, followed)
+    }
+
+    /// Follows a file in which kubeadm's ranges take precedence.
+    pub(crate) async fn follow_with_ranges(
+        path: &Path,
+        daemon: settings::Daemon,
+        ranges: ClusterConfiguration,
+    ) -> Result<Self, SettingsError> {
+        let file = File {
+            path: path.to_owned(),
+            daemon,
+            ranges: Some(ranges),
+            last: None,
+        };
+        let (name, text) = (path.display().to_string(), file.text(&read(path).await)?);
+        let mut followed = Followed::from(settings::parse_for(&name, &text, daemon)?);
+        let pods = followed
+            .settings
+            .network
+            .cluster_subnets
+            .iter()
+            .map(ToString::to_string);
+        let services = followed
+            .settings
+            .service_cidrs
+            .iter()
+            .map(ToString::to_string);
+        tracing::info!(
+            cluster_subnets = pods.collect::<Vec<_>>().join(","),
+            service_cidrs = services.collect::<Vec<_>>().join(","),
+            "applied the ranges that kubeadm sets"
+        );
+        followed.file = Some((name, text));
+        Ok(Self::start(file, followed))
+    }
+
+    fn start(file: File, followed: Followed) -> Self {
+        let (sender, now) = watch::channel(Arc::new(followed));
         tokio::spawn(file.follow(sender));
         Self {
             now,
@@ -123,6 +163,7 @@ type Seen = Result<Vec<u8>, std::io::ErrorKind>;
 struct File {
     path: PathBuf,
     daemon: settings::Daemon,
+    ranges: Option<ClusterConfiguration>,
     last: Option<(Seen, Option<Seen>)>,
 }
 
@@ -151,8 +192,7 @@ impl File {
         let followed = match self.parse(&seen, over.as_deref()) {
             Ok(new) => {
                 let Kept { settings, refused } = new.replacing(&running, self.daemon);
-                let text = seen.0.as_ref().map(|bytes| String::from_utf8_lossy(bytes));
-                let text = text.unwrap_or_default().into_owned();
+                let text = self.text(&seen.0).unwrap_or_default();
                 Followed {
                     settings,
                     refused,
@@ -178,13 +218,21 @@ impl File {
         sender.send_replace(Arc::new(followed));
     }
 
+    fn text(&self, seen: &Seen) -> Result<String, SettingsError> {
+        let text = text_of(&self.path, seen)?;
+        match &self.ranges {
+            Some(ranges) => ranges.apply(&self.path.display().to_string(), &text),
+            None => Ok(text),
+        }
+    }
+
     fn parse(
         &self,
         (seen, seen_over): &(Seen, Option<Seen>),
         over: Option<&Path>,
     ) -> Result<Settings, SettingsError> {
         let file = self.path.display().to_string();
-        let text = text_of(&self.path, seen)?;
+        let text = self.text(seen)?;
         match (over, seen_over) {
             (Some(path), Some(seen)) => {
                 let name = path.display().to_string();

@@ -5,6 +5,7 @@
 
 mod configuration;
 pub mod crds;
+mod kubeadm;
 mod review;
 mod sole;
 mod tasks;
@@ -29,6 +30,11 @@ pub enum StartError {
     /// Its configuration file cannot be used.
     #[error(transparent)]
     Settings(#[from] settings::SettingsError),
+    /// kubeadm's ranges are not known.
+    #[error(
+        "cannot read ConfigMap kube-system/kubeadm-config for [kubernetes] use-kubeadm-subnets"
+    )]
+    Kubeadm(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// No runtime.
     #[error("cannot start the runtime")]
     Runtime(#[source] std::io::Error),
@@ -70,7 +76,13 @@ where
         }
         .transpose()
         .map_err(StartError::Taken)?;
-        let followed = Configuration::follow(config, daemon, settings);
+        let followed = if settings.use_kubeadm_subnets && daemon != settings::Daemon::FrrAgent {
+            let ranges = kubeadm::read(&settings).await?;
+            let followed = Configuration::follow_with_ranges(config, daemon, ranges).await;
+            followed.map_err(StartError::Settings)?
+        } else {
+            Configuration::follow(config, daemon, settings)
+        };
         serve(followed).await
     });
     runtime.shutdown_background();

@@ -9,7 +9,7 @@ use model::address::Prefix;
 use model::hash;
 
 use crate::Importer;
-use crate::decide::{self, Skipped};
+use crate::decide::{self, Forwarder, Skipped};
 use crate::place::Retained;
 
 /// What is imported of the network itself.
@@ -64,6 +64,12 @@ impl<R: Copy + Ord> Importer<R> {
         hash::short(&self.digest.to_string())
     }
 
+    /// A number that changes with the kernel's destinations, if no rows reflect them.
+    #[must_use]
+    pub fn kernel_revision(&self) -> Option<u64> {
+        (self.forwarder == Forwarder::Host).then_some(self.kernel_changes)
+    }
+
     /// The destinations that are retained, and why. Those whose loss is not explained yet are not among them: mostly they go
     /// a moment later.
     pub fn retained(&self) -> impl Iterator<Item = (Prefix, Retained)> + '_ {
@@ -113,6 +119,10 @@ impl<R: Copy + Ord> Importer<R> {
         }
         if let Some(others) = self.others.get(prefix) {
             return Some(others.forward > 0);
+        }
+        // The default route passes everything else to the kernel.
+        if self.forwarder == Forwarder::Host {
+            return self.in_kernel(prefix);
         }
         let mut own = self.topology.get(prefix)?.values();
         own.any(|discards| *discards).then_some(false)

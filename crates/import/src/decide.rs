@@ -67,6 +67,8 @@ pub enum Forwarder {
     GatewayRouter,
     /// The kernel (adopt mode), which also accepts the IPv6 next hops of unnumbered BGP.
     Kernel,
+    /// The kernel, over any link (build mode without an uplink). The gateway router gets no rows.
+    Host,
 }
 
 /// Decides over the best route of a destination in the network's table (`rib::Rib::best_of`).
@@ -129,7 +131,7 @@ fn next_hop(
     path: &RoutePath,
     scope: &Scope,
 ) -> Result<IpAddr, &'static str> {
-    if scope.gateway_link != Some(path.oif) {
+    if forwarder != Forwarder::Host && scope.gateway_link != Some(path.oif) {
         return Err(OTHER_LINK);
     }
     let gateway = path.gateway.ok_or(NO_GATEWAY)?;

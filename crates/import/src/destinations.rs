@@ -9,7 +9,7 @@ use model::route::RouteKind;
 
 use crate::Importer;
 use crate::budget::{Budget, OVER_LIMIT, Rank};
-use crate::decide::{Decision, decide_for};
+use crate::decide::{Decision, Forwarder, decide_for};
 use crate::place::Place;
 use crate::step::Difference;
 
@@ -62,7 +62,9 @@ impl<R: Copy + Ord> Importer<R> {
         let ranks: BTreeSet<Rank> = wanted.map(|(prefix, _)| self.rank(*prefix)).collect();
         self.sent.retain(|rank| !ranks.contains(rank));
         self.budget = Budget::laid_out(self.budget.limit(), ranks);
-        self.adds.extend(self.budget.kept());
+        if self.forwarder != Forwarder::Host {
+            self.adds.extend(self.budget.kept());
+        }
         let over: BTreeSet<Prefix> = self.budget.cut().map(|rank| rank.prefix).collect();
         if !over.is_empty() {
             self.skipped.entry(OVER_LIMIT).or_default().extend(over);
@@ -97,6 +99,7 @@ impl<R: Copy + Ord> Importer<R> {
             .map(|route| decide_for(self.forwarder, &route, scope))
             .unwrap_or_default();
         let place = self.places.entry(prefix).or_default();
+        self.kernel_changes += u64::from(place.kernel != kernel);
         place.kernel = kernel;
         if place.reasons != reasons {
             for reason in place.reasons.iter().filter(|r| !reasons.contains(r)) {

@@ -12,6 +12,7 @@ use model::address::Prefix;
 
 use crate::Importer;
 use crate::budget::Rank;
+use crate::decide::Forwarder;
 use crate::place::Place;
 
 /// Rows to write in one transaction.
@@ -135,7 +136,7 @@ impl<R: Copy + Ord> Importer<R> {
                 restore: false,
             };
         };
-        let wanted = if self.budget.keeps(rank) {
+        let wanted = if self.forwarder != Forwarder::Host && self.budget.keeps(rank) {
             place.eligible()
         } else {
             &[]

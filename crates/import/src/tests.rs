@@ -1279,3 +1279,33 @@ fn what_is_retained_for_a_gateway_router_is_not_forwarded_by_the_kernel() {
     assert_eq!(fixture.imported().len(), 20, "retained");
     assert_eq!(forwarded(&fixture), 0);
 }
+
+#[test]
+fn without_an_uplink_kernel_routes_count_and_no_row_stays() {
+    let mut fixture = Fixture::new(100, never());
+    let [first, second] = ["10.128.2.0/24", "10.128.3.0/24"].map(prefix);
+    let importer = &mut fixture.importer;
+    importer.set_forwarder(Forwarder::Host);
+    importer.set_scope(Scope {
+        gateway_link: None,
+        ..mk_scope()
+    });
+    importer.set_links([(OTHER, true)].into());
+    importer.dump(vec![route(first, &[(2, OTHER)])]);
+    assert_eq!((importer.due(), importer.skipped().len()), (0, 0));
+    assert!(importer.forwards(&first, 0));
+    let revision = importer.kernel_revision();
+    importer.dump(vec![route(second, &[(3, OTHER)])]);
+    assert_ne!(importer.kernel_revision(), revision);
+    assert_eq!(
+        [first, second].map(|to| importer.in_gateway(&to)),
+        [None, Some(true)]
+    );
+
+    let from_earlier = fixture.add(RouteRow::Import(ImportedRoute {
+        prefix: second,
+        nexthop: address(3),
+    }));
+    let step = fixture.importer.step(10, true);
+    assert_eq!((step.add, step.remove), (Vec::new(), vec![from_earlier]));
+}

@@ -21,7 +21,7 @@ use crate::snapshot::{GatewayView, Machine};
 #[must_use]
 pub fn plan(machine: &Machine) -> Option<BTreeMap<String, String>> {
     let gateway = machine.gateway.as_ref()?;
-    let host_mtu = machine.bridge_link()?.mtu;
+    let host_mtu = machine.node_link()?.mtu;
     let mut all = BTreeMap::from([
         (annotation::CHASSIS_ID.to_owned(), gateway.chassis.clone()),
         (annotation::HOST_MTU.to_owned(), host_mtu.to_string()),

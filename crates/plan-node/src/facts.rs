@@ -5,6 +5,7 @@
 
 mod direct_macs;
 mod discovered;
+mod no_uplink;
 mod node_addresses;
 mod not_yet;
 mod remotes;
@@ -114,6 +115,7 @@ pub struct Memory {
     discovered: Parameters,
     contradictions: Vec<Contradiction>,
     load_balancers: bool,
+    allow_no_uplink: bool,
     nodes: Option<Vec<Arc<Node>>>,
     /// What each Node's annotation `k8s.ovn.org/node-subnets` said when it could last be read.
     readable: BTreeMap<NodeName, NodeSubnets>,
@@ -156,6 +158,7 @@ impl Memory {
             discovered: Parameters::default(),
             contradictions: Vec::new(),
             load_balancers: false,
+            allow_no_uplink: false,
             nodes: None,
             readable: BTreeMap::new(),
             unreadable: Vec::new(),
@@ -474,11 +477,12 @@ impl Memory {
         let name = &self.config.bridge;
         let mac = machine.bridge_link().and_then(|link| link.mac);
         let mac = mac.ok_or_else(|| NotYet::NoBridge(name.clone()))?;
-        if machine.bridge_addresses.is_empty() {
+        let is_routed = self.lacks_uplink(machine);
+        if machine.bridge_addresses.is_empty() && !is_routed {
             return Err(NotYet::NoAddress(name.clone()));
         }
         let physical_network = facts.physical_networks.get(name);
-        Ok(GatewayView {
+        let gateway = GatewayView {
             bridge: name.clone(),
             mac,
             addresses: machine.bridge_addresses.clone(),
@@ -487,7 +491,13 @@ impl Memory {
             physical_network: physical_network
                 .cloned()
                 .ok_or_else(|| NotYet::NoMapping(name.clone()))?,
-        })
+            host_interface: None,
+        };
+        if is_routed {
+            self.through_host(gateway, machine)
+        } else {
+            Ok(gateway)
+        }
     }
 
     /// Where tunnels end here, or why none does.

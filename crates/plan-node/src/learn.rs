@@ -40,6 +40,8 @@ pub struct Inputs {
     pub selection: Selection,
     /// The gateway mode is local, so the kernel's routes decide where pods' packets go.
     pub is_local_gateway: bool,
+    /// The bridge has no uplink, so the kernel's routes are reported and none is imported.
+    pub is_host_routed: bool,
 }
 
 /// What each network may learn. One that was advertised and is no more is among them: its gateway router may still have what it
@@ -83,12 +85,13 @@ fn inputs(
         return None;
     }
     let addresses = machine.bridge_addresses.iter().chain(&machine.host_cidrs);
+    let is_host_routed = machine.gateway.as_ref().is_some_and(|g| !g.has_uplink());
     Some(Inputs {
         table: vrf::table(&network.name, network.id, links),
         scope: Scope {
             gateway_link: machine
                 .bridge_link()
-                .filter(|_| learns)
+                .filter(|_| learns && !is_host_routed)
                 .map(|link| link.index),
             cluster_subnets: network.prefixes().collect(),
             host_subnets: host_subnets.to_vec(),
@@ -111,5 +114,6 @@ fn inputs(
         sets: None,
         selection: Selection::default(),
         is_local_gateway: machine.mode == GatewayMode::Local,
+        is_host_routed,
     })
 }

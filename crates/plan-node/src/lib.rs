@@ -154,13 +154,15 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
         probing: probing::build_mode(snapshot),
         without_tunnel: std::collections::BTreeSet::new(),
     };
-    if let FlowTable::Full { complete, .. } = &mut plan.flows {
+    if let FlowTable::Full { complete, .. } | FlowTable::Internal { complete, .. } = &mut plan.flows
+    {
         *complete &= !snapshot.unlisted;
     }
     for (name, view) in snapshot.here() {
         let owner = Owner::Network(name.clone());
         plan.north.insert(owner, north::plan(view));
         plan.kernel.extend(kernel::plan(view));
+        plan.kernel.extend(kernel::isolation(snapshot, view));
         plan.ports
             .extend(kernel::port(view).map(|port| (name.clone(), port)));
     }

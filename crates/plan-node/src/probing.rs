@@ -109,7 +109,7 @@ impl NetworkProbes {
                 mtu: u16::try_from(view.share.mtu.min(link.mtu)).unwrap_or(u16::MAX),
             })
         });
-        let bridge = snapshot.machine.bridge_link();
+        let bridge = snapshot.machine.node_link();
         let bridge = bridge.filter(|_| !network.advertised.own_vrf || network.name.is_default());
         Arc::new(Self {
             device,

@@ -183,6 +183,17 @@ impl Machine {
         let mut links = self.links.iter().flatten();
         links.find(|link| link.name == self.bridge)
     }
+
+    /// The link that has the node's address: the bridge, unless that has no uplink.
+    #[must_use]
+    pub fn node_link(&self) -> Option<&LinkFact> {
+        let interface = self
+            .gateway
+            .as_ref()
+            .and_then(|g| g.host_interface.as_ref());
+        let mut links = self.links.iter().flatten();
+        links.find(|link| link.name == *interface.unwrap_or(&self.bridge))
+    }
 }
 
 /// The node's way to the physical network.
@@ -200,9 +211,17 @@ pub struct GatewayView {
     pub next_hops: Vec<IpAddr>,
     /// `Chassis.name` of this node in the Southbound DB (`external_ids:system-id`).
     pub chassis: String,
+    /// The interface that has `addresses` if the bridge has no uplink. The host then routes everything that leaves OVN.
+    pub host_interface: Option<String>,
 }
 
 impl GatewayView {
+    /// Whether the bridge connects the gateway routers to the physical network.
+    #[must_use]
+    pub fn has_uplink(&self) -> bool {
+        self.host_interface.is_none()
+    }
+
     /// The node's address of a family.
     #[must_use]
     pub fn address(&self, family: Family) -> Option<IpAddr> {

@@ -161,6 +161,7 @@ impl Settings {
             "[frr]", &[NodeAgent, FrrAgent], |s: &Self| s.frr.clone();
             "[kubernetes] kubeconfig", &Daemon::ALL, |s: &Self| s.kubeconfig.clone();
             "[kubernetes] service-cidrs", PLANNERS, |s: &Self| s.service_cidrs.clone();
+            "[kubernetes] use-kubeadm-subnets", PLANNERS, |s: &Self| s.use_kubeadm_subnets;
             "[kubernetes] no-hostsubnet-nodes", &[ClusterManager], |s: &Self| s.no_hostsubnet_nodes.clone();
             "[default] udn-allowed-default-services", &[NodeAgent], |s: &Self| s.allowed_services.clone();
             "[clustermanager]", &[NodeAgent], |s: &Self| s.transit_subnets.clone();

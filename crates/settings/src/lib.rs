@@ -5,6 +5,7 @@
 
 mod gcfg;
 mod in_force;
+pub mod kubeadm;
 mod limits;
 mod operator;
 mod read;
@@ -174,6 +175,8 @@ pub struct Gateway {
     pub ephemeral_port_range: (u16, u16),
     /// `bgp-default`.
     pub bgp_default: BgpDefault,
+    /// `allow-no-uplink`, default false: in local gateway mode, the bridge needs neither an uplink nor an address.
+    pub allow_no_uplink: bool,
 }
 
 /// Who builds the OVN topology. Source: `[ovn] topology`.
@@ -369,6 +372,8 @@ pub struct Settings {
     pub transit_subnets: Vec<Prefix>,
     /// `[kubernetes] service-cidrs`: ranges of the cluster's Services, which no network of users may overlap; default none.
     pub service_cidrs: Vec<Prefix>,
+    /// `[kubernetes] use-kubeadm-subnets`, default false: see [`kubeadm`].
+    pub use_kubeadm_subnets: bool,
     /// `[kubernetes] no-hostsubnet-nodes`: selects the Nodes that run neither OVN nor FRR; default none.
     pub no_hostsubnet_nodes: Option<LabelSelector>,
     /// `[default] udn-allowed-default-services`: Services of the default network that networks of users may use, default

@@ -189,6 +189,7 @@ impl Keys<'_> {
             ovn_south,
             transit_subnets,
             service_cidrs,
+            use_kubeadm_subnets: r.word("kubernetes", "use-kubeadm-subnets", BOOL)? == Some(true),
             no_hostsubnet_nodes: selector::read(r, "kubernetes", "no-hostsubnet-nodes")?,
             allowed_services,
             mtu_probe_interval,
@@ -198,8 +199,9 @@ impl Keys<'_> {
             warnings: Vec::new(),
         };
         settings.warnings = r.unknown();
-        settings.warnings.extend(ignored.into_iter().chain(idle));
-        settings.warnings.extend(unused.into_iter().chain(overlap));
+        let more = [idle, unused, overlap, gateway::ignored_no_uplink(&settings)];
+        settings.warnings.extend(ignored);
+        settings.warnings.extend(more.into_iter().flatten());
         Ok(settings)
     }
 

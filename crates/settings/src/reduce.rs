@@ -16,10 +16,18 @@ pub fn known_keys_only(
     text: &str,
     edit: impl Fn(&str) -> String,
 ) -> Result<String, SettingsError> {
-    let table = read::table(file, text)?;
+    render(file, &read::table(file, text)?, edit)
+}
+
+/// The known keys of a valid table, in the syntax of `file`.
+pub(crate) fn render(
+    file: &str,
+    table: &toml::Table,
+    edit: impl Fn(&str) -> String,
+) -> Result<String, SettingsError> {
     let mut out = String::new();
     let mut current = None;
-    for (section, key) in read::known_keys(file, &table)? {
+    for (section, key) in read::known_keys(file, table)? {
         let Some(value) = table.get(section).and_then(|keys| keys.get(key)) else {
             continue;
         };

@@ -166,6 +166,7 @@ pub fn mk_node_view(number: u8) -> NodeView {
             mac: format!("0a:58:ac:1e:00:{number:02x}").parse().unwrap(),
             addresses: vec![format!("172.30.0.{number}/24").parse().unwrap()],
             next_hops: vec![address(100)],
+            host_interface: None,
             chassis: format!("n{number}"),
         },
         ephemeral_port_range: "32768-60999".to_owned(),

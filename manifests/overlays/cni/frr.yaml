@@ -8,6 +8,7 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: frr
+  minReadySeconds: 10
   updateStrategy:
     rollingUpdate: {maxUnavailable: 1}
   template:
@@ -29,18 +30,21 @@ spec:
         image: noverlay/frr
         imagePullPolicy: IfNotPresent
         command: [node-setup, frr]
+        # A rollout waits for BGP. A readiness probe would also fail on the peers, and the rollout would then replace them at once.
         startupProbe:
-          exec: {command: [vtysh, -d, bgpd, -c, show version]}
-          periodSeconds: 2
+          exec: {command: [node-setup, frr-started]}
+          periodSeconds: 5
           timeoutSeconds: 25
-          failureThreshold: 90
+          # A restart does not bring dead peers back.
+          failureThreshold: 1000000
         livenessProbe:
           exec: {command: [vtysh, -d, bgpd, -c, show version]}
           periodSeconds: 30
           timeoutSeconds: 25
         terminationMessagePolicy: FallbackToLogsOnError
+        # BFD must get CPU time on a busy node.
         resources:
-          requests: {cpu: 50m, memory: 128Mi}
+          requests: {cpu: 200m, memory: 128Mi}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

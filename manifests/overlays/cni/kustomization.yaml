@@ -10,6 +10,8 @@ resources:
 - openvswitch.yaml
 - ovn.yaml
 - frr.yaml
+- kubeadm-config.yaml
+- admission
 components:
 - ../../components/pod-network
 patches:
@@ -24,6 +26,10 @@ patches:
 - patch: |
     - {op: add, path: /spec/template/spec/containers/0/livenessProbe/timeoutSeconds, value: 10}
   target: {group: apps, name: cluster-manager|node-agent|frr-agent}
+# SELinux denies host paths to ordinary containers.
+- patch: |
+    - {op: add, path: /spec/template/spec/securityContext/seLinuxOptions, value: {type: spc_t}}
+  target: {group: apps}
 configMapGenerator:
 - name: noverlay-config
   namespace: noverlay-system

@@ -8,6 +8,7 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: openvswitch
+  minReadySeconds: 10
   updateStrategy:
     # The node needs Open vSwitch to reach the API server, so the new pod must start while the old one runs. With maxSurge,
     # that also holds for a pod that is deleted. A pod that stops without a successor gives the NIC its addresses back.
@@ -39,6 +40,9 @@ spec:
         - --node-ips=$(NODE_IPS)
         - --kubeconfig=/etc/noverlay-api/kubeconfig
         - --sysctl-dir=/host/proc/sys/net
+        - --termination-log=/dev/termination-log
+        - --system-bus=/host/run/dbus/system_bus_socket
+        - --guard-dir=/var/lib/noverlay/guard
         env:
         - name: NODE_NAME
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
@@ -61,12 +65,16 @@ spec:
           readOnlyRootFilesystem: true
           runAsUser: 0
           capabilities: {drop: [ALL], add: [NET_ADMIN, NET_RAW]}
+          # The runtimes' default profile denies D-Bus on some distributions.
+          appArmorProfile: {type: Unconfined}
         volumeMounts:
         - {name: ovs, mountPath: /var/run/openvswitch}
         - {name: database, mountPath: /var/lib/openvswitch}
         - {name: sysctl, mountPath: /host/proc/sys/net}
         - {name: tun, mountPath: /dev/net}
         - {name: tmp, mountPath: /tmp}
+        - {name: dbus, mountPath: /host/run/dbus, readOnly: true}
+        - {name: guard, mountPath: /var/lib/noverlay/guard}
       volumes:
       - name: ovs
         hostPath: {path: /var/run/openvswitch, type: DirectoryOrCreate}
@@ -79,3 +87,8 @@ spec:
         hostPath: {path: /dev/net, type: DirectoryOrCreate}
       - name: tmp
         emptyDir: {}
+      # To give the bridge the NIC's DNS servers, and to start the unit that restores the NIC if this pod is killed.
+      - name: dbus
+        hostPath: {path: /run/dbus, type: DirectoryOrCreate}
+      - name: guard
+        hostPath: {path: /var/lib/noverlay/guard, type: DirectoryOrCreate}

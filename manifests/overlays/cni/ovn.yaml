@@ -8,6 +8,7 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: ovn
+  minReadySeconds: 10
   updateStrategy:
     rollingUpdate: {maxUnavailable: 10%}
   template:
@@ -121,12 +122,8 @@ spec:
         - --overwrite-pidfile
         - -vconsole:info
         - -vsyslog:off
-        startupProbe:
-          exec: {command: [ovn-appctl, -t, ovn-northd, version]}
-          periodSeconds: 2
-          timeoutSeconds: 25
-          failureThreshold: 90
-        livenessProbe:
+        # No liveness probes here and below: a long recomputation answers none, and would start again after each restart.
+        readinessProbe:
           exec: {command: [ovn-appctl, -t, ovn-northd, version]}
           periodSeconds: 30
           timeoutSeconds: 25
@@ -150,12 +147,13 @@ spec:
         - --overwrite-pidfile
         - -vconsole:info
         - -vsyslog:off
+        # A rollout waits until the flows are installed.
         startupProbe:
-          exec: {command: [ovn-appctl, -t, ovn-controller, version]}
-          periodSeconds: 2
+          exec: {command: [ovn-nbctl, --timeout=20, --wait=hv, sync]}
+          periodSeconds: 5
           timeoutSeconds: 25
-          failureThreshold: 90
-        livenessProbe:
+          failureThreshold: 1000000
+        readinessProbe:
           exec: {command: [ovn-appctl, -t, ovn-controller, version]}
           periodSeconds: 30
           timeoutSeconds: 25

@@ -88,6 +88,7 @@ async fn serve(arguments: &AgentArguments) -> Result<()> {
         sets,
         selection: plan_node::adopt::selection::Selection::default(),
         is_local_gateway: false,
+        is_host_routed: false,
     };
     let networks: BTreeMap<NetworkName, Inputs> = (1..=arguments.networks)
         .map(|number| (network(number), inputs(table(number), None)))

@@ -92,6 +92,7 @@ impl Testbed {
                 sets: None,
                 selection: Default::default(),
                 is_local_gateway: false,
+                is_host_routed: false,
             },
             steady: steady.into_keys().collect(),
         }

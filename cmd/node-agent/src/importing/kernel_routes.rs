@@ -165,6 +165,7 @@ impl KernelRoutes {
         self.touched = Touched::Everything;
         self.importer.set_forwarder(match inputs.sets {
             Some(_) => Forwarder::Kernel,
+            None if inputs.is_host_routed => Forwarder::Host,
             None => Forwarder::GatewayRouter,
         });
         self.importer.set_scope(inputs.scope.clone());

@@ -83,14 +83,15 @@ impl BridgeReconciler {
                 uplink,
                 flows,
                 complete,
-            } => self.full(*uplink, flows, *complete).await?,
+            } => self.full(Some(*uplink), flows, *complete).await?,
+            FlowTable::Internal { flows, complete } => self.full(None, flows, *complete).await?,
         };
         Ok((Outcome::Well, action))
     }
 
     async fn full(
         &mut self,
-        uplink: u32,
+        uplink: Option<u32>,
         flows: &[Flow],
         complete: bool,
     ) -> Result<Action, FlowError> {
@@ -110,7 +111,9 @@ impl BridgeReconciler {
         };
         if let Err(error) = wrote {
             // A switch that refuses the whole table still gets the host its way.
-            if !self.control.serves(&self.bridge, uplink).await? {
+            if let Some(uplink) = uplink
+                && !self.control.serves(&self.bridge, uplink).await?
+            {
                 let host = bridge::host_stage(uplink);
                 self.control.replace(&self.bridge, &host).await?;
             }

@@ -38,14 +38,31 @@ pub(crate) enum Step {
     Sysctl(String, &'static str),
 }
 
+/// How the bridge is connected to the physical network.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Kind {
+    /// This program has moved an interface and its addresses to it.
+    #[default]
+    Moved,
+    /// Not at all; the host routes.
+    NoUplink,
+    /// The host has created it, in its own Open vSwitch.
+    HostOwned,
+}
+
 /// Everything that is needed to roll the bridge back. It is saved before the first change.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub(crate) bridge: String,
+    #[serde(default)]
+    pub(crate) kind: Kind,
     pub(crate) datapath: Datapath,
     pub(crate) uplink: Uplink,
     /// IPv6 was enabled on the uplink.
     pub(crate) ipv6: bool,
+    /// It stays enabled there. NetworkManager would try every 10 s to add a link-local address, and restore all others with it.
+    #[serde(default)]
+    pub(crate) keeps_link_local: bool,
     /// The receive offloads that were on, by their `ethtool` names. They merge packets that the userspace datapath must forward.
     pub(crate) offloads: Vec<String>,
     /// The node has reached the API server through the bridge, and no rollback has started.
@@ -53,6 +70,25 @@ pub(crate) struct Record {
 }
 
 impl Record {
+    /// A bridge to which nothing moves.
+    pub(crate) fn new(bridge: &str, kind: Kind, datapath: Datapath) -> Self {
+        Self {
+            bridge: bridge.to_owned(),
+            kind,
+            datapath,
+            // The address is not visible outside the node. The host's routes limit the packet size.
+            uplink: Uplink {
+                mac: "0a:59:00:00:00:01".to_owned(),
+                mtu: 65000,
+                ..Uplink::default()
+            },
+            ipv6: false,
+            keeps_link_local: false,
+            offloads: Vec::new(),
+            verified: false,
+        }
+    }
+
     pub(crate) fn create(&self) -> Vec<Step> {
         let bridge = &self.bridge;
         let Uplink { name, mac, mtu, .. } = &self.uplink;
@@ -70,6 +106,9 @@ impl Record {
             ));
         }
         steps.push(Step::Run(format!("ip link set dev {bridge} up")));
+        if self.kind != Kind::Moved {
+            return steps;
+        }
         steps.push(Step::Run(format!(
             "ovs-vsctl --timeout=30 add-port {bridge} {name} -- set interface {name} ofport_request={UPLINK_PORT}"
         )));
@@ -86,7 +125,10 @@ impl Record {
     }
 
     /// Flows that connect the host until the node-agent writes the bridge's table.
-    pub(crate) fn host_flows(&self) -> [Step; 2] {
+    pub(crate) fn host_flows(&self) -> Vec<Step> {
+        if self.kind != Kind::Moved {
+            return Vec::new();
+        }
         [
             (UPLINK_PORT.to_string(), "LOCAL".to_owned()),
             ("LOCAL".to_owned(), format!("output:{UPLINK_PORT}")),
@@ -97,6 +139,11 @@ impl Record {
                 self.bridge
             ))
         })
+        .into()
+    }
+
+    pub(crate) fn disables_ipv6(&self) -> bool {
+        self.ipv6 && !self.keeps_link_local
     }
 
     pub(crate) fn move_to_bridge(&self) -> Vec<Step> {
@@ -120,7 +167,7 @@ impl Record {
                 Step::Try(format!("ip address del {} dev {name}", address.prefix()))
             }),
         );
-        if self.ipv6 {
+        if self.disables_ipv6() {
             // The uplink and the bridge would have the same link-local address.
             steps.push(Step::Sysctl(format!("ipv6/conf/{name}/disable_ipv6"), "1"));
         }
@@ -134,6 +181,18 @@ impl Record {
 
     /// ovs-vswitchd must not be running.
     pub(crate) fn rollback(&self) -> Vec<Step> {
+        let delete = match self.datapath {
+            Datapath::Kernel => "ovs-dpctl del-if system@ovs-system",
+            Datapath::Userspace => "ip link del dev",
+        };
+        match self.kind {
+            Kind::Moved => self.move_to_uplink(),
+            Kind::NoUplink => vec![Step::Try(format!("{delete} {}", self.bridge))],
+            Kind::HostOwned => Vec::new(),
+        }
+    }
+
+    fn move_to_uplink(&self) -> Vec<Step> {
         let bridge = &self.bridge;
         let Uplink {
             name,

@@ -2,7 +2,7 @@
 
 use serde_json::{from_value, json};
 
-use super::steps::{Datapath, Record, Step};
+use super::steps::{Datapath, Kind, Record, Step};
 use super::*;
 
 fn links() -> Vec<Link> {
@@ -40,9 +40,11 @@ fn select(routes: &[Route], node: &str) -> Result<Uplink> {
 pub(crate) fn record(datapath: Datapath) -> Record {
     Record {
         bridge: "br-ex".to_owned(),
+        kind: Kind::Moved,
         datapath,
         uplink: select(&routes(), "192.0.2.1").unwrap(),
         ipv6: true,
+        keeps_link_local: false,
         offloads: vec!["gro".to_owned()],
         verified: true,
     }
@@ -119,4 +121,30 @@ fn the_address_is_added_before_it_is_removed_with_either_datapath() {
             position(&rollback, "replace 192.0.2.1/24 dev eth0") < position(&rollback, removal)
         );
     }
+}
+
+#[test]
+fn a_dummy_interface_and_a_default_route_on_another_nic_are_reported() {
+    let mut links = links();
+    links[1].linkinfo = json!({"info_kind": "dummy"});
+    let error = Uplink::named(&links, &routes(), "eth0").unwrap_err();
+    assert!(format!("{error:#}").contains("--uplink"), "{error:#}");
+
+    let problem = |routes: &[Route]| {
+        select(routes, "192.0.2.1")
+            .unwrap()
+            .missing_default_route(routes, false)
+    };
+    assert!(problem(&routes()[..1]).unwrap().contains("uses eth1"));
+    assert_eq!((problem(&routes()), problem(&[])), (None, None));
+}
+
+#[test]
+fn a_record_without_a_kind_describes_a_moved_uplink() {
+    let mut stored = serde_json::to_value(record(Datapath::Kernel)).unwrap();
+    stored.as_object_mut().unwrap().remove("kind").unwrap();
+    assert_eq!(
+        from_value::<Record>(stored).unwrap(),
+        record(Datapath::Kernel)
+    );
 }

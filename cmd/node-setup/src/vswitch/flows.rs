@@ -61,10 +61,18 @@ fn restore_bridge(directories: &Directories, bridge: &str) -> Result<()> {
     let [map, groups, flows] = TABLES.map(|table| path(directories, bridge, table));
     let ofctl = |verb: &str| directories.command(&format!("{OFCTL} {verb} {bridge}"));
     let map = system::read(&map)?;
-    if !map.is_empty() {
-        output(ofctl("add-tlv-map").arg(map))?;
+    // ovn-controller may have reconnected first, and added the mapping and some groups.
+    if !map.is_empty()
+        && let Err(error) = output(ofctl("add-tlv-map").arg(map))
+        && !error.to_string().contains("ALREADY_MAPPED")
+    {
+        return Err(error);
     }
-    output(ofctl("--bundle add-groups").arg(groups))?;
+    output(
+        ofctl("--bundle --may-create mod-group")
+            .arg("-")
+            .stdin(std::fs::File::open(groups)?),
+    )?;
     output(ofctl("--bundle add-flows").arg(flows)).map(drop)
 }
 

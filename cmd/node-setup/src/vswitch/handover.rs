@@ -48,7 +48,7 @@ impl Locks {
     }
 }
 
-fn acquired(result: Result<(), TryLockError>) -> Result<bool> {
+pub(super) fn acquired(result: Result<(), TryLockError>) -> Result<bool> {
     match result {
         Ok(()) => Ok(true),
         Err(TryLockError::WouldBlock) => Ok(false),

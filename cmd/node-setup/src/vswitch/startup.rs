@@ -9,12 +9,14 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use nix::net::if_::if_nametoindex;
 
-use super::Options;
 use super::flows::{self, INTEGRATION_BRIDGE};
+use super::{Options, guard, maintenance};
+use crate::bridge::inspect;
 use crate::children::Children;
-use crate::system::{self, command, log, output};
-use crate::uplink::steps::{Datapath, Record, Step};
-use crate::{bridge, database};
+use crate::system::{self, command, log, output, with_suffix};
+use crate::uplink::Uplink;
+use crate::uplink::steps::{Datapath, Kind, Record};
+use crate::{bridge, database, sysctls};
 
 const SCHEMA: &str = "/usr/share/openvswitch/vswitch.ovsschema";
 const VSCTL: &str = "ovs-vsctl --timeout=30";
@@ -22,23 +24,91 @@ const DAEMON_OPTIONS: &str = "--pidfile --overwrite-pidfile -vconsole:info -vsys
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn start(options: &Options, children: &mut Children) -> Result<Record> {
-    let directories = &options.directories;
-    let socket = directories.run_dir.join("db.sock");
+    let host = &options.host;
+    if UnixStream::connect(host.directories.run_dir.join("db.sock")).is_ok() {
+        return use_host_bridge(options);
+    }
+    let record = match bridge::recover(options)? {
+        Some(record) => record,
+        None => plan(options)?,
+    };
+    sysctls::apply(&host.sysctl_dir, options.has_ipv6())?;
+    start_daemons(options, &record, children)?;
+    if let Some(directory) = options
+        .guard_dir
+        .as_ref()
+        .filter(|_| record.kind == Kind::Moved)
+        && let Err(error) = guard::start(host, directory)
+    {
+        log(&format!(
+            "warning: cannot start the guard, so a forced deletion of this pod would disconnect the node: {error:#}"
+        ));
+    }
+    if record.verified {
+        return Ok(record);
+    }
+    if record.kind == Kind::Moved {
+        maintenance::remove_management_ports_before(&host.directories, u32::MAX)?;
+    }
+    bridge::create(options, record)
+}
+
+fn plan(options: &Options) -> Result<Record> {
     ensure!(
-        UnixStream::connect(&socket).is_err(),
-        "another Open vSwitch serves {}; stop and disable it on the host",
-        socket.display()
-    );
-    let existing = bridge::recover(options)?;
-    ensure!(
-        existing.is_some() || if_nametoindex(options.bridge.as_str()).is_err(),
-        "the node already has an interface {} that noverlay did not create; remove it, or choose another name with --bridge",
+        if_nametoindex(options.bridge.as_str()).is_err(),
+        "the node already has an interface {} that noverlay did not create; start the host's Open vSwitch if that owns it, or choose another name with --bridge",
         options.bridge
     );
-    let datapath = existing
-        .as_ref()
-        .map_or_else(|| choose_datapath(options), |record| record.datapath);
-    bridge::run(options, &sysctls(options))?;
+    // A node that already ran with a moved uplink must come back after a reboot, so only others can be refused.
+    let never_moved = with_suffix(&options.database, ".no-uplink");
+    let is_new = !options.database.exists() || never_moved.exists();
+    let record = inspect::plan(options, choose_datapath(options), is_new)?;
+    if record.kind == Kind::Moved {
+        system::remove(&never_moved)?;
+    } else {
+        system::replace(&never_moved, b"", 0o644)?;
+    }
+    Ok(record)
+}
+
+/// Adds OVN's settings to the host's Open vSwitch, whose bridge already has the node's address.
+fn use_host_bridge(options: &Options) -> Result<Record> {
+    let (host, name) = (&options.host, &options.bridge);
+    let before = bridge::load(&host.directories)?;
+    ensure!(
+        options.kind() == Kind::Moved
+            && before
+                .as_ref()
+                .is_none_or(|record| record.kind == Kind::HostOwned),
+        "another Open vSwitch serves {}/db.sock; stop and disable it on the host",
+        host.directories.run_dir.display()
+    );
+    let kind = vsctl(options, &format!("get bridge {name} datapath_type")).with_context(|| {
+        format!("the host runs its own Open vSwitch; create {name} there with the node's address, or stop and disable it")
+    })?;
+    let datapath = if kind.trim() == "netdev" {
+        Datapath::Userspace
+    } else {
+        Datapath::Kernel
+    };
+    let record = Record {
+        uplink: Uplink::of_bridge(&inspect::routes(host)?, name),
+        verified: true,
+        ..Record::new(name, Kind::HostOwned, datapath)
+    };
+    sysctls::apply(&host.sysctl_dir, options.has_ipv6())?;
+    configure(options, datapath)?;
+    // FRR restarts whenever the record is written.
+    if before.as_ref() != Some(&record) {
+        bridge::save(&host.directories, &record)?;
+    }
+    log(&format!("using {name} in the host's Open vSwitch"));
+    Ok(record)
+}
+
+fn start_daemons(options: &Options, record: &Record, children: &mut Children) -> Result<()> {
+    let directories = &options.host.directories;
+    let socket = directories.run_dir.join("db.sock");
     database::prepare(&options.database, Path::new(SCHEMA))?;
     let mut server = directories.command(&format!("ovsdb-server {DAEMON_OPTIONS}"));
     children.start(
@@ -47,14 +117,21 @@ pub(super) fn start(options: &Options, children: &mut Children) -> Result<Record
             .arg(format!("--remote=punix:{}", socket.display())),
     )?;
     wait_for_socket(&socket, children)?;
-    configure(options, datapath, existing.is_some())?;
+    configure(options, record.datapath)?;
+    for name in vsctl(options, "list-br")?.lines() {
+        if !record.verified && name != INTEGRATION_BRIDGE {
+            vsctl(options, &format!("del-br {name}"))?;
+        }
+    }
+    // The kernel keeps forwarding by its cached flows until the tables are back.
+    vsctl(options, "set open . other_config:flow-restore-wait=true")?;
     children.start(&mut directories.command(&format!("ovs-vswitchd {DAEMON_OPTIONS}")))?;
     let management = |bridge: &str| directories.run_dir.join(format!("{bridge}.mgmt"));
     wait_for_socket(&management(INTEGRATION_BRIDGE), children)?;
-    if let Some(record) = &existing {
+    if record.verified {
         wait_for_socket(&management(&record.bridge), children)?;
         if !flows::restore(directories, &record.bridge) {
-            bridge::run(options, &record.host_flows())?;
+            bridge::run(&options.host, &record.host_flows())?;
         }
         flows::restore(directories, INTEGRATION_BRIDGE);
     }
@@ -62,7 +139,7 @@ pub(super) fn start(options: &Options, children: &mut Children) -> Result<Record
     output(&mut directories.command(&format!(
         "{VSCTL} remove open . other_config flow-restore-wait"
     )))?;
-    existing.map_or_else(|| bridge::create(options, datapath), Ok)
+    Ok(())
 }
 
 fn wait_for_socket(socket: &Path, children: &mut Children) -> Result<()> {
@@ -87,44 +164,25 @@ fn choose_datapath(options: &Options) -> Datapath {
     })
 }
 
-fn sysctls(options: &Options) -> Vec<Step> {
-    // The higher of `all` and the device's own value applies, and 2 is the loose filter.
-    let mut settings = vec![("ipv4/ip_forward", "1"), ("ipv4/conf/all/rp_filter", "2")];
-    // For user-defined networks. A kernel without VRFs does not have these.
-    let vrf = ["ipv4/tcp_l3mdev_accept", "ipv4/udp_l3mdev_accept"].into_iter();
-    settings.extend(
-        vrf.filter(|name| options.sysctl_dir.join(name).exists())
-            .map(|name| (name, "1")),
-    );
-    settings
-        .into_iter()
-        .map(|(name, value)| Step::Sysctl(name.to_owned(), value))
-        .collect()
+/// Does not wait for ovs-vswitchd, which may not be running.
+fn vsctl(options: &Options, words: &str) -> Result<String> {
+    output(
+        &mut options
+            .host
+            .directories
+            .command(&format!("{VSCTL} --no-wait {words}")),
+    )
 }
 
-/// Writes the database while ovs-vswitchd is not running.
-fn configure(options: &Options, datapath: Datapath, keep_bridge: bool) -> Result<()> {
-    let vsctl = |words: &str| {
-        output(
-            &mut options
-                .directories
-                .command(&format!("{VSCTL} --no-wait {words}")),
-        )
-    };
-    let id = vsctl("init -- --if-exists get open . external_ids:system-id")?;
+fn configure(options: &Options, datapath: Datapath) -> Result<()> {
+    let id = vsctl(
+        options,
+        "init -- --if-exists get open . external_ids:system-id",
+    )?;
     let id = match id.trim() {
         "" => system::read(Path::new("/proc/sys/kernel/random/uuid"))?,
         id => id.to_owned(),
     };
-    let mut words = String::new();
-    if !keep_bridge {
-        for stale in vsctl("list-br")?
-            .lines()
-            .filter(|name| *name != INTEGRATION_BRIDGE)
-        {
-            words += &format!("-- del-br {stale} ");
-        }
-    }
     let kind = datapath.ovs_name();
     let external_ids = [
         format!("system-id={}", id.trim()),
@@ -139,12 +197,11 @@ fn configure(options: &Options, datapath: Datapath, keep_bridge: bool) -> Result
         // Milliseconds for which a restarted ovn-controller keeps the old flows while it computes the new ones.
         "ovn-ofctrl-wait-before-clear=2000".to_owned(),
     ];
-    // With flow-restore-wait, the kernel keeps forwarding by its cached flows until the tables are back.
-    words += &format!(
-        "-- set open . other_config:flow-restore-wait=true external_ids:{} \
+    let words = format!(
+        "set open . external_ids:{} \
          -- --may-exist add-br {INTEGRATION_BRIDGE} \
          -- set bridge {INTEGRATION_BRIDGE} datapath_type={kind} fail_mode=secure other_config:disable-in-band=true",
         external_ids.join(" external_ids:")
     );
-    vsctl(&words).map(drop)
+    vsctl(options, &words).map(drop)
 }

@@ -64,7 +64,6 @@ fn a_successor_gets_the_bridge_with_its_flows_and_the_last_pod_removes_it() {
         let original = node.addressing("eth0");
         let mut old = node.start("old", "--successor-timeout 0");
         assert!(old.becomes("active"));
-        assert!(old.log().contains("192.0.2.1 is a dynamic address"));
         assert_bridged(node, &original);
         node.ovs(
             "ovs-ofctl add-tlv-map br-int '{class=0x102,type=0x80,len=4}->tun_metadata0'
@@ -110,13 +109,74 @@ fn the_bridge_recovers_from_a_crash_a_dhcp_client_and_a_reboot() {
         assert_bridged(node, &original);
 
         // A reboot keeps only the database.
+        node.ovs(
+            "ovs-vsctl add-port br-int ovn-k8s-mp0 -- set interface ovn-k8s-mp0 type=internal",
+        );
         drop(pod);
+        ip("link del ovn-k8s-mp0");
         sh("ip link del br-ex; ip link del br-int; ip link del ovs-netdev; nft flush ruleset");
         std::fs::remove_dir_all(node.path("run")).unwrap();
         node.configure_nic();
         let mut pod = node.start("second", "");
         assert!(pod.becomes("active"));
+        assert!(
+            !ip("link").contains("ovn-k8s-mp0"),
+            "it would precede the bridge"
+        );
         assert_bridged(node, &original);
+    });
+}
+
+#[test]
+fn a_dhcp_lease_is_refused_unless_the_uplink_has_moved_before() {
+    on_node(|node| {
+        let lease = || {
+            ip("address change 192.0.2.1/24 dev eth0 metric 100 valid_lft 3600 preferred_lft 3600")
+        };
+        lease();
+        let original = node.addressing("eth0");
+        let assert_refused = |name| {
+            let mut pod = node.start(name, "");
+            assert_eq!(pod.exit().code(), Some(1));
+            assert!(pod.log().contains("DHCP lease") && pod.log().contains("cni-routed"));
+            assert_plain(node, &original);
+        };
+        assert_refused("new");
+        assert!(!node.path("conf.db").exists());
+
+        let mut routed = node.start("routed", "--no-uplink --successor-timeout 0");
+        assert!(routed.becomes("active"));
+        assert_eq!(node.ovs("ovs-vsctl list-ports br-ex"), "");
+        assert_eq!(node.addressing("eth0"), original);
+        assert!(routed.terminate().success());
+        assert_refused("after-routed");
+
+        for (name, flag) in [("forced", "--force-move"), ("again", "")] {
+            lease();
+            let mut pod = node.start(name, &format!("--successor-timeout 0 {flag}"));
+            assert!(pod.becomes("active"));
+            assert!(
+                pod.log()
+                    .contains("warning: 192.0.2.1 is a dynamic address")
+            );
+            assert!(pod.terminate().success());
+        }
+    });
+}
+
+#[test]
+fn the_guard_restores_the_nic_of_a_killed_pod() {
+    on_node(|node| {
+        let original = node.addressing("eth0");
+        let mut pod = node.start("pod", "");
+        assert!(pod.becomes("active"));
+        drop(pod);
+        node.ovs(concat!(
+            "timeout 60 ",
+            env!("CARGO_BIN_EXE_node-setup"),
+            " guard --run-dir $OVS_RUNDIR"
+        ));
+        assert_plain(node, &original);
     });
 }
 

@@ -98,4 +98,32 @@ fn the_network_configuration_appears_only_when_the_plugin_reports_ready() {
         "/run/noverlay/cni.sock"
     );
     assert_eq!(list.pointer("/plugins/1/type").unwrap(), "portmap");
+    assert_eq!(list.get("disableCheck").unwrap(), true);
+}
+
+#[test]
+fn a_damaged_database_is_replaced_only_if_nothing_is_lost() {
+    if absent(&["ovsdb-server", "ovsdb-tool", "ovn-northd"]) {
+        return;
+    }
+    for (schema, content, starts) in [
+        ("sb", "damaged", true),
+        ("nb", "", true),
+        ("nb", "damaged", false),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        let path = |name| directory.path().join(name);
+        std::fs::write(path("db"), content).unwrap();
+        let line = format!(
+            "database --file db --schema /usr/share/ovn/ovn-{schema}.ovsschema -- --unixctl=none --run=true"
+        );
+        let result = Command::new(PROGRAM)
+            .args(line.split(' '))
+            .current_dir(&directory)
+            .output()
+            .unwrap();
+        assert_eq!(result.status.success(), starts, "{result:?}");
+        let kept = path(if starts { "db.damaged" } else { "db" });
+        assert_eq!(std::fs::read_to_string(kept).unwrap(), content);
+    }
 }

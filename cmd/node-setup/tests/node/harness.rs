@@ -25,7 +25,7 @@ link set router up";
 
 const NIC: &str = "link set lo up
 link set eth0 mtu 1450 up
-address add 192.0.2.1/24 broadcast + dev eth0 metric 100 valid_lft 3600 preferred_lft 3600
+address add 192.0.2.1/24 broadcast + dev eth0 metric 100
 address add 192.0.2.7/24 dev eth0
 route add default via 192.0.2.254 proto dhcp src 192.0.2.1 metric 100 mtu 1400
 route add 10.9.0.0/16 via 10.8.0.1 dev eth0 onlink table 77";

@@ -4,6 +4,7 @@
 //! Not here: messages, which depend on the evidence.
 
 const NODE_DOWN: &str = "a-node-does-not-report";
+const SETUP: &str = "a-node-cannot-join-the-pod-network";
 const OVN: &str = "ovn-is-down-or-stalled";
 const SESSIONS: &str = "bgp-sessions-are-down";
 const LOST: &str = "packets-are-lost";
@@ -22,6 +23,8 @@ const ADVERTISEMENT: &str =
 #[rustfmt::skip]
 const CAUSES: &[(&str, &str, &str)] = &[
     ("CrdOutdated", "a-crd-is-missing-or-outdated", "Apply manifests/crds/noverlay of the version that the daemons run."),
+    ("NodeAddressOfPods", SETUP, "Set the kubelet's --node-ip to the node's own address, and restart the kubelet."),
+    ("NodeSetupFailed", SETUP, "Follow the message. The log of the node's openvswitch pod has the details."),
     ("NodeUnreachable", NODE_DOWN, "Check the node's power, its link, and that ovs-vswitchd is running."),
     ("LargePacketsLost", LARGE, MTU),
     ("SwitchDatabaseDown", OVN, "Restart Open vSwitch's ovsdb-server on the node."),

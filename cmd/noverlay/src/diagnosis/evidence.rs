@@ -94,6 +94,8 @@ pub(crate) struct NodeEvidence<'a> {
     pub(crate) agent_pod: Option<String>,
     /// Why the node has no ready frr-agent pod.
     pub(crate) frr_agent_pod: Option<String>,
+    /// The error with which its openvswitch pod keeps exiting.
+    pub(crate) setup_failure: Option<String>,
 }
 
 impl<'a> NodeEvidence<'a> {
@@ -216,6 +218,7 @@ impl<'a> Evidence<'a> {
             .collect();
         let agents = Agents::of(NODE_AGENT, &snapshot.daemon_pods);
         let frr_agents = Agents::of(FRR_AGENT, &snapshot.daemon_pods);
+        let switches = Agents::of("openvswitch", &snapshot.daemon_pods);
         let configured = snapshot.settings.as_ref().map(|s| s.ovn.topology);
         let node = |object: &'a KubeNode| {
             let name = name(&object.metadata);
@@ -239,6 +242,7 @@ impl<'a> Evidence<'a> {
                 mode: routes.and_then(mode).or(configured),
                 agent_pod: agents.fault(name),
                 frr_agent_pod: frr_agents.fault(name),
+                setup_failure: switches.exit_message(name),
             };
             (name, evidence)
         };

@@ -64,7 +64,12 @@ impl<'e, 'a> Examination<'e, 'a> {
     pub(super) fn findings(mut self, line: &NodeLine, is_lost: bool) -> Vec<Finding> {
         let not_ready = status::not_ready(self.node.object);
         let is_stale = self.node.routes_are_stale();
-        if is_lost {
+        if let Some(ip) = self.node.node.internal_ip_of_pods() {
+            let message = format!("the Node's InternalIP {ip} is in one of its pod subnets");
+            self.add("NodeAddressOfPods", message, &[Effect::Everything]);
+        } else if let Some(message) = &self.node.setup_failure {
+            self.add("NodeSetupFailed", message, &[Effect::Everything]);
+        } else if is_lost {
             let silence = match self.since(self.node.agent) {
                 since if since.is_empty() => "has stopped reporting".to_owned(),
                 since => format!("has been silent{since}"),

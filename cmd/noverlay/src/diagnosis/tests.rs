@@ -254,3 +254,17 @@ fn a_node_has_its_own_verdict() {
         assert_eq!((diagnosis.state_of(name), verdict.state), (part, state));
     }
 }
+
+#[test]
+fn an_internal_ip_in_a_pod_subnet_is_the_first_finding() {
+    let mut cluster = Cluster::managed("build");
+    sessions_down(&mut cluster);
+    let node = cluster.get("Node", "n1");
+    let annotations = &mut node["metadata"]["annotations"];
+    annotations["k8s.ovn.org/node-subnets"] = json!(r#"{"default":["10.128.9.0/24"]}"#);
+    annotations["k8s.ovn.org/host-cidrs"] = json!(r#"["172.30.0.1/24"]"#);
+    node["status"]["addresses"] = json!([{"type": "InternalIP", "address": "10.128.9.2"}]);
+    let verdict = verdict(&cluster);
+    assert_eq!(causes(&verdict)[0], "n1 NodeAddressOfPods");
+    assert!(verdict.findings[0].fix.contains("--node-ip"));
+}

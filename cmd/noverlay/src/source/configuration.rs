@@ -10,7 +10,7 @@ use kube::ResourceExt;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use settings::{Daemon, Settings};
+use settings::{Daemon, Settings, kubeadm};
 
 use super::cluster::Cluster;
 use super::store::{Answer, failure};
@@ -92,7 +92,33 @@ pub(super) async fn read(cluster: &Cluster) -> anyhow::Result<Configuration> {
     let (Some(pods), Some(maps)) = (pods?, maps?) else {
         return Ok(Configuration::Denied);
     };
-    Ok(find(&pods, &maps).map_or(Configuration::NotFound, Configuration::Found))
+    match find(&pods, &maps) {
+        Some(file) => with_kubeadm_ranges(cluster, file).await,
+        None => Ok(Configuration::NotFound),
+    }
+}
+
+/// The file as the daemons would use it in this cluster.
+pub(super) async fn with_kubeadm_ranges(
+    cluster: &Cluster,
+    mut file: ConfigurationFile,
+) -> anyhow::Result<Configuration> {
+    let Some(settings) = file.settings().ok().filter(|s| s.use_kubeadm_subnets) else {
+        return Ok(Configuration::Found(file));
+    };
+    let mut map = ConfigMap::default();
+    let mut visit = |object: &RawValue| {
+        map = serde_json::from_str(object.get())?;
+        Ok(())
+    };
+    let path = Kind::Configuration.path(Some(kubeadm::NAMESPACE));
+    if let Answer::Denied(_) = cluster.get(&path, kubeadm::CONFIG_MAP, &mut visit).await? {
+        return Ok(Configuration::Denied);
+    }
+    let ranges = kubeadm::ClusterConfiguration::decode(&map.data.unwrap_or_default())?;
+    file.text = ranges.apply(&file.name, &file.text)?;
+    file.warnings = Some(settings.warnings);
+    Ok(Configuration::Found(file))
 }
 
 /// `None` if the read is denied.

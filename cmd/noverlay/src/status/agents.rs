@@ -31,6 +31,18 @@ impl<'a> Agents<'a> {
         self.pods.is_empty()
     }
 
+    /// The termination message of a container that has failed, if the node has no ready pod.
+    pub(crate) fn exit_message(&self, node: &str) -> Option<String> {
+        self.fault(node)?;
+        let pods = self.pods.get(&Some(node))?.iter();
+        let containers = pods.filter_map(|pod| pod.status.as_ref()?.container_statuses.as_ref());
+        let states = containers
+            .flatten()
+            .flat_map(|c| c.state.iter().chain(&c.last_state));
+        let exit = states.filter_map(|state| state.terminated.as_ref()).next();
+        exit.filter(|exit| exit.exit_code == 1)?.message.clone()
+    }
+
     /// Why the node's report may be out of date. An agent becomes ready only after it has reported.
     pub(crate) fn fault(&self, node: &str) -> Option<String> {
         let own = self.pods.get(&Some(node)).map_or(&[][..], Vec::as_slice);

@@ -12,7 +12,7 @@ use super::{dot, text};
 use crate::diagnosis::{Diagnosis, State};
 use crate::output::{self, Color};
 use crate::snapshot::{Kind, Scope, Snapshot};
-use crate::source::{self, Source};
+use crate::source::Source;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -98,7 +98,10 @@ pub(crate) fn run(arguments: &StatusArguments, source: &Source) -> anyhow::Resul
         source.is_live() || !(arguments.wait || arguments.watch),
         "--wait and --watch need a cluster and cannot use --from"
     );
-    let settings = arguments.config.as_deref().map(source::settings_file);
+    let settings = arguments
+        .config
+        .as_deref()
+        .map(|path| source.settings_file(path));
     let scope = Scope {
         frr_namespace: arguments.frr_namespace.clone(),
         settings: settings.transpose()?,

@@ -35,6 +35,8 @@ const ZONE: u16 = 64000;
 const HOST_MARK: u32 = 2;
 /// UDP port of Geneve (RFC 8926).
 const GENEVE: u16 = 6081;
+/// `OFPP_NONE`, the uplink of a bridge that has none.
+const NO_PORT: u32 = 0xffff;
 const ANY_GROUP: &str = "dl_dst=01:00:00:00:00:00/01:00:00:00:00:00";
 
 /// A network behind the bridge.
@@ -112,6 +114,13 @@ pub enum FlowTable {
         /// The flows.
         flows: Vec<Flow>,
     },
+    /// The whole table of a bridge without an uplink, which connects only the host and the gateway routers.
+    Internal {
+        /// The flows.
+        flows: Vec<Flow>,
+        /// As for [`Self::Full`].
+        complete: bool,
+    },
     /// The whole table.
     Full {
         /// The uplink's number.
@@ -129,7 +138,10 @@ impl FlowTable {
     pub fn refusal(&self) -> Option<&str> {
         match self {
             Self::SeveralUplinks { why, .. } | Self::Unsupported { why, .. } => Some(why),
-            Self::Unknown { .. } | Self::Host { .. } | Self::Full { .. } => None,
+            Self::Unknown { .. }
+            | Self::Host { .. }
+            | Self::Internal { .. }
+            | Self::Full { .. } => None,
         }
     }
 }
@@ -143,12 +155,36 @@ pub fn plan(snapshot: &Snapshot) -> FlowTable {
     let ports = ports.unwrap_or_default();
     let uplink = match uplink(&machine.bridge, ports) {
         Ok(uplink) => uplink,
+        Err(NoUplink::Waiting(_)) if machine.gateway.as_ref().is_some_and(|g| !g.has_uplink()) => {
+            NO_PORT
+        }
         Err(NoUplink::Waiting(why)) => return FlowTable::Unknown { why },
         Err(NoUplink::Several { ports, why }) => {
             let flows = plain_stage(&ports);
             return FlowTable::SeveralUplinks { ports, flows, why };
         }
     };
+    let complete = snapshot.unknown().next().is_none();
+    match input(snapshot, ports, uplink) {
+        input if uplink == NO_PORT => FlowTable::Internal {
+            complete: complete && input.is_some(),
+            flows: input.as_ref().map_or_else(Vec::new, internal),
+        },
+        Some(input) => FlowTable::Full {
+            uplink,
+            flows: full(&input),
+            complete,
+        },
+        None => FlowTable::Host {
+            uplink,
+            flows: host_stage(uplink),
+        },
+    }
+}
+
+/// `None` until the gateway is known and a network has its patch port.
+fn input(snapshot: &Snapshot, ports: &[PortFact], uplink: u32) -> Option<BridgeInput> {
+    let machine = &snapshot.machine;
     let patch = |name: &NetworkName| {
         let patch = patch_port(&machine.bridge, name, &machine.name);
         ports.iter().find(|port| port.name == patch)?.ofport
@@ -174,30 +210,28 @@ pub fn plan(snapshot: &Snapshot) -> FlowTable {
         network.pod_subnets.retain(|subnet| taken.insert(*subnet));
     }
     let unknown = snapshot.unknown().filter_map(|(name, _)| patch(name));
-    match &machine.gateway {
-        Some(gateway) if !networks.is_empty() => FlowTable::Full {
-            uplink,
-            flows: full(&BridgeInput {
-                uplink,
-                networks,
-                unknown: unknown.collect(),
-                is_complete: !snapshot.unlisted && snapshot.unknown().next().is_none(),
-                mac: gateway.mac,
-                addresses: gateway.addresses.iter().map(|a| a.ip).collect(),
-                mode: machine.mode,
-                tunnels: snapshot.here().any(|(_, view)| view.is_overlay()),
-                services: snapshot
-                    .node
-                    .as_ref()
-                    .map_or_else(Vec::new, services::input),
-            }),
-            complete: snapshot.unknown().next().is_none(),
-        },
-        Some(_) | None => FlowTable::Host {
-            uplink,
-            flows: host_stage(uplink),
-        },
-    }
+    let gateway = machine.gateway.as_ref().filter(|_| !networks.is_empty())?;
+    Some(BridgeInput {
+        uplink,
+        networks,
+        unknown: unknown.collect(),
+        is_complete: !snapshot.unlisted && snapshot.unknown().next().is_none(),
+        mac: gateway.mac,
+        addresses: gateway.addresses.iter().map(|a| a.ip).collect(),
+        mode: machine.mode,
+        tunnels: snapshot.here().any(|(_, view)| view.is_overlay()),
+        services: snapshot
+            .node
+            .as_ref()
+            .map_or_else(Vec::new, services::input),
+    })
+}
+
+/// Without an uplink, only Service traffic crosses the bridge.
+fn internal(input: &BridgeInput) -> Vec<Flow> {
+    let parts = [services::flows, services::to_host, ingress::flows];
+    let flows: BTreeSet<Flow> = parts.iter().flat_map(|part| part(input)).collect();
+    flows.into_iter().collect()
 }
 
 /// The node's subnets of a network whose pods are reached over the bridge: where nobody outside knows them there are none, and one that is advertised into its own VRF alone is

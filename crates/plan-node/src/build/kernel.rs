@@ -24,11 +24,11 @@ use model::kernel::{
     RuleSelector, VRF_RULE_PREFERENCE, route_metric,
 };
 use model::names::management_device;
-use model::network::Topology;
+use model::network::{Network, Topology};
 use model::ovs::{INTEGRATION_BRIDGE, InternalPort};
 use model::route::{MAIN_TABLE, TableId};
 
-use crate::snapshot::{NetworkView, Vrf, mac_of, of_family};
+use crate::snapshot::{NetworkView, Snapshot, Vrf, mac_of, of_family};
 
 /// Packet mark of a network of users (OVN-Kubernetes: 4096 + id).
 #[must_use]
@@ -62,6 +62,41 @@ pub fn plan(view: NetworkView<'_>) -> Entries {
         (None, false) => {}
     }
     entries.entries
+}
+
+/// Keeps a VRF that continues in the main table from the other networks that this table leads to.
+#[must_use]
+pub fn isolation(snapshot: &Snapshot, view: NetworkView<'_>) -> Entries {
+    let Some(vrf) = view.share.vrf.as_ref().filter(|_| uses_main_table(view)) else {
+        return Entries::new();
+    };
+    let unknown = snapshot
+        .unknown()
+        .filter_map(|(_, share)| share.network.as_ref());
+    let networks = snapshot
+        .here()
+        .map(|(_, other)| &other.share.network)
+        .chain(unknown);
+    let is_loose = !view.node.strict_isolation && view.share.network.advertised.default_vrf;
+    let others = networks.filter(|other| {
+        other.name != *view.name()
+            && (other.name.is_default() || other.advertised.default_vrf && !is_loose)
+    });
+    let route = |to| {
+        let key = KernelKey::Route {
+            table: vrf.table,
+            to,
+            metric: LAST_METRIC,
+        };
+        (key, KernelEntry::Route(RouteTarget::Unreachable))
+    };
+    others.flat_map(Network::prefixes).map(route).collect()
+}
+
+/// Without an uplink, the VRF has no default route, so that lookups continue in the host's own routes.
+fn uses_main_table(view: NetworkView<'_>) -> bool {
+    let advertised = view.share.network.advertised;
+    !view.node.gateway.has_uplink() && (advertised.default_vrf || !advertised.own_vrf)
 }
 
 struct Builder {
@@ -186,8 +221,13 @@ impl Builder {
         let advertised = view.share.network.advertised;
         let only_own_vrf = advertised.own_vrf && !advertised.default_vrf;
         for family in view.share.network.families() {
-            let everything = Prefix::all(family);
-            self.route(table, everything, RouteTarget::Unreachable);
+            // The main table's rules would lead masquerade addresses into other VRFs.
+            let masquerade = view
+                .node
+                .masquerade_subnet(family)
+                .filter(|_| uses_main_table(view));
+            let outside = masquerade.unwrap_or(Prefix::all(family));
+            self.route(table, outside, RouteTarget::Unreachable);
             let gateway = &view.node.gateway;
             let mut next_hops = gateway.next_hops.iter();
             let next_hop = next_hops.find(|ip| Family::of(**ip) == family);
@@ -198,7 +238,7 @@ impl Builder {
                     source: None,
                     mtu: Some(view.share.mtu),
                 };
-                self.route(table, everything, target);
+                self.route(table, outside, target);
             }
         }
         for address in view.management_masquerade() {

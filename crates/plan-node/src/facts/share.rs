@@ -114,7 +114,7 @@ impl Memory {
             // Without them, what stands of them would be removed.
             return self.without(network, NotYet::Services);
         }
-        let own_mtu = machine.bridge_link().map(|link| link.mtu);
+        let own_mtu = machine.node_link().map(|link| link.mtu);
         let (mtu, unfit) = match self.packets(network, machine, own_mtu) {
             Ok(packets) => packets,
             Err(why) => return self.without(network, why),

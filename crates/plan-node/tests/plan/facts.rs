@@ -1,6 +1,7 @@
 //! What is remembered, and what it takes to know a network whole.
 
 mod mtu;
+mod no_uplink;
 mod services;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -247,6 +247,7 @@ fn no_match_of_a_flow_stands_twice_and_networks_that_are_not_known_hear_what_all
         other @ (FlowTable::Unknown { .. }
         | FlowTable::SeveralUplinks { .. }
         | FlowTable::Unsupported { .. }
+        | FlowTable::Internal { .. }
         | FlowTable::Host { .. }) => panic!("{other:?}"),
     };
     let (mut snapshot, plan) = mk(&three());

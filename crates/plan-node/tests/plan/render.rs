@@ -88,7 +88,9 @@ fn uplink(plan: &Plan) -> String {
             format!("uplink {uplink}\n")
         }
         FlowTable::SeveralUplinks { ports, .. } => format!("uplinks {ports:?}\n"),
-        FlowTable::Unknown { .. } | FlowTable::Unsupported { .. } => String::new(),
+        FlowTable::Unknown { .. } | FlowTable::Unsupported { .. } | FlowTable::Internal { .. } => {
+            String::new()
+        }
     }
 }
 
@@ -315,7 +317,8 @@ pub(crate) fn flows(plan: &Plan) -> String {
     let flows = match &plan.flows {
         FlowTable::Full {
             flows, complete, ..
-        } => {
+        }
+        | FlowTable::Internal { flows, complete } => {
             if !complete {
                 out.push_str("(added to what stands)\n");
             }

@@ -6,8 +6,8 @@ use model::address::Family;
 use model::gateway::{BgpDefault, GatewayMode};
 use model::network::Transport;
 
-use super::Keys;
-use crate::{Gateway, SettingsError};
+use super::{BOOL, Keys};
+use crate::{Gateway, OvnTopology, Settings, SettingsError};
 
 const SECTION: &str = "gateway";
 
@@ -54,6 +54,7 @@ impl Keys<'_> {
                     ],
                 )?
                 .unwrap_or(BgpDefault::Ignore),
+            allow_no_uplink: self.0.word(SECTION, "allow-no-uplink", BOOL)? == Some(true),
         })
     }
 
@@ -129,4 +130,12 @@ impl Keys<'_> {
                 self.0.wrong("gateway", "ephemeral-port-range", &text, why)
             })
     }
+}
+
+/// A warning if `allow-no-uplink` is set and has no effect.
+pub(super) fn ignored_no_uplink(settings: &Settings) -> Option<String> {
+    let applies =
+        settings.gateway.mode == GatewayMode::Local && settings.ovn.topology == OvnTopology::Build;
+    let warning = "[gateway] allow-no-uplink has no effect; it needs [gateway] mode = local and [ovn] topology = build";
+    (settings.gateway.allow_no_uplink && !applies).then(|| warning.to_owned())
 }

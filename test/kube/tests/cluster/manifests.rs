@@ -36,8 +36,13 @@ const OVERLAYS: [(&str, &[(&str, usize)]); 9] = [
         &[
             ("Deployment", 1),
             ("DaemonSet", 5),
-            ("ValidatingAdmissionPolicy", 1),
+            ("ValidatingAdmissionPolicy", 2),
+            ("ValidatingAdmissionPolicyBinding", 2),
         ],
+    ),
+    (
+        "overlays/cni-routed",
+        &[("Deployment", 1), ("DaemonSet", 5)],
     ),
     (
         "overlays/openshift",

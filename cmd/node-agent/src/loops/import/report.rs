@@ -22,6 +22,7 @@ use plan_node::Inputs;
 #[derive(Debug)]
 pub(crate) struct Shown {
     digest: String,
+    kernel_revision: Option<u64>,
     /// By reason: what FRR's restart retained may be retained as a mass withdrawal a moment later.
     retained: BTreeMap<Retained, usize>,
     eligible: usize,
@@ -34,6 +35,7 @@ pub(crate) struct Shown {
 impl PartialEq for Shown {
     fn eq(&self, other: &Self) -> bool {
         self.digest == other.digest
+            && self.kernel_revision == other.kernel_revision
             && self.retained == other.retained
             && self.eligible == other.eligible
             && self.skipped == other.skipped
@@ -56,6 +58,7 @@ impl Shown {
         }
         Self {
             digest: importer.digest(),
+            kernel_revision: importer.kernel_revision(),
             retained,
             eligible: importer.eligible(),
             skipped: importer.skipped(),

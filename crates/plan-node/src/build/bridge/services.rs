@@ -118,6 +118,24 @@ pub(super) fn flows(input: &BridgeInput) -> Vec<Flow> {
     flows
 }
 
+/// Sends to the host what the gateway routers would send to an uplink, such as ICMP errors and later fragments.
+pub(super) fn to_host(input: &BridgeInput) -> Vec<Flow> {
+    let mut flows = Vec::new();
+    for network in &input.networks {
+        for address in input.addresses.iter().chain(&network.masquerade) {
+            let (ip, source, _) = words(Family::of(*address));
+            let matches = format!("{ip},in_port={},{source}={address}", network.patch);
+            flows.push(Flow::new(
+                0,
+                100,
+                matches,
+                format!("ct(table=4,zone={HOST_ZONE})"),
+            ));
+        }
+    }
+    flows
+}
+
 fn to_patch(input: &BridgeInput, network: &BridgeNetwork) -> String {
     // A rejection returns to the request's source MAC address, which must therefore not be the router's own.
     let has_load_balancers = input.services.iter().any(|s| s.load_balancers);

@@ -303,6 +303,10 @@ fn external(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
     let router = view.gateway_router();
     let is_default = view.name().is_default();
     let mut addresses = view.gateway_addresses();
+    if !view.node.gateway.has_uplink() {
+        // Nothing on the bridge would answer ARP requests for the node's subnet.
+        addresses = addresses.iter().map(|address| host(address.ip)).collect();
+    }
     if !addresses.is_empty() {
         // What the network's own translation leads to has to be the router's.
         addresses.extend(view.gateway_masquerade().into_iter().map(host));
@@ -497,7 +501,8 @@ fn gateway_routes(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
             },
         );
     }
-    if view.discards() {
+    // Without an uplink no route is imported, and the kernel drops what it cannot route.
+    if view.discards() && view.node.gateway.has_uplink() {
         for subnet in view.share.network.prefixes() {
             route(
                 rows_builder,

@@ -1,0 +1,61 @@
+//! The kernel settings that the pod network needs.
+//! Invariant: a limit is only ever raised, and no interface loses a default route.
+
+use std::path::Path;
+
+use anyhow::{Context, Result};
+
+use crate::system;
+
+/// The kernel's defaults hold 1,024 neighbors, for the host and all pods together.
+const NEIGHBOR_LIMITS: [(&str, u64); 2] = [("gc_thresh2", 16384), ("gc_thresh3", 32768)];
+
+/// `root` is a writable mount of /proc/sys/net.
+pub(crate) fn set(root: &Path, name: &str, value: &str) -> Result<()> {
+    let path = root.join(name);
+    std::fs::write(&path, value)
+        .with_context(|| format!("cannot set {} to {value}", path.display()))
+}
+
+pub(crate) fn number(root: &Path, name: &str) -> Option<u64> {
+    system::read(&root.join(name)).ok()?.trim().parse().ok()
+}
+
+pub(crate) fn apply(root: &Path, ipv6: bool) -> Result<()> {
+    set(root, "ipv4/ip_forward", "1")?;
+    // The higher of `all` and the device's own value applies, and 2 is the loose filter.
+    set(root, "ipv4/conf/all/rp_filter", "2")?;
+    // For user-defined networks. A kernel without VRFs does not have these.
+    raise(root, "ipv4/tcp_l3mdev_accept", 1)?;
+    raise(root, "ipv4/udp_l3mdev_accept", 1)?;
+    for family in ["ipv4", "ipv6"] {
+        for (name, minimum) in NEIGHBOR_LIMITS {
+            raise(root, &format!("{family}/neigh/default/{name}"), minimum)?;
+        }
+    }
+    if ipv6 && number(root, "ipv6/conf/all/forwarding") != Some(1) {
+        keep_router_advertisements(root)?;
+        set(root, "ipv6/conf/all/forwarding", "1")?;
+    }
+    Ok(())
+}
+
+fn raise(root: &Path, name: &str, minimum: u64) -> Result<()> {
+    match number(root, name) {
+        Some(value) if value < minimum => set(root, name, &minimum.to_string()),
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Forwarding deletes the default routes from router advertisements, unless their interface has `accept_ra=2`.
+fn keep_router_advertisements(root: &Path) -> Result<()> {
+    let routes = system::output(&mut system::command("ip -6 route show table all proto ra"))?;
+    for rest in routes.split(" dev ").skip(1) {
+        let device = rest.split_whitespace().next().unwrap_or_default();
+        let name = format!("ipv6/conf/{device}/accept_ra");
+        if number(root, &name) == Some(1) {
+            set(root, &name, "2")?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,73 @@
+//! Periodic repairs while Open vSwitch runs.
+//! Invariant: a failure is only logged, and does not delay the other repairs.
+
+use std::collections::BTreeSet;
+
+use anyhow::Result;
+use model::names::is_management_device;
+use nix::net::if_::{if_nameindex, if_nametoindex};
+
+use super::{Directories, Host};
+use crate::system::{command, log, output};
+use crate::uplink::steps::{Datapath, Kind, Record};
+use crate::{bridge, resolver};
+
+/// DNS servers rarely change, so only one of this many rounds compares them.
+const ROUNDS_PER_DNS_CHECK: u64 = 30;
+
+#[derive(Debug, Default)]
+pub(super) struct Maintenance {
+    round: u64,
+    known_ports: BTreeSet<u32>,
+}
+
+impl Maintenance {
+    pub(super) fn run(&mut self, host: &Host, record: &Record) {
+        let mut results = vec![disable_offloads(record, &mut self.known_ports)];
+        if record.kind == Kind::Moved {
+            results.push(bridge::repair(host, record).map(drop));
+            if self.round.is_multiple_of(ROUNDS_PER_DNS_CHECK) {
+                results.push(resolver::copy_to_bridge(host, record));
+            }
+        }
+        if record.kind != Kind::NoUplink
+            && let Ok(index) = if_nametoindex(record.bridge.as_str())
+        {
+            results.push(remove_management_ports_before(&host.directories, index));
+        }
+        self.round += 1;
+        for error in results.into_iter().filter_map(Result::err) {
+            log(&format!("warning: {error:#}"));
+        }
+    }
+}
+
+/// A kubelet without `--node-ip` may take the address of the interface with the lowest index, so the bridge must precede
+/// the management ports. The node-agent creates them again.
+pub(super) fn remove_management_ports_before(directories: &Directories, index: u32) -> Result<()> {
+    for device in &if_nameindex()? {
+        let name = device.name().to_string_lossy();
+        if is_management_device(&name) && device.index() < index {
+            output(&mut directories.command(&format!(
+                "ovs-vsctl --timeout=30 --if-exists del-port {name}"
+            )))?;
+        }
+    }
+    Ok(())
+}
+
+/// Turns off checksum offload on new internal ports. In the userspace datapath of Open vSwitch 3.5, the host's packets
+/// would otherwise leave with incomplete checksums.
+fn disable_offloads(record: &Record, known: &mut BTreeSet<u32>) -> Result<()> {
+    if record.datapath == Datapath::Kernel {
+        return Ok(());
+    }
+    for device in &if_nameindex()? {
+        let name = device.name().to_string_lossy();
+        let is_internal = name == record.bridge || name.starts_with("ovn-k8s-mp");
+        if is_internal && known.insert(device.index()) {
+            output(&mut command(&format!("ethtool -K {name} tx off")))?;
+        }
+    }
+    Ok(())
+}

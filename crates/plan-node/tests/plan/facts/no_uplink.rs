@@ -1,0 +1,112 @@
+//! A node whose address stays on its NIC, with a bridge that has no uplink.
+
+use model::kernel::{KernelEntry, RouteTarget};
+
+use super::*;
+
+fn routed() -> Facts {
+    let mut facts = whole();
+    let nic = LinkFact {
+        addresses: vec!["172.30.0.1/24".parse().unwrap()],
+        mtu: 1450,
+        ..mk_link(20, "eth0")
+    };
+    facts.links = Ok(vec![bridge("169.254.0.2/17"), nic]);
+    facts.ports.as_mut().unwrap().ports.remove(0);
+    facts
+}
+
+fn snapshot(facts: Facts, allowed: bool) -> Snapshot {
+    let config = NodeConfig {
+        mode: GatewayMode::Local,
+        ..config(BgpDefault::Ignore)
+    };
+    let memory = Memory::new(config).with_load_balancers(true);
+    memory.with_optional_uplink(allowed).snapshot(facts)
+}
+
+#[test]
+fn the_gateway_router_sends_everything_to_the_host_and_the_nic_is_left_alone() {
+    let (plan, violations) = plan_node::sound_plan(snapshot(routed(), true));
+    assert_eq!(violations, []);
+    let rows = format!("{:?}", plan.north);
+    assert!(rows.contains("172.30.0.1/32"), "{rows}");
+    for absent in ["172.30.0.1/24", "172.30.0.100", "discard"] {
+        assert!(!rows.contains(absent), "{absent} in {rows}");
+    }
+    let FlowTable::Internal {
+        flows,
+        complete: true,
+    } = &plan.flows
+    else {
+        panic!("{:?}", plan.flows);
+    };
+    let flows = format!("{flows:?}");
+    assert!(
+        flows.contains("172.31.0.0/16") && !flows.contains("65535"),
+        "{flows}"
+    );
+    assert!(!format!("{:?}", plan.kernel).contains("eth0"));
+    let default = NetworkName::default_network();
+    assert_eq!(plan.ports[&default].mtu, 1450);
+    assert!(plan.learn[&default].is_host_routed);
+    let annotations = plan.annotations.unwrap();
+    assert_eq!(
+        annotations["k8s.ovn.org/node-primary-ifaddr"],
+        r#"{"ipv4":"172.30.0.1/24"}"#
+    );
+}
+
+#[test]
+fn it_needs_the_key_a_bridge_without_an_uplink_and_the_nodes_address() {
+    let waiting = NotYet::NoAddress("br-ex".to_owned());
+    assert_eq!(stale(&snapshot(routed(), false)), Some(&waiting));
+    assert_eq!(snapshot(whole(), true), snapshot(whole(), false));
+    let before_dhcp = Facts {
+        ports: whole().ports,
+        ..routed()
+    };
+    assert_eq!(stale(&snapshot(before_dhcp, true)), Some(&waiting));
+    let mut translated = routed();
+    own(&mut translated).internal_ips = vec!["198.51.100.1".parse().unwrap()];
+    let message = stale(&snapshot(translated, true)).unwrap().to_string();
+    assert!(
+        message.contains("198.51.100.1") && message.contains("--node-ip"),
+        "{message}"
+    );
+}
+
+#[test]
+fn a_vrf_continues_in_the_main_table_except_for_other_networks() {
+    let share = |name: &str, id: u16| {
+        let subnets = format!("10.20{id}.0.0/16/24");
+        let mut network = mk_user_network(name, id, &[&subnets], &["100.65.0.0/16"]);
+        network.advertised.default_vrf = true;
+        plan_node::NetworkShare {
+            network,
+            host_subnets: vec![prefix(&format!("10.20{id}.1.0/24"))],
+            vrf: Some(Vrf {
+                device: name.to_owned(),
+                table: 1000 + u32::from(id),
+            }),
+            ..testkit::mk_view(1).share
+        }
+    };
+    let node = snapshot(routed(), true).node.unwrap();
+    let shares = [testkit::mk_view(1).share, share("red", 1), share("blue", 2)];
+    let plan = plan_node::plan(&testkit::mk_snapshot(&node, &shares));
+    let route = |address: &str| {
+        let found = plan.kernel.iter().find(|(key, _)| {
+            matches!(key, KernelKey::Route { table: 1001, to, .. } if to.contains_ip(address.parse().unwrap()))
+        });
+        found.map(|(_, entry)| entry.clone())
+    };
+    assert_eq!(route("203.0.113.1"), None);
+    for other in ["10.128.1.5", "10.202.1.5"] {
+        assert_eq!(
+            route(other),
+            Some(KernelEntry::Route(RouteTarget::Unreachable)),
+            "{other}"
+        );
+    }
+}
