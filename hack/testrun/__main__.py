@@ -135,10 +135,11 @@ def run_tiers(
     if stages:
         runner.command("hack/verify.sh --no-doc" + ("" if is_quick else " --deny"))
         runner.command("hack/lint-scripts")
-    if not runner.build_tests() or not (is_quick or runner.build_programs()):
+    has_tests = any(group.tests or group.repeats for group in (*stages, *shards))
+    if (has_tests and not runner.build_tests()) or not (is_quick or runner.build_programs()):
         return
     members, problems = tiers.assign(config, runner.tests)
-    runner.tally.failed += problems
+    runner.tally.failed += problems if has_tests else []
     if stages and not is_quick:
         runner.command(
             f"cargo test --quiet {WORKSPACE} --doc | {{ grep -vE '{NO_DOCTESTS}' || true; }}"

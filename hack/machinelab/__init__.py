@@ -1,0 +1,1 @@
+"""Boots kubeadm machines and tests the overlays on them."""

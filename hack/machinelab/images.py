@@ -1,0 +1,60 @@
+"""noverlay's own images, from the checkout or from an earlier commit."""
+
+import os
+import shutil
+from pathlib import Path
+
+from . import host
+
+PROGRAMS = "cluster-manager node-agent frr-agent noverlay node-setup noverlay-cni xtask"
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR") or host.CACHE / "target").resolve()
+BIN = Path(os.environ.get("NOVERLAY_BIN_DIR") or TARGET / "debug").resolve()
+
+
+def _compile(source: Path, target: Path) -> None:
+    host.say(f"building the programs of {source}")
+    # The same packages and features as in hack/lab, so that both share one build.
+    packages = [f"--package={name}" for name in ("lab", *PROGRAMS.split())]
+    cargo = ("env", f"--chdir={source}", "cargo", "build", "--locked", f"--target-dir={target}")
+    host.run(*cargo, *packages, "--features=lab/shared-build")
+
+
+def _assemble(source: Path, programs: Path, work: Path, *settings: str) -> None:
+    """Without symbols, a machine imports the images much faster."""
+    work.mkdir()
+    for name in PROGRAMS.split():
+        host.run("strip", "-o", work / name, programs / name)
+    settings += (f"NOVERLAY_BIN_DIR={work}", "NOVERLAY_PROFILE=dev")
+    host.run("env", *settings, source / "hack/image", work)
+
+
+def current() -> Path:
+    """The archive that the README imports."""
+    if not os.environ.get("NOVERLAY_BIN_DIR"):
+        _compile(host.CHECKOUT, TARGET)
+
+    def build(directory: Path) -> None:
+        for outdated in directory.parent.glob("images-*"):
+            shutil.rmtree(outdated)
+        _assemble(host.CHECKOUT, BIN, directory / "work")
+        (directory / "work/images.tar").rename(directory / "images.tar")
+        shutil.rmtree(directory / "work")
+
+    inputs = [BIN / name for name in PROGRAMS.split()] + [host.CHECKOUT / "hack/image"]
+    return host.cached("images", [file.stat().st_mtime for file in inputs], build) / "images.tar"
+
+
+def released(commit: str) -> Path:
+    """A directory with the commit's manifests, and its programs with Debian 12 in images.tar."""
+
+    def build(directory: Path) -> None:
+        source = directory / "source"
+        host.run("git", "-C", host.CHECKOUT, "archive", "-o", directory / "source.tar", commit)
+        shutil.unpack_archive(directory / "source.tar", source)
+        _compile(source, source / "target")
+        _assemble(host.CHECKOUT, source / "target/debug", source / "work", "NOVERLAY_DEBIAN=12")
+        (source / "work/images.tar").rename(directory / "images.tar")
+        (source / "manifests").rename(directory / "manifests")
+        shutil.rmtree(source)
+
+    return host.cached("release", commit, build)
