@@ -244,27 +244,23 @@ fn bgp(verb: &str) {
     }
 }
 
-/// How many packets have come out of the management port to pods.
-fn arrived(pods: &str) -> u64 {
-    let words = [
-        "netns",
-        "exec",
-        pods,
-        "cat",
-        "/sys/class/net/eth0/statistics/rx_packets",
-    ];
-    run(Command::new("ip").args(words)).trim().parse().unwrap()
-}
-
-/// Of twenty packets for a pod of another node, how many come back to this node's pods; two or three of neighbor discovery among them.
+/// Of twenty packets for a pod of another node, how many come back to this node's pods.
 fn went_back(pods: &str, f: &Family) -> u64 {
-    let before = arrived(pods);
+    let nft = |script: &str| run(Command::new("ip").args(["netns", "exec", pods, "nft", script]));
+    // The interface's own counter would include neighbor discovery and multicast reports.
+    nft(&format!(
+        "add table inet back; add chain inet back c {{ type filter hook prerouting priority 0; }}; \
+         add rule inet back c udp dport {PORT} counter"
+    ));
     let sender = socket(Some(pods), f.pod, 0);
     for _ in 0..20 {
         sender.send_to(b"question", (f.remote_pod, PORT)).unwrap();
     }
     std::thread::sleep(Duration::from_millis(200));
-    arrived(pods) - before
+    let listing = nft("list table inet back");
+    nft("delete table inet back");
+    let (_, counter) = listing.split_once("counter packets ").unwrap();
+    counter.split(' ').next().unwrap().parse().unwrap()
 }
 
 /// Whom the receiver of a datagram sees; an answer is not asked for.
@@ -487,8 +483,7 @@ fn what_has_no_route_goes_by_ovn_and_what_came_from_there_not_back() {
         let went_back = |f: &Family| went_back(&others.pods, f);
         for f in &FAMILIES {
             let back = went_back(f);
-            // Neighbors of IPv6 are asked, three times at most.
-            assert!(back <= 3, "{}: {back} packets went back into OVN", f.pod);
+            assert_eq!(back, 0, "{}: packets went back into OVN", f.pod);
             by_ovn(f);
         }
         // It is the packet filter that keeps them from circling.
