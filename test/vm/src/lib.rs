@@ -6,7 +6,7 @@
 //! Not here: the machine itself.
 //!
 //! ```text
-//!  cargo test --> test binary --hack/vm--> QEMU, the same files --> test binary, one test by name
+//!  cargo test --> test binary --hack/vm--> a guest, the same files --> test binary, one test by name
 //! ```
 #![allow(
     clippy::unwrap_used,
@@ -104,6 +104,7 @@ pub fn in_lab(limit: u32, script: &str) -> Option<String> {
         .replace("LAB", &format!("{} --name vm", lab().display()));
     let done = vm()
         .args(["--timeout", &limit.to_string(), "--memory", LAB_MEMORY])
+        .arg("--debian")
         .arg(format!("NOVERLAY_TOOLS_DIR={tools}"))
         .arg(format!("NOVERLAY_MANIFESTS={}", manifests.display()))
         .args(std::env::var("GOGC").map(|percent| format!("GOGC={percent}")))
@@ -165,6 +166,7 @@ fn in_vm(test: &str, options: &[&str]) {
     let done = vm()
         .args(["--timeout", LIMIT])
         .args(options)
+        .arg("--debian")
         .args([&format!("{INSIDE}=1"), "REQUIRE_TOOLS=1"])
         .arg(std::env::current_exe().unwrap())
         .args(["--exact", test, "--nocapture"])
