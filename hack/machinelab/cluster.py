@@ -12,6 +12,7 @@ from typing import Any
 
 from . import disks, host, images, lan, machine, registry
 from .machine import Machine
+from .setups import REGISTRY
 
 KUBECONFIG = host.RUN / "kubeconfig"
 ADMIN = "export KUBECONFIG=/etc/kubernetes/admin.conf"
@@ -47,7 +48,8 @@ def boot(setups: Sequence[str]) -> list[Machine]:
     lan.up(machines, registry.build(disks.base(hypervisor)))
     host.each(disks.create, machines)
     host.each(Machine.boot, machines)
-    host.each(lambda m: m.shell("systemctl start network-online.target containerd"), machines)
+    online = f"systemctl start containerd; getent hosts {REGISTRY}"
+    host.until("the machines' network", lambda: _run_on(machines, online), 120)
     host.say("booted " + " and ".join(f"{m.name} ({m.setup})" for m in machines))
     return machines
 

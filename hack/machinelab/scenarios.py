@@ -195,7 +195,7 @@ def upgrade(machines: Machines) -> None:
 
 SCENARIOS: dict[str, tuple[Sequence[str], Callable[[Machines], None]]] = {
     "routed": (("networkd-dhcp", "nm-dhcp"), partial(life_cycle, edits={})),
-    "cni": (("nm-static", "networkd-vlan"), partial(life_cycle, edits=CNI)),
+    "cni": (("nm-resolved", "networkd-vlan"), partial(life_cycle, edits=CNI)),
     "host-bridge": (("networkd-bridge", "nm-bridge"), partial(life_cycle, edits=CNI)),
     "dual-stack": (("nm-dhcp", "networkd-dhcp"), dual_stack),
     "upgrade": (("networkd-static", "networkd-dhcp"), upgrade),

@@ -14,6 +14,8 @@ VLAN = 100
 MANAGERS = {"networkd": "systemd-networkd", "nm": "NetworkManager"}
 # `vlan` has static addresses. `bridge` is DHCP on br-ex, in the host's own Open vSwitch.
 SETUPS = [f"{m}-{kind}" for m in MANAGERS for kind in ("dhcp", "static", "vlan", "bridge")]
+# Static addresses, with systemd-resolved as on Fedora and Ubuntu.
+SETUPS.append("nm-resolved")
 
 
 class Configuration(NamedTuple):
@@ -25,11 +27,22 @@ class Configuration(NamedTuple):
 def configuration(setup: str, address: str, address_v6: str, mac: str) -> Configuration:
     manager, kind = setup.split("-")
     build = _networkd if manager == "networkd" else _network_manager
-    units, files = build(kind, address, address_v6, mac)
-    return Configuration(units + (["openvswitch-switch"] if kind == "bridge" else []), files)
+    units, files = build(kind, address, address_v6)
+    if kind == "bridge":
+        # As netplan does it. Debian's NetworkManager has no plugin for Open vSwitch.
+        units += ["openvswitch-switch", "external-bridge"]
+        files["systemd/system/external-bridge.service"] = (
+            "[Unit]\nAfter=openvswitch-switch.service\nBefore=network-online.target\n"
+            "[Service]\nType=oneshot\n"
+            "ExecStart=ovs-vsctl --may-exist add-br br-ex -- --may-exist add-port br-ex nic0 "
+            f"-- set bridge br-ex other_config:hwaddr={mac}\n"
+            "ExecStart=ip link set nic0 up\nExecStart=ip link set br-ex up\n"
+            "[Install]\nWantedBy=multi-user.target"
+        )
+    return Configuration(units, files)
 
 
-def _networkd(kind: str, address: str, address_v6: str, mac: str) -> Configuration:
+def _networkd(kind: str, address: str, address_v6: str) -> Configuration:
     units = ["systemd-networkd", "systemd-resolved"]
     device = {"vlan": "vlan0", "bridge": "br-ex"}.get(kind, "nic0")
     ipv4 = f"Address={address}/24\nGateway={ROUTER}\nDNS={ROUTER}\nDomains={DOMAIN}"
@@ -43,39 +56,27 @@ def _networkd(kind: str, address: str, address_v6: str, mac: str) -> Configurati
         files["systemd/network/10-lan.netdev"] = (
             f"[NetDev]\nName=vlan0\nKind=vlan\n[VLAN]\nId={VLAN}"
         )
-    if kind == "bridge":
-        # As netplan does it.
-        units.append("external-bridge")
-        files["systemd/network/10-nic.network"] = port + "KeepMaster=yes"
-        files["systemd/system/external-bridge.service"] = (
-            "[Unit]\nAfter=openvswitch-switch.service\n[Service]\nType=oneshot\n"
-            "ExecStart=ovs-vsctl --may-exist add-br br-ex -- --may-exist add-port br-ex nic0 "
-            f"-- set bridge br-ex other_config:hwaddr={mac}\n[Install]\nWantedBy=multi-user.target"
-        )
     return Configuration(units, files)
 
 
-def _network_manager(kind: str, address: str, address_v6: str, mac: str) -> Configuration:
+def _network_manager(kind: str, address: str, address_v6: str) -> Configuration:
     ipv4 = f"method=manual\naddress1={address}/24,{ROUTER}\ndns={ROUTER}\ndns-search={DOMAIN}"
     if kind in ("dhcp", "bridge"):
         ipv4 = "method=auto\nmay-fail=false"
     ip = f"[ipv4]\n{ipv4}\n[ipv6]\nmethod=manual\naddress1={address_v6}/64,{ROUTER_V6}"
-    profiles = [("ethernet", "nic0", ip)]
+    type_, device = {"vlan": ("vlan", "vlan0"), "bridge": ("generic", "br-ex")}.get(
+        kind, ("ethernet", "nic0")
+    )
+    profile = f"[connection]\nid=lan\ntype={type_}\ninterface-name={device}\n{ip}"
     if kind == "vlan":
-        profiles = [("vlan", "vlan0", f"[vlan]\nparent=nic0\nid={VLAN}\n{ip}")]
+        profile += f"\n[vlan]\nparent=nic0\nid={VLAN}"
+    resolver = ["systemd-resolved"] if kind == "resolved" else []
+    dns = "dns=systemd-resolved" if resolver else "systemd-resolved=false\nrc-manager=file"
+    managed = f"[device]\nmatch-device=interface-name:{device}\nmanaged=true\nkeep-configuration=no"
+    files = {
+        "NetworkManager/conf.d/lab.conf": f"[main]\nno-auto-default=*\n{dns}",
+        "NetworkManager/system-connections/lan.nmconnection": profile,
+    }
     if kind == "bridge":
-        internal = f"[ovs-interface]\ntype=internal\n[ethernet]\ncloned-mac-address={mac}\n{ip}"
-        profiles = [
-            ("ovs-bridge", "br-ex", ""),
-            ("ovs-port", "nic0", "controller=br-ex\nport-type=ovs-bridge"),
-            ("ovs-port", "br-ex", "controller=br-ex\nport-type=ovs-bridge"),
-            ("ethernet", "nic0", "controller=nic0\nport-type=ovs-port"),
-            ("ovs-interface", "br-ex", f"controller=br-ex\nport-type=ovs-port\n{internal}"),
-        ]
-    main = "[main]\nno-auto-default=*\nsystemd-resolved=false\nrc-manager=file"
-    files = {"NetworkManager/conf.d/lab.conf": main}
-    for type_, device, rest in profiles:
-        files[f"NetworkManager/system-connections/{type_}-{device}.nmconnection"] = (
-            f"[connection]\nid={type_}-{device}\ntype={type_}\ninterface-name={device}\n{rest}"
-        )
-    return Configuration(["NetworkManager"], files)
+        files["NetworkManager/conf.d/bridge.conf"] = f"{managed}\n[keyfile]\nunmanaged-devices=nic0"
+    return Configuration(["NetworkManager", *resolver], files)

@@ -10,7 +10,6 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use nix::ifaddrs::getifaddrs;
 use nix::net::if_::if_nametoindex;
 use serde_json::Value;
 
@@ -105,7 +104,6 @@ fn move_uplink(options: &Options, record: &Record) -> Result<()> {
     routers.retain(|router| {
         system::retry(Duration::from_secs(1), || resolve(*router, uplink)).is_ok()
     });
-    let has_resolver = matches!(resolver::settings(host, uplink), Ok(Some(_)));
     log(&format!(
         "moving the addresses and routes of {uplink} to {bridge}"
     ));
@@ -116,8 +114,9 @@ fn move_uplink(options: &Options, record: &Record) -> Result<()> {
             !repair(host, record)?,
             "a network manager keeps restoring the addresses of {uplink}"
         );
-        if has_resolver {
-            resolver::copy_to_bridge(host, record)?;
+        let copied = resolver::copy_to_bridge(host, record);
+        if options.may_refuse() {
+            copied.context("the host would lose its DNS servers; use the overlay cni-routed")?;
         }
         routers
             .iter()
@@ -176,15 +175,8 @@ pub(crate) fn roll_back(host: &Host) -> Result<()> {
 /// Returns whether it did.
 pub(crate) fn repair(host: &Host, record: &Record) -> Result<bool> {
     let uplink = &record.uplink;
-    let mut present = getifaddrs()?
-        .filter(|entry| entry.interface_name == uplink.name)
-        .filter_map(|entry| {
-            let address = entry.address?;
-            let ipv4 = address
-                .as_sockaddr_in()
-                .map(|address| IpAddr::from(address.ip()));
-            ipv4.or_else(|| address.as_sockaddr_in6().map(|address| address.ip().into()))
-        });
+    let mut present =
+        system::addresses()?.filter_map(|(name, ip)| (name == uplink.name).then_some(ip));
     let Some(address) =
         present.find(|ip| uplink.addresses.iter().any(|address| address.local == *ip))
     else {

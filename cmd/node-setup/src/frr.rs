@@ -18,6 +18,9 @@ use crate::system::{self, command, log};
 use crate::vswitch::Directories;
 
 const PROGRAMS: &str = "/usr/lib/frr";
+const CONFIGURATION: &str = "/etc/frr/frr.conf";
+/// Well below the 120 s for which peers keep the routes.
+const AGENT_TIMEOUT: Duration = Duration::from_secs(15);
 const RUN_DIRECTORY: &str = "/var/run/frr";
 
 /// In start order. bfdd is killed first, so that it cannot report the end of bgpd.
@@ -37,6 +40,7 @@ pub(crate) fn run(directories: &Directories) -> Result<()> {
     log("FRR starts when the external bridge exists");
     let mut children = Children::default();
     let mut known = None;
+    let mut started = None;
     while !termination.requested() {
         let moved = bridge::last_move(directories);
         if moved != known {
@@ -48,11 +52,27 @@ pub(crate) fn run(directories: &Directories) -> Result<()> {
             if moved.is_some() {
                 start(&mut children)?;
             }
+            started = moved.map(|_| system::now());
+        }
+        if started.take_if(|at| at.elapsed() > AGENT_TIMEOUT).is_some()
+            && let Err(error) = load_saved_configuration()
+        {
+            log(&format!("warning: {error:#}"));
         }
         if let Some(reason) = children.exited() {
             bail!(reason);
         }
         std::thread::sleep(2 * TICK);
+    }
+    Ok(())
+}
+
+/// frr-agent refuses an FRR of another version. During an upgrade, its rollout and this pod's would wait for each other.
+fn load_saved_configuration() -> Result<()> {
+    let running = system::output(command("vtysh -d bgpd -c").arg("show running-config"))?;
+    if !running.contains("\nrouter bgp ") && Path::new(CONFIGURATION).exists() {
+        log("frr-agent has not configured BGP; loading the configuration that it saved");
+        system::output(command("vtysh -f").arg(CONFIGURATION))?;
     }
     Ok(())
 }

@@ -43,7 +43,7 @@ enum Command {
     /// Run ovsdb-server and ovs-vswitchd, and create the external bridge.
     Openvswitch(vswitch::Options),
     /// Remove the external bridge if no pod runs Open vSwitch. `openvswitch` starts this on the host.
-    Guard(vswitch::Host),
+    Guard(vswitch::guard::Options),
     /// Check that `openvswitch` in this container is working or is on standby.
     Probe(vswitch::Directories),
     /// Wait until the external bridge works.
@@ -70,7 +70,7 @@ fn run(command: Command) -> Result<()> {
         Command::Openvswitch(options) => {
             vswitch::run(&options).inspect_err(|error| options.report(error))
         }
-        Command::Guard(host) => vswitch::guard::run(&host),
+        Command::Guard(options) => vswitch::guard::run(&options),
         Command::FrrStarted => frr::sessions::check(),
         Command::Probe(directories) => vswitch::probe(&directories),
         Command::WaitForBridge(directories) => bridge::wait(&directories).map(drop),

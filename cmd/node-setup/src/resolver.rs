@@ -15,15 +15,13 @@ use crate::vswitch::Host;
 
 const SERVICE: &str = "org.freedesktop.resolve1";
 const MANAGER: &str = "/org/freedesktop/resolve1 org.freedesktop.resolve1.Manager";
-const SERVERS: &str = "DNSEx";
 /// Each has a method `SetLinkNAME`. The servers come last, so that no query is sent without the others.
-const PROPERTIES: [&str; 6] = [
+const PROPERTIES: [&str; 5] = [
     "DNSOverTLS",
     "DNSSEC",
     "DNSSECNegativeTrustAnchors",
     "Domains",
     "DefaultRoute",
-    SERVERS,
 ];
 
 /// The properties of an interface, or `None` if systemd-resolved does not run.
@@ -66,7 +64,9 @@ pub(crate) fn copy_to_bridge(host: &Host, record: &Record) -> Result<()> {
 
 /// The properties to set, each with its signature and arguments. If the uplink loses its servers, the bridge keeps them.
 fn changes<'a>(uplink: &'a Value, bridge: &Value) -> Vec<(&'static str, &'a str, Vec<String>)> {
-    let has_servers = uplink.pointer(&format!("/{SERVERS}/data/0")).is_some();
+    // DNSEx, which adds ports and TLS names, exists since systemd 246.
+    let servers = uplink.get("DNSEx").map_or("DNS", |_| "DNSEx");
+    let has_servers = uplink.pointer(&format!("/{servers}/data/0")).is_some();
     let change = |name| {
         let property = uplink
             .get(name)
@@ -77,7 +77,11 @@ fn changes<'a>(uplink: &'a Value, bridge: &Value) -> Vec<(&'static str, &'a str,
             arguments(property.get("data")?, false),
         ))
     };
-    PROPERTIES.into_iter().filter_map(change).collect()
+    PROPERTIES
+        .into_iter()
+        .chain([servers])
+        .filter_map(change)
+        .collect()
 }
 
 /// A value in the syntax of `busctl`, which puts the length before an array. In these properties, arrays and structures alternate.

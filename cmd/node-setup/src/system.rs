@@ -3,12 +3,14 @@
 
 use std::fs::{File, Permissions};
 use std::io::{ErrorKind, Write};
+use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use nix::ifaddrs::getifaddrs;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 /// Writes a line to the container's log.
@@ -49,6 +51,16 @@ pub(crate) fn set_file_limit() -> Result<()> {
     let (_, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
     setrlimit(Resource::RLIMIT_NOFILE, hard.min(65535), hard)
         .context("cannot set the limit of open files")
+}
+
+/// The host's addresses, each with the name of its interface.
+pub(crate) fn addresses() -> Result<impl Iterator<Item = (String, IpAddr)>> {
+    Ok(getifaddrs()?.filter_map(|entry| {
+        let address = entry.address?;
+        let ipv4 = address.as_sockaddr_in().map(|a| IpAddr::from(a.ip()));
+        let ip = ipv4.or_else(|| address.as_sockaddr_in6().map(|a| a.ip().into()))?;
+        Some((entry.interface_name, ip))
+    }))
 }
 
 /// Reads a text file.

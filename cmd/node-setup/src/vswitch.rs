@@ -40,6 +40,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     let role = options.host.directories.role_file();
     system::remove(&role)?;
     let locks = Locks::open(&options.host.directories.state())?;
+    startup::check_before_takeover(options)?;
     locks.take_over()?;
     loop {
         let stop = serve(options, &locks, &mut termination);
@@ -102,7 +103,7 @@ fn serve(options: &Options, locks: &Locks, termination: &mut Termination) -> Res
         }
         if maintained.elapsed() >= MAINTENANCE_INTERVAL {
             maintained = system::now();
-            maintenance.run(&options.host, &record);
+            maintenance.run(options, &record);
         }
         std::thread::sleep(TICK);
     }

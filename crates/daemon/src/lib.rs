@@ -30,11 +30,6 @@ pub enum StartError {
     /// Its configuration file cannot be used.
     #[error(transparent)]
     Settings(#[from] settings::SettingsError),
-    /// kubeadm's ranges are not known.
-    #[error(
-        "cannot read ConfigMap kube-system/kubeadm-config for [kubernetes] use-kubeadm-subnets"
-    )]
-    Kubeadm(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// No runtime.
     #[error("cannot start the runtime")]
     Runtime(#[source] std::io::Error),
@@ -77,7 +72,9 @@ where
         .transpose()
         .map_err(StartError::Taken)?;
         let followed = if settings.use_kubeadm_subnets && daemon != settings::Daemon::FrrAgent {
-            let ranges = kubeadm::read(&settings).await?;
+            let ranges = kubeadm::read(&settings)
+                .await
+                .map_err(StartError::Settings)?;
             let followed = Configuration::follow_with_ranges(config, daemon, ranges).await;
             followed.map_err(StartError::Settings)?
         } else {

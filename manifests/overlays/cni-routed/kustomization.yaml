@@ -7,6 +7,12 @@ components:
 - ../../components/local-images
 patches:
 - path: openvswitch.yaml
+# These daemons start only when the API server has given them kubeadm's ranges.
+- patch: |
+    - op: add
+      path: /spec/template/spec/containers/0/startupProbe
+      value: {httpGet: {path: /healthz, port: metrics}, periodSeconds: 2, timeoutSeconds: 10, failureThreshold: 1000000}
+  target: {group: apps, name: cluster-manager|node-agent}
 configMapGenerator:
 - name: noverlay-config
   namespace: noverlay-system

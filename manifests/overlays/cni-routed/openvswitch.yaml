@@ -22,7 +22,7 @@ spec:
           appArmorProfile: null
         volumeMounts:
         - {mountPath: /host/run/dbus, $patch: delete}
-        - {mountPath: /var/lib/noverlay/guard, $patch: delete}
+        - {mountPath: /var/lib/noverlay-guard, $patch: delete}
       volumes:
       - {name: dbus, $patch: delete}
       - {name: guard, $patch: delete}

@@ -42,7 +42,7 @@ spec:
         - --sysctl-dir=/host/proc/sys/net
         - --termination-log=/dev/termination-log
         - --system-bus=/host/run/dbus/system_bus_socket
-        - --guard-dir=/var/lib/noverlay/guard
+        - --guard-dir=/var/lib/noverlay-guard
         env:
         - name: NODE_NAME
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
@@ -74,7 +74,7 @@ spec:
         - {name: tun, mountPath: /dev/net}
         - {name: tmp, mountPath: /tmp}
         - {name: dbus, mountPath: /host/run/dbus, readOnly: true}
-        - {name: guard, mountPath: /var/lib/noverlay/guard}
+        - {name: guard, mountPath: /var/lib/noverlay-guard}
       volumes:
       - name: ovs
         hostPath: {path: /var/run/openvswitch, type: DirectoryOrCreate}
@@ -91,4 +91,4 @@ spec:
       - name: dbus
         hostPath: {path: /run/dbus, type: DirectoryOrCreate}
       - name: guard
-        hostPath: {path: /var/lib/noverlay/guard, type: DirectoryOrCreate}
+        hostPath: {path: /var/lib/noverlay-guard, type: DirectoryOrCreate}

@@ -14,8 +14,8 @@ use crate::uplink::{Link, Route, Uplink};
 use crate::vswitch::{Host, Options};
 use crate::{bus, resolver, sysctls};
 
-/// The bridge to create. If `is_new`, the node has never had its uplink moved, and a problem is an error, not a warning.
-pub(crate) fn plan(options: &Options, datapath: Datapath, is_new: bool) -> Result<Record> {
+/// The bridge to create.
+pub(crate) fn plan(options: &Options, datapath: Datapath) -> Result<Record> {
     let mut record = Record::new(&options.bridge, options.kind(), datapath);
     if record.kind == Kind::NoUplink {
         record.ipv6 = options.has_ipv6();
@@ -24,7 +24,7 @@ pub(crate) fn plan(options: &Options, datapath: Datapath, is_new: bool) -> Resul
     let cluster = Cluster::read(&options.kubeconfig)?;
     let timeout = Duration::from_secs(options.check_timeout);
     system::retry(timeout, || cluster.connect()).context("not creating the bridge")?;
-    record.uplink = uplink(options, is_new).map_err(|error| {
+    record.uplink = uplink(options).map_err(|error| {
         anyhow!("{error:#}. Nothing was changed. The overlay cni-routed leaves the node's interfaces alone")
     })?;
     let name = &record.uplink.name;
@@ -43,7 +43,7 @@ pub(crate) fn plan(options: &Options, datapath: Datapath, is_new: bool) -> Resul
     Ok(record)
 }
 
-fn uplink(options: &Options, is_new: bool) -> Result<Uplink> {
+fn uplink(options: &Options) -> Result<Uplink> {
     let links: Vec<Link> = json("ip -json -details address show")?;
     let (routes, node) = (routes(&options.host)?, options.node_address()?);
     let uplink = match &options.uplink {
@@ -66,7 +66,7 @@ fn uplink(options: &Options, is_new: bool) -> Result<Uplink> {
     if !problems.is_empty() {
         let (name, bridge) = (&uplink.name, &options.bridge);
         anyhow::ensure!(
-            !is_new || options.force_move,
+            !options.may_refuse(),
             "not moving {name} to {bridge} without --force-move: {problems}"
         );
         log(&format!("warning: {problems}"));

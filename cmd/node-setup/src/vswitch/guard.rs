@@ -4,7 +4,7 @@
 //! Invariant: the guard changes the bridge, and exits, only while it holds the lock of the pod that runs Open vSwitch.
 
 use std::fs::File;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -19,6 +19,8 @@ use crate::{bridge, bus};
 const GRACE_SECONDS: u32 = 5;
 /// The programs of a rollback.
 const PROGRAMS: [&str; 5] = ["node-setup", "ip", "ovs-dpctl", "nft", "ethtool"];
+/// The subdirectory with the programs and their libraries.
+const FILES: &str = "guard-files";
 const SYSTEMD: &str =
     "org.freedesktop.systemd1 /org/freedesktop/systemd1 org.freedesktop.systemd1.Manager";
 
@@ -26,7 +28,16 @@ fn lock_file(host: &Host) -> Result<File> {
     File::create(host.directories.state().join("guard.lock")).context("cannot create guard.lock")
 }
 
-pub(crate) fn run(host: &Host) -> Result<()> {
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// The directory with the guard's programs, which it deletes when it is done.
+    #[arg(long)]
+    guard_dir: Option<PathBuf>,
+    #[command(flatten)]
+    host: Host,
+}
+
+pub(crate) fn run(Options { guard_dir, host }: &Options) -> Result<()> {
     let locks = Locks::open(&host.directories.state())?;
     // Dropped before `locks`, so that the next pod starts another guard.
     let running = lock_file(host)?;
@@ -41,7 +52,8 @@ pub(crate) fn run(host: &Host) -> Result<()> {
         };
         if unused > GRACE_SECONDS {
             log("no pod runs Open vSwitch");
-            return bridge::roll_back(host);
+            bridge::roll_back(host)?;
+            return guard_dir.as_deref().map_or(Ok(()), uninstall);
         }
         locks.release()?;
     }
@@ -65,7 +77,7 @@ pub(super) fn start(host: &Host, directory: &Path) -> Result<()> {
     let request = format!(
         "{SYSTEMD} StartTransientUnit ssa(sv)a(sa(sv)) noverlay-bridge-guard.service replace 4 \
          Description s noverlay-bridge-guard CollectMode s inactive-or-failed OOMScoreAdjust i -999 \
-         ExecStart a(sasb) 1 /usr/bin/env 5 env PATH={} node-setup guard --run-dir={} false 0",
+         ExecStart a(sasb) 1 /usr/bin/env 6 env PATH={0} node-setup guard --guard-dir={0} --run-dir={1} false 0",
         directory.display(),
         host.directories.run_dir.display()
     );
@@ -92,7 +104,7 @@ fn install(name: &str, directory: &Path) -> Result<()> {
     let libraries = listed
         .split_whitespace()
         .filter(|word| word.starts_with('/'));
-    let target = directory.join("lib");
+    let target = directory.join(FILES);
     std::fs::create_dir_all(&target)?;
     for file in libraries.map(Path::new).chain([program.as_path()]) {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
@@ -107,4 +119,12 @@ fn install(name: &str, directory: &Path) -> Result<()> {
     let lib = target.display();
     let script = format!("#!/bin/sh\nexec {lib}/ld.so --library-path {lib} {lib}/{name} \"$@\"\n");
     system::replace(&directory.join(name), script.as_bytes(), 0o755)
+}
+
+/// The directory itself stays, because a new pod may have mounted it.
+fn uninstall(directory: &Path) -> Result<()> {
+    for name in PROGRAMS {
+        system::remove(&directory.join(name))?;
+    }
+    Ok(std::fs::remove_dir_all(directory.join(FILES))?)
 }

@@ -7,8 +7,8 @@ use anyhow::Result;
 use model::names::is_management_device;
 use nix::net::if_::{if_nameindex, if_nametoindex};
 
-use super::{Directories, Host};
-use crate::system::{command, log, output};
+use super::{Directories, Options};
+use crate::system::{self, command, log, output};
 use crate::uplink::steps::{Datapath, Kind, Record};
 use crate::{bridge, resolver};
 
@@ -22,7 +22,8 @@ pub(super) struct Maintenance {
 }
 
 impl Maintenance {
-    pub(super) fn run(&mut self, host: &Host, record: &Record) {
+    pub(super) fn run(&mut self, options: &Options, record: &Record) {
+        let host = &options.host;
         let mut results = vec![disable_offloads(record, &mut self.known_ports)];
         if record.kind == Kind::Moved {
             results.push(bridge::repair(host, record).map(drop));
@@ -30,11 +31,7 @@ impl Maintenance {
                 results.push(resolver::copy_to_bridge(host, record));
             }
         }
-        if record.kind != Kind::NoUplink
-            && let Ok(index) = if_nametoindex(record.bridge.as_str())
-        {
-            results.push(remove_management_ports_before(&host.directories, index));
-        }
+        results.push(keep_node_interface_first(options, record));
         self.round += 1;
         for error in results.into_iter().filter_map(Result::err) {
             log(&format!("warning: {error:#}"));
@@ -42,8 +39,22 @@ impl Maintenance {
     }
 }
 
-/// A kubelet without `--node-ip` may take the address of the interface with the lowest index, so the bridge must precede
-/// the management ports. The node-agent creates them again.
+/// A kubelet without `--node-ip` may take the address of the interface with the lowest index, which must therefore not be a
+/// management port. A bridge, bond or VLAN gets a new index whenever it is recreated.
+fn keep_node_interface_first(options: &Options, record: &Record) -> Result<()> {
+    let name = if record.kind == Kind::NoUplink {
+        let found = system::addresses()?.find(|(_, ip)| options.node_ips.contains(ip));
+        found.map(|(name, _)| name)
+    } else {
+        Some(record.bridge.clone())
+    };
+    match name.and_then(|name| if_nametoindex(name.as_str()).ok()) {
+        Some(index) => remove_management_ports_before(&options.host.directories, index),
+        None => Ok(()),
+    }
+}
+
+/// The node-agent creates them again.
 pub(super) fn remove_management_ports_before(directories: &Directories, index: u32) -> Result<()> {
     for device in &if_nameindex()? {
         let name = device.name().to_string_lossy();

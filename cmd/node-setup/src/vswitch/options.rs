@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use crate::system::command;
+use crate::system::{command, with_suffix};
 use crate::uplink::steps::{Datapath, Kind};
 
 #[derive(Debug, clap::Args)]
@@ -71,7 +71,7 @@ pub(crate) struct Options {
     no_uplink: bool,
     /// Move the uplink even if that may break its DHCP lease, the host's DNS or the pods' egress.
     #[arg(long)]
-    pub(crate) force_move: bool,
+    force_move: bool,
     /// A directory that has the same path on the host. With it, a systemd unit removes the bridge if this container is killed.
     #[arg(long, requires = "system_bus")]
     pub(super) guard_dir: Option<PathBuf>,
@@ -102,6 +102,16 @@ impl Options {
         } else {
             Kind::Moved
         }
+    }
+
+    /// Exists beside the database until the uplink has moved for the first time.
+    pub(super) fn never_moved(&self) -> PathBuf {
+        with_suffix(&self.database, ".never-moved")
+    }
+
+    /// A node that has run with a moved uplink must come back after a reboot, so its problems are only warnings.
+    pub(crate) fn may_refuse(&self) -> bool {
+        !self.force_move && (!self.database.exists() || self.never_moved().exists())
     }
 
     pub(crate) fn has_ipv6(&self) -> bool {

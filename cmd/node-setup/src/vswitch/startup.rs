@@ -13,7 +13,7 @@ use super::flows::{self, INTEGRATION_BRIDGE};
 use super::{Options, guard, maintenance};
 use crate::bridge::inspect;
 use crate::children::Children;
-use crate::system::{self, command, log, output, with_suffix};
+use crate::system::{self, command, log, output};
 use crate::uplink::Uplink;
 use crate::uplink::steps::{Datapath, Kind, Record};
 use crate::{bridge, database, sysctls};
@@ -47,10 +47,13 @@ pub(super) fn start(options: &Options, children: &mut Children) -> Result<Record
     if record.verified {
         return Ok(record);
     }
-    if record.kind == Kind::Moved {
-        maintenance::remove_management_ports_before(&host.directories, u32::MAX)?;
+    if record.kind == Kind::NoUplink {
+        return bridge::create(options, record);
     }
-    bridge::create(options, record)
+    maintenance::remove_management_ports_before(&host.directories, u32::MAX)?;
+    let record = bridge::create(options, record)?;
+    system::remove(&options.never_moved())?;
+    Ok(record)
 }
 
 fn plan(options: &Options) -> Result<Record> {
@@ -59,16 +62,25 @@ fn plan(options: &Options) -> Result<Record> {
         "the node already has an interface {} that noverlay did not create; start the host's Open vSwitch if that owns it, or choose another name with --bridge",
         options.bridge
     );
-    // A node that already ran with a moved uplink must come back after a reboot, so only others can be refused.
-    let never_moved = with_suffix(&options.database, ".no-uplink");
-    let is_new = !options.database.exists() || never_moved.exists();
-    let record = inspect::plan(options, choose_datapath(options), is_new)?;
-    if record.kind == Kind::Moved {
-        system::remove(&never_moved)?;
-    } else {
-        system::replace(&never_moved, b"", 0o644)?;
+    let record = inspect::plan(options, choose_datapath(options))?;
+    if !options.database.exists() {
+        system::replace(&options.never_moved(), b"", 0o644)?;
     }
     Ok(record)
+}
+
+/// Refuses what can be known while another pod's bridge still works.
+pub(super) fn check_before_takeover(options: &Options) -> Result<()> {
+    if let Some(name) = &options.uplink {
+        if_nametoindex(name.as_str())
+            .with_context(|| format!("--uplink {name}: the node has no such interface"))?;
+    }
+    match bridge::load(&options.host.directories)? {
+        Some(record) if record.kind == Kind::NoUplink => {
+            inspect::plan(options, record.datapath).map(drop)
+        }
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Adds OVN's settings to the host's Open vSwitch, whose bridge already has the node's address.

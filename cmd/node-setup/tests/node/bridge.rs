@@ -148,6 +148,8 @@ fn a_dhcp_lease_is_refused_unless_the_uplink_has_moved_before() {
         assert!(routed.becomes("active"));
         assert_eq!(node.ovs("ovs-vsctl list-ports br-ex"), "");
         assert_eq!(node.addressing("eth0"), original);
+        assert_eq!(node.start("over-routed", "").exit().code(), Some(1));
+        assert!(!routed.log().contains("handed"));
         assert!(routed.terminate().success());
         assert_refused("after-routed");
 
