@@ -290,11 +290,18 @@ impl Applier {
         daemons: &str,
     ) -> Result<(), ReloadError> {
         let fresh = self.note().map(|note| fresh(&note.daemons, daemons));
-        self.frr.fill(&fresh.unwrap_or_default()).await?;
+        // The reload tool does not give bgpd a filter that another daemon already has, so the others are filled afterwards.
+        let (before, after): (Vec<_>, Vec<_>) = fresh
+            .into_iter()
+            .flatten()
+            .partition(|name| *name == "bgpd");
+        self.frr.fill(&before).await?;
         if let Some(loaded) = loaded {
             self.frr.add_prefixes(&loaded, text).await?;
         }
-        self.frr.reload().await
+        let reloaded = self.frr.reload().await;
+        let filled = self.frr.fill(&after).await;
+        reloaded.and(filled.map_err(Into::into))
     }
 
     async fn load(

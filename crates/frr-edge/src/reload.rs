@@ -152,8 +152,31 @@ impl Frr {
             self.batch(None, &corrections).await?;
         }
         self.evaluate(&output).await?;
+        self.complete_filters().await?;
         self.apply_filters().await?;
         Ok(self.clear_unused_filters(&wanted).await?)
+    }
+
+    /// Gives bgpd the file if it lacks a filter that another daemon has, as after an interrupted reload. The tool sees only their union.
+    async fn complete_filters(&self) -> Result<(), ProgramError> {
+        let Ok(running) = self.ask("bgpd", "show running-config").await else {
+            return Ok(());
+        };
+        let present: std::collections::BTreeSet<&str> = running.lines().collect();
+        let others = self.host_config().await.unwrap_or_default();
+        let is_filter = |line: &&str| {
+            ["ip prefix-list ", "ipv6 prefix-list ", "route-map "]
+                .iter()
+                .any(|start| line.starts_with(start))
+        };
+        if others
+            .lines()
+            .filter(is_filter)
+            .any(|line| !present.contains(line))
+        {
+            self.fill(&["bgpd"]).await?;
+        }
+        Ok(())
     }
 
     /// Deletes the route-maps and prefix-lists that mgmtd or zebra still has although the file does not.

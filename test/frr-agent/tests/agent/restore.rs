@@ -237,3 +237,30 @@ fn restoring_is_tried_again_until_it_succeeds() {
     let _ = fixture.both_up();
     fixture.runs("ip prefix-list still seq 1 permit any", 10);
 }
+
+#[test]
+fn bgpd_gets_new_filters_if_another_daemon_restarted_at_the_same_time() {
+    if lacks_tools() {
+        return;
+    }
+    let mut fixture = Fixture::start("");
+    fixture.start_agent();
+    fixture.state_says("lastReloadResult", "success", 20);
+    fixture.kill_agent();
+    fixture.frr.signal("bfdd", "KILL").unwrap();
+    fixture.peer_with("", "");
+    until("bfdd is back", 20, || {
+        fixture
+            .frr
+            .ask("bfdd", "show version")
+            .map(drop)
+            .map_err(|error| error.to_string())
+    });
+    fixture.start_agent();
+    let _ = fixture.both_up();
+    let running = fixture.frr.ask("bgpd", "show running-config").unwrap();
+    assert!(
+        running.contains(&format!("\nip prefix-list {NEAR}-")),
+        "{running}"
+    );
+}
