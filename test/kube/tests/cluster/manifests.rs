@@ -14,7 +14,7 @@ use kube_tests::{ApiServer, tools, top, until};
 use serde_json::{Value, json};
 
 /// Each overlay, and how many objects it has of these kinds.
-const OVERLAYS: [(&str, &[(&str, usize)]); 9] = [
+const OVERLAYS: [(&str, &[(&str, usize)]); 10] = [
     (
         "base",
         &[
