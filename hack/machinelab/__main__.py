@@ -65,6 +65,8 @@ def run_scenario(name: str, keep: bool) -> None:
         cluster.save_logs()
         raise
     finally:
+        # hack/test passes a signal on, so a second one can arrive during the cleanup.
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
         if not keep:
             cluster.down()
 
