@@ -67,7 +67,7 @@ impl<R: Copy + Ord> Importer<R> {
     /// A number that changes with the kernel's destinations, if no rows reflect them.
     #[must_use]
     pub fn kernel_revision(&self) -> Option<u64> {
-        (self.forwarder == Forwarder::Host).then_some(self.kernel_changes)
+        (self.forwarder == Forwarder::Host).then_some(self.kernel_digest)
     }
 
     /// The destinations that are retained, and why. Those whose loss is not explained yet are not among them: mostly they go

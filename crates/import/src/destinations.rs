@@ -3,6 +3,7 @@
 //! Invariant: every set is a function of the places. Not here: what a single route becomes (`decide`).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use model::address::Prefix;
 use model::route::RouteKind;
@@ -55,6 +56,7 @@ impl<R: Copy + Ord> Importer<R> {
                 reasons,
                 ..Place::default()
             };
+            self.kernel_digest ^= fingerprint(route.prefix, place.kernel);
             places.push((route.prefix, place));
         }
         self.places = places.into_iter().collect();
@@ -99,7 +101,7 @@ impl<R: Copy + Ord> Importer<R> {
             .map(|route| decide_for(self.forwarder, &route, scope))
             .unwrap_or_default();
         let place = self.places.entry(prefix).or_default();
-        self.kernel_changes += u64::from(place.kernel != kernel);
+        self.kernel_digest ^= fingerprint(prefix, place.kernel) ^ fingerprint(prefix, kernel);
         place.kernel = kernel;
         if place.reasons != reasons {
             for reason in place.reasons.iter().filter(|r| !reasons.contains(r)) {
@@ -177,6 +179,13 @@ impl<R: Copy + Ord> Importer<R> {
             self.removals.remove(rank);
         }
     }
+}
+
+/// A destination's term in the digest of the kernel's routes.
+fn fingerprint(prefix: Prefix, forwards: Option<bool>) -> u64 {
+    forwards.map_or(0, |forwards| {
+        BuildHasherDefault::<DefaultHasher>::new().hash_one((prefix, forwards))
+    })
 }
 
 fn unskip(

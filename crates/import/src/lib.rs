@@ -84,7 +84,7 @@ pub struct Importer<R> {
     went: Went,
     rows: usize,
     digest: u64,
-    kernel_changes: u64,
+    kernel_digest: u64,
 }
 
 impl<R: Copy + Ord> Importer<R> {
@@ -114,7 +114,7 @@ impl<R: Copy + Ord> Importer<R> {
             went: Went::new(),
             rows: 0,
             digest: 0,
-            kernel_changes: 0,
+            kernel_digest: 0,
         }
     }
 

@@ -10,19 +10,24 @@ use crate::top;
 
 /// Words in camel case that are no reasons, beside those that end in `List` and `Status`: kinds, operators and states of other programs,
 /// names of rows and of types, a word that every object replaces by its own.
-const NO_REASONS: [&str; 42] = [
+const NO_REASONS: [&str; 47] = [
     "AdminPolicyBasedExternalRoute",
     "AdvertisedNetwork",
     "BGPSessionState",
     "CRDs",
     "ClientIP",
+    "ClusterConfiguration",
     "ClusterNetworkConnect",
     "ClusterNodeIPs",
     "ClusterUserDefinedNetwork",
     "ClusterUserDefinedNetworks",
     "ConfigMap",
+    "DNSEx",
+    "DNSOverTLS",
+    "DNSSECNegativeTrustAnchors",
     "DaemonSet",
     "DefaultNetwork",
+    "DefaultRoute",
     "DoesNotExist",
     "EgressIP",
     "EgressIPs",
