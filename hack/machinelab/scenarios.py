@@ -6,7 +6,7 @@ from functools import partial
 from . import checks, cluster, host, images, workload
 from .cluster import kubectl
 from .machine import Machine
-from .setups import LEASE_SECONDS, MANAGERS, ROUTER
+from .setups import DOMAIN, LEASE_SECONDS, MANAGERS, ROUTER
 
 Machines = Sequence[Machine]
 CNI = {"overlays/cni-routed": "overlays/cni"}
@@ -168,7 +168,7 @@ def upgrade(machines: Machines) -> None:
     global_dns = "/etc/systemd/resolved.conf"
     restart = "systemctl restart systemd-resolved"
     for machine in machines:
-        machine.shell(f"printf '[Resolve]\\nDNS={ROUTER}\\n' >{global_dns}; {restart}")
+        machine.shell(f"cat >{global_dns}; {restart}", f"[Resolve]\nDNS={ROUTER}\nDomains={DOMAIN}")
     lines = cluster.quick_start()
     cluster.upload(machines, images.released(RELEASE))
     cluster.follow(machines, lines, CNI)
