@@ -44,9 +44,12 @@ def wait_for_leases(machines: Machines) -> None:
         monitor = f"timeout {2 * LEASE_SECONDS} ip -4 monitor address"
         return machine.shell(f"{monitor} || [ $? = 124 ]")
 
+    leased = [m for m in machines if m.setup.endswith(("dhcp", "bridge"))]
+    if not leased:
+        return
     for seen in host.each(changes, machines):
         host.require("Deleted" not in seen, f"an idle machine lost an address:\n{seen}")
-    for machine in (m for m in machines if m.setup.endswith(("dhcp", "bridge"))):
+    for machine in leased:
         machine.shell(f"ip -o address show to {machine.address} | grep dynamic")
     checks.everything_works(machines, "two lease periods")
 

@@ -15,6 +15,8 @@ use crate::vswitch::Host;
 
 const SERVICE: &str = "org.freedesktop.resolve1";
 const MANAGER: &str = "/org/freedesktop/resolve1 org.freedesktop.resolve1.Manager";
+/// A bit of `ScopesMask`.
+const UNICAST_DNS: u64 = 1;
 /// Each has a method `SetLinkNAME`. The servers come last, so that no query is sent without the others.
 const PROPERTIES: [&str; 5] = [
     "DNSOverTLS",
@@ -67,6 +69,11 @@ fn changes<'a>(uplink: &'a Value, bridge: &Value) -> Vec<(&'static str, &'a str,
     // DNSEx, which adds ports and TLS names, exists since systemd 246.
     let servers = uplink.get("DNSEx").map_or("DNS", |_| "DNSEx");
     let has_servers = uplink.pointer(&format!("/{servers}/data/0")).is_some();
+    // An interface that has lost its addresses reports DefaultRoute as false unless it is configured. Copying that would remove
+    // the servers from the resolv.conf that the kubelet gives to CoreDNS.
+    let scopes = uplink.pointer("/ScopesMask/data").and_then(Value::as_u64);
+    let knows_default_route = scopes.is_some_and(|mask| mask & UNICAST_DNS != 0)
+        || uplink.pointer("/DefaultRoute/data") == Some(&Value::Bool(true));
     let change = |name| {
         let property = uplink
             .get(name)
@@ -79,6 +86,7 @@ fn changes<'a>(uplink: &'a Value, bridge: &Value) -> Vec<(&'static str, &'a str,
     };
     PROPERTIES
         .into_iter()
+        .filter(|name| knows_default_route || *name != "DefaultRoute")
         .chain([servers])
         .filter_map(change)
         .collect()
@@ -103,6 +111,19 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn an_unused_uplink_does_not_turn_the_default_route_off() {
+        for (scopes, value, is_copied) in [(0, false, false), (1, false, true), (0, true, true)] {
+            let uplink = json!({
+                "DNS": {"type": "a(iay)", "data": [[2, [192, 0, 2, 1]]]},
+                "ScopesMask": {"type": "t", "data": scopes},
+                "DefaultRoute": {"type": "b", "data": value},
+            });
+            let first = changes(&uplink, &Value::Null)[0].0;
+            assert_eq!(first == "DefaultRoute", is_copied, "{uplink}");
+        }
+    }
 
     #[test]
     fn only_differences_are_copied_and_servers_are_never_removed() {
