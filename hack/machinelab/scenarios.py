@@ -134,6 +134,7 @@ def dual_stack(machines: Machines) -> None:
     for m in machines:
         option = f"--node-ip={m.address},{m.address_v6}"
         m.shell(f"sed -i 's/$/ {option}/' /etc/default/kubelet")
+        m.shell("sysctl -w net.ipv6.conf.default.forwarding=1")
     ranges = "--pod-network-cidr=10.32.0.0/16,fd32::/56 --service-cidr=10.33.0.0/16,fd33::/112"
     lines = cluster.quick_start()
     apply = next(n for n, line in enumerate(lines) if line.startswith("kubectl apply"))
