@@ -21,6 +21,7 @@ use telemetry::Chain;
 
 use crate::PROBE;
 use crate::metrics::Metrics;
+use crate::mgmtd;
 use failure::{Failure, remember};
 use note::{Note, fresh};
 
@@ -55,6 +56,7 @@ fn watches(text: &str) -> bool {
 /// Applies texts to one FRR.
 pub(crate) struct Applier {
     frr: Frr,
+    mgmtd: mgmtd::Access,
     metrics: Metrics,
     node: NodeName,
     /// A text that did not take frr.conf's place.
@@ -70,9 +72,10 @@ pub(crate) struct Applier {
 }
 
 impl Applier {
-    pub(crate) fn new(frr: Frr, metrics: Metrics, node: NodeName) -> Self {
+    pub(crate) fn new(frr: Frr, mgmtd: mgmtd::Access, metrics: Metrics, node: NodeName) -> Self {
         Self {
             frr,
+            mgmtd,
             metrics,
             node,
             unplaced: None,
@@ -289,6 +292,7 @@ impl Applier {
         loaded: Option<String>,
         daemons: &str,
     ) -> Result<(), ReloadError> {
+        let _reload = self.mgmtd.reload().await;
         let fresh = self.note().map(|note| fresh(&note.daemons, daemons));
         // The reload tool does not give bgpd a filter that another daemon already has, so the others are filled afterwards.
         let (before, after): (Vec<_>, Vec<_>) = fresh

@@ -57,7 +57,12 @@ impl ConfigurationReconciler {
         Self {
             caches: shared.caches.clone(),
             secrets: Secrets::new(shared.client.clone(), &shared.namespace, queue.clone()),
-            applier: Applier::new(shared.frr.clone(), shared.metrics.clone(), node.clone()),
+            applier: Applier::new(
+                shared.frr.clone(),
+                shared.mgmtd.clone(),
+                shared.metrics.clone(),
+                node.clone(),
+            ),
             board: shared.board.clone(),
             reports: shared.queues.reports.clone(),
             beside: shared.beside.clone(),

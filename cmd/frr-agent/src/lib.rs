@@ -17,6 +17,7 @@ mod configuration;
 mod key;
 mod liveness;
 mod metrics;
+mod mgmtd;
 mod report;
 mod secrets;
 mod sessions;
@@ -120,6 +121,7 @@ struct Shared {
     state: Cache<State>,
     beside: Beside,
     frr: Frr,
+    mgmtd: mgmtd::Access,
     board: Board,
     hung: watch::Sender<Hung>,
     /// Whether FRRNodeState is up to date.
@@ -159,6 +161,7 @@ impl Shared {
             caches,
             state,
             frr,
+            mgmtd: mgmtd::Access::default(),
             board: Board::default(),
             hung: watch::Sender::default(),
             state_written: Written::default(),
@@ -181,7 +184,7 @@ fn spawn_tasks(daemon: &mut Daemon, shared: Shared) {
     daemon.spawn_source("FRR's daemons", followed);
     let followed = liveness::run(frr.clone(), shared.hung, queues.clone());
     daemon.spawn_source("FRR's responsiveness", followed);
-    let followed = follow_running(frr, queues.configuration.clone());
+    let followed = follow_running(frr, shared.mgmtd, queues.configuration.clone());
     daemon.spawn_source("FRR's configuration", followed);
     let stopped = daemon.stopped();
     let prompt = Timing {
@@ -262,16 +265,18 @@ fn pause_after(reading: Duration) -> Duration {
     (reading * 200).clamp(PROBE, PROBE_MOST)
 }
 
-/// Looks whether somebody reconfigures FRR, and whether a daemon answers no more, or again. One that is slow to answer holds
-/// up nothing else.
-async fn follow_running(frr: Frr, configuration: WorkQueue<Configuration>) {
+/// Looks whether somebody reconfigures FRR, and whether a daemon answers no more, or again. One that is slow to answer delays
+/// only reloads.
+async fn follow_running(frr: Frr, mgmtd: mgmtd::Access, configuration: WorkQueue<Configuration>) {
     let mut before = None;
     let mut pause = PROBE;
     loop {
         tokio::time::sleep(pause).await;
+        let query = mgmtd.query().await;
         let begun = Instant::now();
         // A change of ours looks like any other: the pass compares with what it loaded, and does nothing.
         let running = frr.running().await;
+        drop(query);
         pause = if running.silent.is_empty() {
             pause_after(begun.elapsed())
         } else {

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::key::{Configuration, Queues, Report};
+use crate::mgmtd;
 use crate::report::FAILED;
 
 const NOT_RESPONDING: &str = " is not responding";
@@ -23,7 +24,9 @@ pub(crate) type Hung = BTreeSet<&'static str>;
 
 /// Keeps `hung` current, and requests a report and a configuration pass on each change.
 pub(crate) async fn run(frr: Frr, hung: watch::Sender<Hung>, queues: Queues) {
-    futures::future::join_all(DAEMONS.map(|daemon| follow(daemon, &frr, &hung, &queues))).await;
+    // A query can break mgmtd during anybody's reload. The comparison of the running configuration reports if it hangs.
+    let daemons = DAEMONS.into_iter().filter(|daemon| *daemon != mgmtd::NAME);
+    futures::future::join_all(daemons.map(|daemon| follow(daemon, &frr, &hung, &queues))).await;
 }
 
 async fn follow(daemon: &'static str, frr: &Frr, hung: &watch::Sender<Hung>, queues: &Queues) {

@@ -24,6 +24,7 @@ use crate::Shared;
 use crate::caches::State;
 use crate::key::{Configuration, Report};
 use crate::liveness::{self, Hung};
+use crate::mgmtd;
 
 /// frr-k8s's word for all is well.
 pub(crate) const SUCCESS: &str = "success";
@@ -38,6 +39,9 @@ pub(crate) const ECHO: Duration = Duration::from_secs(5);
 
 /// The pause after a write that got no answer. It does not grow, so that the report follows soon after an outage.
 pub(crate) const RECONNECT: Duration = Duration::from_secs(2);
+
+/// How long a report waits for a reload before it keeps the previous running configuration. Another report follows the reload.
+const RELOAD_WAIT: Duration = Duration::from_secs(2);
 
 /// The store takes objects of 1.5 MiB. Bytes of the running configuration in JSON: that of about 1,900 neighbors.
 const LONGEST_RUNNING: usize = 1 << 20;
@@ -74,6 +78,7 @@ pub(crate) struct ReportReconciler {
     node: NodeName,
     writer: Writer,
     frr: Frr,
+    mgmtd: mgmtd::Access,
     state: Cache<State>,
     nodes: Cache<Node>,
     board: Board,
@@ -96,6 +101,7 @@ impl ReportReconciler {
             node: shared.node.clone(),
             writer: shared.writer.clone(),
             frr: shared.frr.clone(),
+            mgmtd: shared.mgmtd.clone(),
             state: shared.state.clone(),
             nodes: shared.caches.node.clone(),
             board: shared.board.clone(),
@@ -162,10 +168,15 @@ impl ReportReconciler {
     /// FRR's running configuration. vtysh would wait for a hung daemon, which must be reported without delay.
     async fn running_config(&mut self) -> Option<String> {
         let hang = async { drop(self.hung.wait_for(|hung| !hung.is_empty()).await) };
+        let show = async {
+            let query = tokio::time::timeout(RELOAD_WAIT, self.mgmtd.query()).await;
+            let _query = query.ok()?;
+            Some(self.frr.running_config().await)
+        };
         let shown = tokio::select! {
             biased;
             () = hang => return None,
-            shown = self.frr.running_config() => shown,
+            shown = show => shown?,
         };
         if let Err(error) = &shown {
             tracing::debug!(error = %Chain(error), "cannot read FRR's running configuration");

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
-use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 use tokio::process::Command;
 use tokio::sync::Notify;
 
@@ -80,7 +80,7 @@ impl Drop for Group {
     }
 }
 
-/// Runs until the program ends, or has written nothing for `deadline`. An end by a signal is an error.
+/// Runs until the program ends, or has written no new line for `deadline`. An end by a signal is an error.
 ///
 /// Output counts as progress: the reload tool logs each line that it removes, and has no rollback if it is killed.
 pub(crate) async fn run(
@@ -125,12 +125,17 @@ pub(crate) async fn run(
     })
 }
 
-/// Reads a pipe to its end, and reports each piece as progress.
+/// Reads a pipe to its end, and reports each line as progress, unless it repeats the previous one: while mgmtd is locked,
+/// vtysh prints the same error ten times a second.
 async fn read(pipe: Option<impl AsyncRead + Unpin>, progress: &Notify) -> std::io::Result<String> {
     let mut bytes = Vec::new();
-    if let Some(mut pipe) = pipe {
-        while pipe.read_buf(&mut bytes).await? > 0 {
-            progress.notify_one();
+    if let Some(mut pipe) = pipe.map(BufReader::new) {
+        let mut line = Vec::new();
+        while pipe.read_until(b'\n', &mut line).await? > 0 {
+            if !bytes.ends_with(&line) {
+                progress.notify_one();
+            }
+            bytes.append(&mut line);
         }
     }
     Ok(String::from_utf8_lossy(&bytes).into_owned())
@@ -205,6 +210,14 @@ mod tests {
             assert_eq!(exceeded, limit * second);
             assert_eq!(begun.elapsed(), ended_after * second);
         }
+    }
+
+    #[tokio::test]
+    async fn a_repeated_line_is_no_progress() {
+        let mut command = Command::new("sh");
+        command.args(["-c", "while echo locked; do sleep 0.01; done"]);
+        let error = run("sh", &mut command, Duration::from_millis(200)).await;
+        assert_eq!(error.unwrap_err().to_string(), "sh timed out after 200ms");
     }
 
     #[tokio::test]

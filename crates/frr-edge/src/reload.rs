@@ -181,7 +181,7 @@ impl Frr {
 
     /// Deletes the route-maps and prefix-lists that mgmtd or zebra still has although the file does not.
     ///
-    /// After thousands of deletions on a busy machine, FRR 10.3 can keep some, and the tool still reports success.
+    /// If another vtysh exits during the deletions, FRR 10.3 keeps some, and the tool still reports success.
     async fn clear_unused_filters(&self, wanted: &str) -> Result<(), ProgramError> {
         for _ in 0..FILTER_SWEEPS {
             // A daemon that does not answer is reported by the periodic check.

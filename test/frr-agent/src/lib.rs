@@ -347,10 +347,20 @@ impl Fixture {
         });
     }
 
+    /// The lines that bgpd and bfdd run. Unlike `Frr::running`, this does not connect to mgmtd, and so is safe during a reload.
+    ///
+    /// # Errors
+    /// If bgpd does not answer.
+    pub fn running(&self) -> std::io::Result<Vec<String>> {
+        let show = |daemon| self.frr.ask(daemon, "show running-config");
+        let text = show("bgpd")? + &show("bfdd").unwrap_or_default();
+        Ok(text.lines().map(str::to_owned).collect())
+    }
+
     /// Waits until FRR runs a line.
     pub fn runs(&self, line: &str, seconds: u64) {
         until(&format!("FRR runs {line:?}"), seconds, || {
-            let lines = self.frr.running().map_err(|e| e.to_string())?;
+            let lines = self.running().map_err(|e| e.to_string())?;
             if lines.iter().any(|l| l.trim() == line) {
                 Ok(())
             } else {
@@ -362,7 +372,7 @@ impl Fixture {
     /// Whether FRR runs a line now.
     #[must_use]
     pub fn has_line(&self, line: &str) -> bool {
-        let lines = self.frr.running().unwrap_or_default();
+        let lines = self.running().unwrap_or_default();
         lines.iter().any(|l| l.trim() == line)
     }
 }

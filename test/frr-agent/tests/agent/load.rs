@@ -130,7 +130,7 @@ fn changes_are_batched_into_reloads(fixture: &Fixture, changes: u32) -> (u32, f6
         "FRR runs the last state of each object, and no other",
         LIMIT,
         || {
-            let lines = fixture.frr.running().map_err(|e| e.to_string())?;
+            let lines = fixture.running().map_err(|e| e.to_string())?;
             let has = |line: &String| lines.iter().any(|l| l.trim() == line);
             let all = lines
                 .iter()
@@ -155,7 +155,7 @@ fn changes_are_batched_into_reloads(fixture: &Fixture, changes: u32) -> (u32, f6
     arguments.extend(names.iter().map(String::as_str));
     fixture.api.kubectl(&arguments);
     until("the churn's prefixes are gone", LIMIT, || {
-        let lines = fixture.frr.running().map_err(|e| e.to_string())?;
+        let lines = fixture.running().map_err(|e| e.to_string())?;
         let left = lines
             .iter()
             .filter(|l| l.contains("network 10.90."))
@@ -203,7 +203,7 @@ fn a_thousand_neighbors_are_loaded_and_reported(fixture: &Fixture) {
     println!("1,000 sessions reported after {:?}", begun.elapsed());
     fixture.delete("many");
     until("the neighbors and their sessions are gone", LIMIT, || {
-        let lines = fixture.frr.running().map_err(|e| e.to_string())?;
+        let lines = fixture.running().map_err(|e| e.to_string())?;
         let left = lines.iter().filter(|line| line.contains("10.20.")).count();
         let sessions = fixture.api.items("bgpsessionstates").len();
         if left == 0 && sessions == 2 {
@@ -212,6 +212,14 @@ fn a_thousand_neighbors_are_loaded_and_reported(fixture: &Fixture) {
             Err(format!("{left} {sessions}"))
         }
     });
+    until("the reload has ended", LIMIT, || {
+        let kept = std::fs::read_to_string(fixture.folder().join("frr.conf.last-good")).unwrap();
+        (!kept.contains("10.20."))
+            .then_some(())
+            .ok_or(String::new())
+    });
+    let all_daemons = fixture.frr.running().unwrap().join("\n");
+    assert!(!all_daemons.contains("10.20."), "{all_daemons}");
     println!("all of them gone after {:?}", begun.elapsed());
 }
 
@@ -256,7 +264,7 @@ fn a_hundred_neighbors_lose_the_options_of_a_profile_within_one_reload() {
     let begun = Instant::now();
     fixture.object("mesh", &mesh(""));
     until("the options are gone", LIMIT, || {
-        let lines = fixture.frr.running().map_err(|e| e.to_string())?;
+        let lines = fixture.running().map_err(|e| e.to_string())?;
         let left = lines
             .iter()
             .filter(|l| l.contains("neighbor 10.21.0."))

@@ -177,7 +177,7 @@ fn metallb_on_the_same_neighbor_keeps_both_sides_prefixes(fixture: &Fixture) {
     until("the peer has both sides' prefixes", 15, || {
         let text = fixture
             .near()
-            .vtysh("show bgp ipv4 unicast json")
+            .ask("bgpd", "show bgp ipv4 unicast json")
             .map_err(|e| e.to_string())?;
         let both = ["10.128.1.0/24", "192.0.2.10/32"]
             .iter()
@@ -383,7 +383,7 @@ fn text_that_would_become_lines_of_the_file_is_refused(fixture: &Fixture) {
 fn got(fixture: &Fixture, prefix: &str) -> Option<u64> {
     let text = fixture
         .near()
-        .vtysh(&format!("show bgp ipv4 unicast {prefix} json"))
+        .ask("bgpd", &format!("show bgp ipv4 unicast {prefix} json"))
         .ok()?;
     let json: serde_json::Value = serde_json::from_str(&text).ok()?;
     json["paths"][0]["lastUpdate"]["epoch"].as_u64()

@@ -99,6 +99,46 @@ fn neighbors_are_changed_and_deleted_before_the_tool_can_expose_their_passwords(
 }
 
 #[test]
+fn the_agent_does_not_connect_to_mgmtd_during_a_reload() {
+    if lacks_tools() {
+        return;
+    }
+    let mut fixture = Fixture::start("");
+    let socket = fixture.frr.dir().join("mgmtd.vty");
+    if !socket.exists() {
+        // FRR 8 has no mgmtd.
+        return;
+    }
+    fixture.own_tool();
+    fixture.start_agent();
+    advertise(&fixture, "10.2.0.0/24");
+    fixture.loads("network 10.2.0.0/24");
+
+    // The tool waits for longer than the agent's periodic queries, and notes each connection to mgmtd meanwhile.
+    let seen = fixture.frr.dir().join("seen");
+    fixture.tool_after(&format!(
+        "import os, select, socket, sys
+path = {socket:?}
+os.rename(path, path + '.real')
+listener = socket.socket(socket.AF_UNIX)
+listener.bind(path)
+listener.listen()
+print(len(select.select([listener], [], [], 12)[0]), file=open({seen:?}, 'a'), flush=True)
+os.rename(path + '.real', path)"
+    ));
+    advertise(&fixture, "10.1.0.0/24, 10.2.0.0/24");
+    peer_learns(&fixture, "10.1.0.0/24");
+    // This makes the agent write a report, for which it would run vtysh.
+    fixture.api.kubectl(&["delete", "frrnodestate", "fn1"]);
+    fixture.state_says("lastReloadResult", "success", 30);
+    let connections = until("the tool has stopped listening", 30, || {
+        let text = std::fs::read_to_string(&seen).unwrap_or_default();
+        text.lines().next().map(str::to_owned).ok_or(text)
+    });
+    assert_eq!(connections, "0");
+}
+
+#[test]
 fn frr_of_another_release_is_reported_and_left_unchanged() {
     if lacks_tools() {
         return;

@@ -127,6 +127,12 @@ pub(crate) fn load(lab: &Lab, router: &str, file: &Path) -> Result<()> {
 /// `vtysh` of a node, with commands.
 pub(crate) fn vtysh(lab: &Lab, node: &str, commands: &[&str]) -> Tool {
     let mut vtysh = tool("vtysh").args(["--vty_socket", &text(&lab.frr_dir(node))]);
+    // A connection to mgmtd could break a reload that is in progress (docs/reference/frr.md).
+    for (start, daemon) in [("show bgp ", "bgpd"), ("show bfd ", "bfdd")] {
+        if matches!(commands, [command] if command.starts_with(start)) {
+            vtysh = vtysh.args(["-d", daemon]);
+        }
+    }
     for command in commands {
         vtysh = vtysh.args(["-c", command]);
     }

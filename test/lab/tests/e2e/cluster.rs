@@ -27,6 +27,8 @@ pub(crate) fn sessions(lab: &Standing, node: &str) -> usize {
     let sockets = lab.dir(node).join("frr").to_string_lossy().into_owned();
     let words = [
         "vtysh",
+        "-d",
+        "bgpd",
         "--vty_socket",
         &sockets,
         "-c",

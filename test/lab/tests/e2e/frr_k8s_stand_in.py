@@ -146,7 +146,7 @@ def label(peer):
 
 def sessions():
     """What FRR says of each of its sessions, by peer and VRF ("" is the default one)."""
-    words = ["vtysh", "--vty_socket", os.environ["FRR_VTY_SOCKET"], "-c", "show bgp vrf all neighbors json"]
+    words = ["vtysh", "-d", "bgpd", "--vty_socket", os.environ["FRR_VTY_SOCKET"], "-c", "show bgp vrf all neighbors json"]
     shown = subprocess.run(words, capture_output=True, timeout=5, check=True).stdout
     for vrf, peers in json.loads(shown or b"{}").items():
         vrf = "" if vrf == "default" else vrf

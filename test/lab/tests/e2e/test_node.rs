@@ -112,6 +112,10 @@ impl<'a> TestNode<'a> {
             .to_string_lossy()
             .into_owned();
         let mut words = vec!["vtysh", "--vty_socket", &sockets];
+        // A connection to mgmtd could break a reload that is in progress.
+        if matches!(commands, [command] if command.starts_with("show bgp ")) {
+            words.extend(["-d", "bgpd"]);
+        }
         words.extend(commands.iter().flat_map(|&line| ["-c", line]));
         self.run(&words)
     }
