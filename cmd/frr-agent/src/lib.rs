@@ -284,8 +284,8 @@ async fn follow_running(frr: Frr, mgmtd: mgmtd::Access, configuration: WorkQueue
         };
         let silent: Vec<String> = running.silent.into_keys().collect();
         let now = (running.digests, silent);
-        let reported = before.replace(now.clone());
-        if reported.is_some_and(|before| before != now) {
+        // The first reading may already include a manual change.
+        if before.replace(now.clone()) != Some(now) {
             configuration.enqueue(Configuration);
         }
     }
