@@ -290,7 +290,10 @@ fn captured(
                 size.unwrap_or_default(),
                 own.address
             );
-            tool("ping").words(&words).inside(&namespace).run()?;
+            let summary = tool("ping").words(&words).inside(&namespace).run()?;
+            if !summary.contains(" 0% packet loss") {
+                crate::run::tell(&format!("    from {}: {summary}", from.name));
+            }
             sent += 3;
         }
     }

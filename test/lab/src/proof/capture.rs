@@ -13,7 +13,9 @@ use anyhow::{Context, Result, bail};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::run::tool;
+use crate::run::{tool, until};
+
+const DRAIN_LIMIT: Duration = Duration::from_secs(60);
 
 /// A tcpdump that listens.
 pub(crate) struct Capture {
@@ -36,6 +38,9 @@ impl Capture {
                 "--immediate-mode",
                 "-B",
                 "4096",
+                // The buffer has one slot of this size for each packet. With the default, it holds only 15 packets.
+                "-s",
+                "2048",
                 "-i",
                 interface,
             ])
@@ -68,8 +73,16 @@ impl Capture {
 
     /// Stops and gives all lines.
     pub(crate) fn stop(mut self) -> Result<String> {
-        // The last packets are on their way through tcpdump's buffers.
+        // The last packets may still be in a datapath.
         std::thread::sleep(Duration::from_millis(150));
+        // On SIGINT, tcpdump discards what it has not printed yet. It sleeps only when its buffer is empty.
+        let stat = format!("/proc/{}/stat", self.child.id());
+        let has_caught_up = || {
+            let stat = std::fs::read_to_string(&stat).unwrap_or_default();
+            (!stat.contains(") R ") && !stat.contains(") D ")).then_some(())
+        };
+        until(DRAIN_LIMIT, Duration::from_millis(10), has_caught_up)
+            .context("tcpdump is still printing packets")?;
         kill(
             Pid::from_raw(i32::try_from(self.child.id())?),
             Signal::SIGINT,
