@@ -18,11 +18,14 @@ use crate::node::ovs::nbctl;
 use crate::pods::has_switch_named;
 use crate::process;
 use crate::proof;
-use crate::run::{each, until};
+use crate::run::{each, slower, until};
 use crate::state::{Lab, Node};
 
 /// How long a change may take.
-const PATIENCE: Duration = Duration::from_secs(90);
+fn patience() -> Duration {
+    Duration::from_secs(90) * slower()
+}
+
 /// How often outbound SNAT is switched; even, so that it ends as it was.
 const TURNS: u32 = 6;
 /// A network that comes and goes; no lab has these addresses unless it is asked to.
@@ -81,7 +84,7 @@ fn switch_snat(lab: &Lab) -> Result<()> {
         };
         turned.outward.outbound_snat = other.to_owned();
         configure(&turned)?;
-        let done = until(PATIENCE, Duration::from_millis(200), || {
+        let done = until(patience(), Duration::from_millis(200), || {
             let all = each(&turned.nodes, |node| {
                 proof::translates_as_asked(&turned, node)
             });
@@ -90,7 +93,7 @@ fn switch_snat(lab: &Lab) -> Result<()> {
         done.with_context(|| {
             format!(
                 "outbound SNAT is not {other} everywhere after {} s",
-                PATIENCE.as_secs()
+                patience().as_secs()
             )
         })?;
         // What the last flows say comes after what the databases say.
@@ -115,7 +118,7 @@ pub(crate) fn again(lab: &Lab, daemon: &str, signal: Signal) -> Result<()> {
             .is_ok(),
     };
     for node in &lab.nodes {
-        let back = until(PATIENCE, Duration::from_millis(200), || {
+        let back = until(patience(), Duration::from_millis(200), || {
             works(node).then_some(())
         });
         back.with_context(|| format!("{daemon} on {} is not ready after its restart", node.name))?;
@@ -149,11 +152,11 @@ fn stands(lab: &Lab, network: &UserNetwork, there: bool) -> Result<()> {
         });
         all.iter().all(|has| *has == there).then_some(())
     };
-    until(PATIENCE, Duration::from_millis(500), is_so).with_context(|| {
+    until(patience(), Duration::from_millis(500), is_so).with_context(|| {
         format!(
             "network {} has not converged after {} s",
             network.name,
-            PATIENCE.as_secs()
+            patience().as_secs()
         )
     })
 }
