@@ -108,7 +108,10 @@ fn access(mode: &str, path: &str) {
     assert_eq!(led[&("hosts", "pods of red")], "none");
     // What cannot be read is said, on the object and on the node.
     let reasons = text.matches("reason: NoOverlayAnnotationInvalid").count();
-    assert_eq!(reasons, 2, "the network's condition, and the node's");
+    assert_eq!(
+        reasons, 3,
+        "TransportAccepted, and the node's Ready and Built"
+    );
 }
 
 #[test]

@@ -16,7 +16,7 @@ const LIMIT: u32 = 2000;
 /// Of the ways that must be closed, at least one is open.
 const SOME: &str = "some";
 
-/// In local gateway mode the VRFs lead to one another's remote pods, and only the ACLs keep networks apart.
+/// The second proof runs without the ACLs, the bridge's drop flows and the host's drop rule, and must fail.
 const SCRIPT: &str = "
 LAB up --nodes 2 --no-prove --wait 400 --datapath kernel --gateway-mode local --network red=10.150.0.0/16/24,blue=10.151.0.0/16/24
 LAB --json prove --only 1,3,5,9 || exit 1
@@ -72,8 +72,8 @@ fn pods_of_each_network_reach_their_own_network_and_the_outside_and_no_other() {
         ("pods of red", ["all", "all", "all", "all"]),
         ("Service of red", ["all", "all", "all", "all"]),
         ("Service kube-system/kube-dns", ["all", "all", "all", "all"]),
-        // Without ACLs VRFs lead to the default network's pods on the other node; in loose mode the physical network to all.
-        ("pods of default", ["none", SOME, "none", "all"]),
+        // Without the ACLs, the VRF's unreachable routes still isolate the networks. In loose mode, the underlay connects them.
+        ("pods of default", ["none", "none", "none", "all"]),
         ("pods of blue", ["none", "none", "none", "all"]),
         ("Service default/other", ["none", SOME, "none", "none"]),
         ("Service of blue", ["none", "none", "none", "none"]),
