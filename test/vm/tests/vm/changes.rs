@@ -27,6 +27,7 @@ for mode in shared local; do
     LAB daemon freeze n1 node-agent || exit 1
     for row in $($north --bare --columns=_uuid find nat type=snat); do
         for column in exempted_ext_ips allowed_ext_ips; do $north clear nat $row $column || exit 1; done
+        $north set nat $row 'match=\"\"' || exit 1
     done
     sed \"s/^/journal $mode by-hand /\" /run/noverlay-lab/vm/n1/ovs/ovnnb.db
     LAB daemon thaw n1 node-agent
