@@ -82,6 +82,13 @@ fn gateway_keys(
         let routers: Vec<String> = routers.iter().map(IpAddr::to_string).collect();
         keys.push(format!("next-hop = {}", routers.join(", ")));
     }
+    // Not an error: the node may learn its default route over BGP, or need none.
+    if gateway.next_hops.is_empty() && routers.is_empty() && gateway.mode == GatewayMode::Shared {
+        system::log(&format!(
+            "warning: {} has no default route, so pods have no egress unless BGP provides one; set [gateway] next-hop or mode = local",
+            record.bridge
+        ));
+    }
     // The userspace datapath can give a pod's connection the source port of a host connection.
     let (first, last) = gateway.ephemeral_port_range;
     if record.datapath == Datapath::Userspace && first <= host_last && host_first <= last {

@@ -54,10 +54,13 @@ pub(crate) fn run(directories: &Directories) -> Result<()> {
             }
             started = moved.map(|_| system::now());
         }
-        if started.take_if(|at| at.elapsed() > AGENT_TIMEOUT).is_some()
-            && let Err(error) = load_saved_configuration()
-        {
-            log(&format!("warning: {error:#}"));
+        if started.take_if(|at| at.elapsed() > AGENT_TIMEOUT).is_some() {
+            // vtysh can block on a daemon, which must not stop the supervision.
+            std::thread::spawn(|| {
+                if let Err(error) = load_saved_configuration() {
+                    log(&format!("warning: {error:#}"));
+                }
+            });
         }
         if let Some(reason) = children.exited() {
             bail!(reason);

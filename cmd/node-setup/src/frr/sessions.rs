@@ -29,24 +29,24 @@ fn evaluate(configuration: &str, summary: &Value) -> Result<()> {
     // The first line about a name shows whether it is a peer or a group.
     let names: BTreeMap<&str, bool> = configuration.lines().rev().filter_map(declared).collect();
     let configured = names.values().filter(|is_peer| **is_peer).count();
-    let families = members(summary).flat_map(|(_, vrf)| members(vrf));
-    let peers = families
-        .filter_map(|(_, family)| family.get("peers"))
-        .flat_map(members);
-    let is_up = |peer: &Value| {
-        peer.get("state")
-            .is_some_and(|state| state == "Established")
-    };
-    let up: BTreeSet<&String> = peers
-        .filter(|(_, peer)| is_up(peer))
-        .map(|(name, _)| name)
-        .collect();
+    let configured = configured.saturating_sub(peers_in(summary, "Idle (Admin)").len());
+    let up = peers_in(summary, "Established");
     ensure!(
         2 * up.len() >= configured,
         "{} of {configured} BGP sessions are established; at least half must be",
         up.len()
     );
     Ok(())
+}
+
+fn peers_in<'a>(summary: &'a Value, state: &str) -> BTreeSet<&'a String> {
+    members(summary)
+        .flat_map(|(_, vrf)| members(vrf))
+        .filter_map(|(_, family)| family.get("peers"))
+        .flat_map(members)
+        .filter(|(_, peer)| peer.get("state").is_some_and(|found| found == state))
+        .map(|(name, _)| name)
+        .collect()
 }
 
 fn members(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
@@ -58,6 +58,18 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_peer_that_is_shut_down_does_not_count() {
+        for (state, passes) in [("Idle (Admin)", true), ("Idle", false)] {
+            let family = json!({"peers": {"192.0.2.2": {"state": state}}});
+            let summary = json!({"default": {"ipv4Unicast": family}});
+            assert_eq!(
+                evaluate("neighbor 192.0.2.2 remote-as 1", &summary).is_ok(),
+                passes
+            );
+        }
+    }
 
     #[test]
     fn half_of_the_configured_peers_must_be_established() {

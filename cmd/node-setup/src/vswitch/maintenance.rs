@@ -19,6 +19,8 @@ const ROUNDS_PER_DNS_CHECK: u64 = 30;
 pub(super) struct Maintenance {
     round: u64,
     known_ports: BTreeSet<u32>,
+    /// The index of the node's interface when the management ports were last checked.
+    node_index: Option<u32>,
 }
 
 impl Maintenance {
@@ -31,7 +33,11 @@ impl Maintenance {
                 results.push(resolver::copy_to_bridge(host, record));
             }
         }
-        results.push(keep_node_interface_first(options, record));
+        results.push(keep_node_interface_first(
+            options,
+            record,
+            &mut self.node_index,
+        ));
         self.round += 1;
         for error in results.into_iter().filter_map(Result::err) {
             log(&format!("warning: {error:#}"));
@@ -41,17 +47,24 @@ impl Maintenance {
 
 /// A kubelet without `--node-ip` may take the address of the interface with the lowest index, which must therefore not be a
 /// management port. A bridge, bond or VLAN gets a new index whenever it is recreated.
-fn keep_node_interface_first(options: &Options, record: &Record) -> Result<()> {
+/// Each index is handled once: a NIC that was moved into a container can have a higher one than new devices get.
+fn keep_node_interface_first(
+    options: &Options,
+    record: &Record,
+    known: &mut Option<u32>,
+) -> Result<()> {
     let name = if record.kind == Kind::NoUplink {
         let found = system::addresses()?.find(|(_, ip)| options.node_ips.contains(ip));
         found.map(|(name, _)| name)
     } else {
         Some(record.bridge.clone())
     };
-    match name.and_then(|name| if_nametoindex(name.as_str()).ok()) {
-        Some(index) => remove_management_ports_before(&options.host.directories, index),
-        None => Ok(()),
+    let index = name.and_then(|name| if_nametoindex(name.as_str()).ok());
+    if let Some(index) = index.filter(|index| *known != Some(*index)) {
+        remove_management_ports_before(&options.host.directories, index)?;
+        *known = Some(index);
     }
+    Ok(())
 }
 
 /// The node-agent creates them again.
@@ -59,6 +72,9 @@ pub(super) fn remove_management_ports_before(directories: &Directories, index: u
     for device in &if_nameindex()? {
         let name = device.name().to_string_lossy();
         if is_management_device(&name) && device.index() < index {
+            log(&format!(
+                "recreating {name}, so that the kubelet does not select its address"
+            ));
             output(&mut directories.command(&format!(
                 "ovs-vsctl --timeout=30 --if-exists del-port {name}"
             )))?;
