@@ -125,14 +125,11 @@ impl Cluster {
         }
         for (server, status, count) in [(host, "200", 1), (other_host, "503", 0)] {
             for address in server.addresses {
-                let url = format!(
-                    "http://{}/healthz",
-                    std::net::SocketAddr::new(address, 30102)
+                let request = r"GET /healthz HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n";
+                let script = format!(
+                    "exec 3<>/dev/tcp/{address}/30102 && printf '{request}' >&3 && cat <&3"
                 );
-                let reply = lab.exec(
-                    OUTSIDE,
-                    &["curl", "-si", "--noproxy", "*", "-m", "10", &url],
-                );
+                let reply = lab.exec(OUTSIDE, &["timeout", "10", "bash", "-c", &script]);
                 assert!(reply.contains(&format!("HTTP/1.1 {status}")), "{reply}");
                 assert!(
                     reply.contains(&format!("\"localEndpoints\":{count}")),
