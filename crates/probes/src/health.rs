@@ -33,7 +33,10 @@ pub(crate) struct Health {
     since: Duration,
     /// Probes since the last full-size reply.
     attempts: u32,
-    small_answered: bool,
+    /// Consecutive small probes that were answered in time, since the last full-size reply.
+    small_replies: u32,
+    /// Consecutive probes that entered this host and did not leave it.
+    host_drops: u32,
     /// When a failed target began to answer again.
     answering_since: Option<Duration>,
     /// Zero if the target has never failed.
@@ -74,12 +77,13 @@ impl Health {
 
     /// Records a reply, which may arrive after its probe was counted as lost.
     pub(crate) fn answered(&mut self, size: Size, is_late: bool, now: Duration) {
+        self.host_drops = 0;
         if size == Size::Small {
-            self.small_answered = true;
+            self.small_replies = self.small_replies.saturating_add(u32::from(!is_late));
             self.attempts = self.attempts.saturating_add(u32::from(!is_late));
             return;
         }
-        self.attempts = 0;
+        (self.attempts, self.small_replies) = (0, 0);
         match self.verdict {
             Verdict::Working => return,
             Verdict::Unknown | Verdict::Silent => {}
@@ -108,8 +112,13 @@ impl Health {
         if self.attempts > 1 {
             self.answering_since = None;
         }
+        self.host_drops = if dropped_on_host {
+            self.host_drops.saturating_add(1)
+        } else {
+            0
+        };
         if size == Size::Small {
-            self.small_answered = false;
+            self.small_replies = 0;
             return;
         }
         if self.attempts < ATTEMPTS {
@@ -128,12 +137,17 @@ impl Health {
             Verdict::Unknown | Verdict::Silent | Verdict::Working => self.hold = FIRST_HOLD,
             Verdict::Failed(_) | Verdict::Held => {}
         }
-        self.verdict = Verdict::Failed(if self.small_answered {
+        self.verdict = Verdict::Failed(self.cause());
+    }
+
+    /// An overloaded node loses probes at random, so a specific cause needs a pattern that repeats.
+    fn cause(&self) -> Cause {
+        if self.small_replies > 1 {
             Cause::LargePacketsLost
-        } else if dropped_on_host {
+        } else if self.host_drops >= ATTEMPTS {
             Cause::DroppedOnHost
         } else {
             Cause::NoReply
-        });
+        }
     }
 }

@@ -181,7 +181,8 @@ fn the_cause_follows_where_and_at_which_size_probes_are_lost() {
         (&|_| &[], Cause::NoReply),
     ];
     for (network, cause) in cases {
-        simulation.run(seconds(4.0), network);
+        // Two small probes, and the full-size probe after them.
+        simulation.run(12 * INTERVAL, network);
         assert_eq!(simulation.verdict(target(0)), Verdict::Failed(cause));
     }
 }
@@ -296,5 +297,31 @@ fn a_probe_along_the_pods_route_has_neither_grace_nor_damping() {
     for _ in 0..5 {
         assert!(simulation.until(pods, Verdict::Working, &healthy) <= seconds(1.6));
         simulation.until(pods, NO_REPLY, &filtered);
+    }
+}
+
+#[test]
+fn one_odd_probe_blames_neither_the_mtu_nor_the_host() {
+    let cases: [(Size, &'static [Sighting]); 2] = [
+        (Size::Small, &[Sighting::Reply]),
+        (Size::Full, &[Sighting::EnteredHost]),
+    ];
+    for (size, sightings) in cases {
+        for odd in 0..10 {
+            let mut simulation = Simulation::new(1, 1);
+            simulation.run(seconds(1.0), &healthy);
+            while simulation.now < seconds(20.0) {
+                simulation.step(&|probe| {
+                    let is_odd = probe.size == size && probe.sequence % 10 == odd;
+                    if is_odd { sightings } else { &[] }
+                });
+                let verdict = simulation.verdict(target(0));
+                assert!(
+                    matches!(verdict, Verdict::Working | NO_REPLY),
+                    "{verdict:?}"
+                );
+            }
+            assert_eq!(simulation.verdict(target(0)), NO_REPLY);
+        }
     }
 }
