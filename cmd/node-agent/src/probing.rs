@@ -16,7 +16,6 @@ use std::time::Duration;
 use daemon::{Configuration, Daemon};
 use model::NetworkName;
 use model::path::PodPath;
-use model::steering::{PROTOCOL, TABLE};
 use probes::frame::Echo;
 use probes::{Kind, Prober, Sent, Sighting};
 use settings::OvnTopology;
@@ -38,14 +37,9 @@ const IDLE: Duration = Duration::from_secs(1);
 /// Results are published at most this often, and take at most a tenth of the time.
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Creates the channel for results. It reads the fallback routes of an earlier process, before any loop can remove them.
+/// Creates the channel for results.
 pub(crate) fn channel() -> watch::Sender<Results> {
-    // If they cannot be read, each returns as soon as its probes are lost.
-    let routes = netlink::dump::routes(Some(TABLE), PROTOCOL).unwrap_or_default();
-    watch::Sender::new(Results {
-        networks: BTreeMap::new(),
-        inherited: routes.iter().map(|route| route.prefix).collect(),
-    })
+    watch::Sender::new(Results::default())
 }
 
 /// Starts the prober. A change of its results causes a new plan in adopt mode, and a new report.
@@ -196,6 +190,7 @@ impl Task {
                     .set_targets(name, &targets, self.start.elapsed());
             }
             network.renew_neighbors(losing.contains(name)).await;
+            network.announce_mac(self.identifier).await;
             bridge = bridge.or(network.plan.bridge.filter(|_| losing.contains(name)));
         }
         if bridge != self.bridge.as_ref().map(|(index, _)| *index) {

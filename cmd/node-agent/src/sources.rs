@@ -146,6 +146,7 @@ async fn north(sources: Sources, ready: Readiness) {
                 translations.transpose().ok()?,
                 by_gateway,
                 pod_routes,
+                is_beside.then(|| ovn::north::egress_ip_sets(replica).ok()),
                 features,
             ))
         };

@@ -3,7 +3,9 @@
 //! [`crate::nb::OWNER`]. Older node-agents would take them for a build-mode topology, so they must see third-party rows.
 //! Not here: the rows (`plan_node::adopt::direct`), reading them (`ovn`).
 
-use crate::address::{InterfaceAddr, Mac};
+use std::collections::BTreeSet;
+
+use crate::address::{Family, InterfaceAddr, Mac};
 use crate::names::NetworkName;
 use crate::nb::{RowKey, Table};
 
@@ -122,6 +124,8 @@ pub struct Site {
     /// OVN-Kubernetes runs with `disable-snat-multiple-gws`, and therefore sends all traffic for the node's pods from the uplink
     /// to its gateway router. This affects only the default network.
     pub per_pod_snat: bool,
+    /// The family and name of OVN-Kubernetes' address sets of the default network's pods that have an EgressIP.
+    pub egress_ip_sets: BTreeSet<(Family, String)>,
     /// `NB_Global.nb_cfg`.
     pub nb_cfg: i64,
     /// `NB_Global.hv_cfg`.

@@ -25,7 +25,7 @@ pub mod preference {
     pub const MIGRATED: u32 = 2897;
     /// Between pods: the routes of main that are more specific than the network.
     pub const PODS: u32 = 2898;
-    /// From the host to pods: the same.
+    /// From the host to pods. Only older node-agents write it, so it stays reserved for a downgrade.
     pub const HOST: u32 = 2899;
     /// To the node's own pods: the same, whoever asks.
     pub const OWN: u32 = 2900;

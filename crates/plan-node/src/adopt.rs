@@ -9,7 +9,7 @@
 //!                             |                                                     | untracked on the port (ACLs 1200)
 //!                             '-- everything else: as OVN-Kubernetes has it         v
 //!                                                                host: rules 2898 to 2901 --BGP's routes--> the wire
-//!  from the wire: host --rule 2898, 2900--> management port --> pod
+//!  from the wire: host --rule 2900--> management port --> pod
 //! ```
 //! Default network, and layer-3 networks of users, whose VRF OVN-Kubernetes made; both gateway modes. Forms: chosen so that OVN-Kubernetes leaves them alone over gateway syncs and restarts.
 
@@ -47,6 +47,7 @@ mod state;
 pub mod status;
 pub mod steps;
 pub mod timers;
+pub mod tunneled;
 mod uninstall;
 pub mod withdrawal;
 

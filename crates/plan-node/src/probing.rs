@@ -41,6 +41,9 @@ pub struct NetworkProbes {
     pub forwarding: Forwarding,
     /// Why the direct path is allowed but cannot be built on this node.
     pub no_direct_path: Option<model::Problem>,
+    /// The bridge's MAC address, if the direct path receives at it. Peers' bridges do not learn it from IP traffic, which bypasses
+    /// their `NORMAL` action, and would flood pod traffic once their entry expires.
+    pub announced_mac: Option<Mac>,
 }
 
 /// How a node routes pods' packets to other nodes.
@@ -122,6 +125,7 @@ impl NetworkProbes {
             routing,
             forwarding: Forwarding::of(view),
             no_direct_path: None,
+            announced_mac: None,
         })
     }
 }

@@ -87,6 +87,15 @@ impl Request {
     }
 }
 
+/// A broadcast from which bridges learn `mac`. It is a RARP request (RFC 903), which needs no IP address and which hosts ignore.
+#[must_use]
+pub fn announcement(mac: Mac) -> Vec<u8> {
+    // EtherType, Ethernet and IPv4 with their address lengths, and the operation.
+    const REQUEST: [u8; 10] = [0x80, 0x35, 0, 1, 0x08, 0, 6, 4, 0, 3];
+    let station = [&mac.0[..], &[0; 4]].concat();
+    [&[0xff; 6][..], &mac.0, &REQUEST, &station, &station].concat()
+}
+
 /// A captured probe, with its sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Echo {

@@ -23,6 +23,8 @@ use crate::loops::import::report::PeerRoutes;
 const RETRY: Duration = Duration::from_secs(1);
 /// How often the neighbor entries are renewed while all probes are answered. They stay reachable for at least 15 s.
 const RENEWAL: Duration = Duration::from_secs(10);
+/// How often the bridge's MAC address is announced. Open vSwitch forgets an address after 300 s.
+const ANNOUNCEMENT: Duration = Duration::from_secs(60);
 const OLD_KERNEL: &str =
     "the kernel treats a subnet's first address as broadcast; IPv4 probes need Linux 5.14 or later";
 
@@ -38,6 +40,7 @@ pub(super) struct Network {
     open_at: Option<Instant>,
     source_is_broadcast: bool,
     renewed: Option<Instant>,
+    announced: Option<Instant>,
     /// The targets may differ from those that the prober has.
     is_dirty: bool,
 }
@@ -52,6 +55,7 @@ impl Network {
             open_at: Some(Instant::now()),
             source_is_broadcast: false,
             renewed: None,
+            announced: None,
             is_dirty: true,
         }
     }
@@ -155,6 +159,20 @@ impl Network {
             {
                 tracing::debug!(%address, %error, "cannot renew a neighbor entry for probes");
             }
+        }
+    }
+
+    /// Broadcasts [`NetworkProbes::announced_mac`] if that is due.
+    pub(super) async fn announce_mac(&mut self, identifier: u16) {
+        let is_due = self.announced.is_none_or(|at| at.elapsed() >= ANNOUNCEMENT);
+        let source = self.plan.bridge.zip(self.plan.announced_mac);
+        let Some((bridge, mac)) = source.filter(|_| is_due) else {
+            return;
+        };
+        self.announced = Some(Instant::now());
+        let socket = PacketSocket::open(bridge, identifier).await;
+        if let Err(error) = socket.and_then(|socket| socket.send(&frame::announcement(mac))) {
+            tracing::warn!(%mac, %error, "cannot announce the bridge's MAC address; peers may flood pod traffic");
         }
     }
 

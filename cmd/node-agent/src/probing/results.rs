@@ -22,8 +22,6 @@ const LOGGED: usize = 10;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Results {
     pub(crate) networks: BTreeMap<NetworkName, NetworkResults>,
-    /// The destinations in noverlay's routing table when the agent started.
-    pub(crate) inherited: BTreeSet<Prefix>,
 }
 
 impl Results {
@@ -34,7 +32,7 @@ impl Results {
         settings.probe_interval.map(|_| Probes {
             preference: settings.preference,
             verdicts: verdicts.collect(),
-            inherited: self.inherited.clone(),
+            ..Probes::default()
         })
     }
 

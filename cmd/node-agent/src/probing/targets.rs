@@ -92,6 +92,7 @@ mod tests {
             routing,
             forwarding: plan_node::adopt::signs::Forwarding::default(),
             no_direct_path: None,
+            announced_mac: None,
         }
     }
 

@@ -1,7 +1,7 @@
 //! What is followed of OVN_Northbound beside OVN-Kubernetes, and what of it translates pods' packets on their way to the host.
 //! In: names that are to be ours or that ours refer to; a replica. Out: tables with columns and conditions; NAT rows of others.
 //! Invariant: no update comes of ports of pods, port groups, ACLs, address sets of pods and Services of OVN-Kubernetes, but of Services that
-//! keep their clients' addresses.
+//! keep their clients' addresses, and of the sets of pods with an EgressIP.
 //! Not here: what signs say (`signs`).
 
 use std::borrow::Cow;
@@ -12,7 +12,7 @@ use model::NetworkName;
 use model::nb::{BESIDE, ByGateway, Columns, OWNER, RowKey, Table, Value, priority};
 use ovsdb::{AccessError, Condition, Datum, MonitorTable, Name, Record, Replica};
 
-use super::{OwnerKeys, external_id, features, monitor, prerequisites, signs};
+use super::{OwnerKeys, egress_ips, external_id, features, monitor, prerequisites, signs};
 use crate::columns::decode as decode_columns;
 
 const LOAD_BALANCER: &str = "Load_Balancer";
@@ -128,7 +128,8 @@ fn conditions(table: Table, keys: &[RowKey]) -> Vec<Condition> {
         }
         Table::AddressSet => {
             let of_others = has(signs::OWNER_TYPE, signs::ADVERTISED);
-            named().chain(ours()).chain([of_others]).collect()
+            let egress = has(egress_ips::MARKER.0, egress_ips::MARKER.1);
+            named().chain(ours()).chain([of_others, egress]).collect()
         }
         Table::Nat => {
             let ports = of_table(Table::RouterPort);

@@ -26,6 +26,7 @@ pub fn direct_site(
         localnet: localnet(replica, &name.external_switch(node))?,
         has_static_bindings: replica.table(Table::StaticMacBinding.name()).is_ok(),
         per_pod_snat: name.is_default() && lacks_cluster_snat(replica, network, node)?,
+        egress_ip_sets: super::egress_ip_sets(replica)?,
         nb_cfg: configured.map_or(0, |configured| configured.written),
         hv_cfg: configured.map_or(0, |configured| configured.in_force),
         ..Site::default()

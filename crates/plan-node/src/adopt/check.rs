@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use model::nb::{self, Owner, RowKey, Rows, Table, Value, priority};
-use model::steering::preference;
 
 use crate::adopt::{Observed, Routed, Steps, Translations, host, north, plan_observed};
 use crate::check::Violation;
@@ -85,9 +84,7 @@ fn missing_part(view: NetworkView<'_>, plan: &Plan, owner: &Owner) -> Option<Vio
     let has_acls = rows.is_some_and(|rows| rows.contains_key(&north::port_group(view.name())));
     let sets = host::sets_of(view.share.network.id);
     let has_filter = sets.iter().any(|set| plan.nft.sets.contains_key(set));
-    let mut rules = host::entries(view).rules;
-    // Pods do not depend on the rule for the host's own traffic.
-    rules.retain(|rule| rule.preference != preference::HOST);
+    let rules = host::entries(view).rules;
     let has_rules = rules.is_subset(&plan.steering.rules);
     let (part, missing) = if has_policy && !has_rules {
         ("the reroute policy", "the ip rules")

@@ -5,12 +5,12 @@
 //! Not here: BGP's routes, which others write; OVN (`north`); what goes between pods and the outside (`external`).
 //!
 //! ```text
-//!  2898  from NET to NET        main, routes longer than NET    pods' packets, both ways
-//!  2899  iif lo to NET          main, routes longer than NET    the host's own
+//!  2898  from NET to NET iif MP main, routes longer than NET    pods' packets on the host path
 //!  2900  to S                   main, routes longer than NET    own pods, whoever asks
 //!  2901  to NET                 own table: NET via .1 of S dev MP   what else is for pods: by way of OVN
 //! ```
 //! NET: a subnet of the network; S: one of the node's; MP: the management port.
+//! The host's own packets for remote pods match 2901. A BGP route would give them the uplink's MTU and source address.
 //!
 //! A network of users has a VRF, whose table OVN-Kubernetes leads to its pods. What comes out of the management port is routed by that
 //! table, and the host itself has no way to pods: there is one rule, for what comes from the wire.
@@ -55,13 +55,10 @@ pub fn entries(view: NetworkView<'_>) -> Entries {
             };
             let pods = of_family.clone().map(|from| Rule {
                 from: Some(*from),
+                device: Some(device.clone()),
                 ..main(preference::PODS)
             });
             entries.rules.extend(pods);
-            entries.rules.insert(Rule {
-                device: Some("lo".to_owned()),
-                ..main(preference::HOST)
-            });
             if net.contains(own) {
                 entries.rules.insert(Rule {
                     to: *own,

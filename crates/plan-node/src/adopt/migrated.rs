@@ -70,7 +70,7 @@ pub fn rows(view: NetworkView<'_>, routes: &PodRoutes) -> Rows {
 }
 
 /// The rules that send the host's own packets for these destinations into OVN, instead of to the subnet's node. The host has no
-/// route to the pods of a user-defined network.
+/// route to the pods of a user-defined network. The plan does not need them, because it sends all of the host's packets into OVN.
 #[must_use]
 pub fn entries(view: NetworkView<'_>, routes: &PodRoutes) -> Entries {
     if !view.name().is_default() {

@@ -13,7 +13,7 @@ use model::node::annotation;
 use crate::adopt::external::{self, External};
 use crate::adopt::selection::Selector;
 use crate::adopt::steps::Step;
-use crate::adopt::{Observed, Overlay, host, no_tunnel, node_ports, north};
+use crate::adopt::{Observed, Overlay, host, no_tunnel, node_ports, north, tunneled};
 use crate::bridge::FlowTable;
 use crate::learn;
 use crate::snapshot::{NetworkView, Snapshot};
@@ -88,7 +88,7 @@ pub fn plan_observed(
         let selector = Selector::new(snapshot, view, step, observed.probes.as_ref(), direct);
         if step >= Step::Untracked {
             let translated = translations.get(view.name()).map_or(&[][..], Vec::as_slice);
-            let mut rows = rows(snapshot, view, step, translated, observed);
+            let mut rows = rows(view, step, translated, direct, observed);
             let per_pod_snat = direct.is_some_and(|direct| direct.per_pod_snat);
             let by_host = external.through_host(per_pod_snat);
             external::add_rows(view, by_host, &routed.by_gateway, &mut rows);
@@ -102,9 +102,7 @@ pub fn plan_observed(
                 .extend(host::ruleset(view, &uplinks(snapshot, view)));
         }
         if step >= Step::Host {
-            plan.steering.extend(selector.host_entries());
-            plan.steering
-                .extend(super::migrated::entries(view, &routed.pod_routes));
+            plan.steering.extend(host::entries(view));
         } else if routed.others.contains(view.name()) {
             plan.steering.extend(host::by_tunnel(view));
         }
@@ -165,10 +163,10 @@ fn empty(unknown: Unknown, steps: &Steps) -> Plan {
 
 /// The Northbound rows for a network's pod-to-pod traffic, from step `Untracked` on.
 fn rows(
-    _snapshot: &Snapshot,
     view: NetworkView<'_>,
     step: Step,
     translated: &[Columns],
+    direct: Option<&super::direct::Decision>,
     observed: &Observed,
 ) -> Rows {
     let mut rows = north::plan(view, step >= Step::Steering, translated);
@@ -179,6 +177,8 @@ fn rows(
         rows.extend(no_tunnel::rows(view));
     } else if step >= Step::Steering && view.no_overlay().is_some() {
         rows.extend(node_ports::rows(view, &observed.node_ports));
+        let sets = direct.map(|direct| direct.egress_ip_sets.clone());
+        rows.extend(tunneled::rows(view, &sets.unwrap_or_default()));
     }
     rows
 }

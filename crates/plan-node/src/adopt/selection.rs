@@ -1,6 +1,5 @@
 //! Selects the path to each peer's pods in adopt mode.
-//! In: the ready peers, and the probes' verdicts. Out: the subnets that each address set may hold, the targets to probe, and the
-//! routes that return the host's own traffic to the tunnel.
+//! In: the ready peers, and the probes' verdicts. Out: the subnets that each address set may hold, and the targets to probe.
 //! Invariant: with probes, a subnet enters a set only after its path has answered.
 //! Not here: whether BGP has a route, which the import checks as it fills the sets.
 
@@ -12,11 +11,10 @@ use model::names::{NetworkName, NodeName};
 use model::nb::RowKey;
 use model::ovnk::Signs;
 use model::path::{PathPreference, PodPath};
-use model::steering::{Entries, Route, Rule, TABLE, preference};
 use probes::{Target, Verdict, Verdicts};
 
 use super::steps::Step;
-use super::{direct, host, north};
+use super::{direct, north};
 use crate::learn::Inputs;
 use crate::probing::{NetworkProbes, Routing};
 use crate::snapshot::{NetworkView, Snapshot};
@@ -28,7 +26,7 @@ pub struct Probes {
     pub preference: PathPreference,
     /// The verdicts, by network.
     pub verdicts: BTreeMap<NetworkName, Arc<Verdicts>>,
-    /// The subnets that had a fallback route when the agent started. They keep it until their host path answers.
+    /// Has no effect: the host's own traffic always uses the tunnel.
     pub inherited: BTreeSet<Prefix>,
 }
 
@@ -62,7 +60,7 @@ pub(super) struct Selector<'a> {
     step: Step,
     probes: Option<&'a Probes>,
     direct: Option<&'a direct::Decision>,
-    /// The paths to ready peers. The host path is always among them, because the host's own traffic takes it.
+    /// The paths to ready peers. The host path is always among them, because its result explains a failed direct path.
     candidates: BTreeMap<Target, &'a NodeName>,
 }
 
@@ -180,58 +178,14 @@ impl<'a> Selector<'a> {
         let (snapshot, view) = (self.snapshot, self.view);
         let mut probing =
             NetworkProbes::new(snapshot, view, routing, probes.preference, peers.collect());
-        Arc::make_mut(&mut probing).no_direct_path =
-            self.direct.and_then(|direct| direct.problem.clone());
+        if let Some(direct) = self.direct {
+            let probing = Arc::make_mut(&mut probing);
+            probing.no_direct_path.clone_from(&direct.problem);
+            probing.announced_mac = direct.mac.filter(|_| direct.per_pod_snat);
+        }
         Some(probing)
     }
-
-    /// The ip rules and routes from step `Host` on. The host's own traffic takes the tunnel to subnets whose host path has failed,
-    /// and to all subnets while nothing is probed, as during a rollback.
-    pub(super) fn host_entries(&self) -> Entries {
-        let mut entries = host::entries(self.view);
-        let Some(probes) = self.probes.filter(|_| self.view.no_overlay().is_some()) else {
-            return entries;
-        };
-        if self.step < Step::Steering {
-            entries
-                .rules
-                .retain(|rule| rule.preference != preference::HOST);
-        }
-        let failed = self.candidates.keys().filter(|target @ (subnet, path)| {
-            *path == PodPath::Host
-                && match self.verdict(target) {
-                    Verdict::Working => false,
-                    Verdict::Unknown => probes.inherited.contains(subnet),
-                    Verdict::Silent | Verdict::Held | Verdict::Failed(_) => true,
-                }
-        });
-        let mut fallback = Entries::default();
-        for (subnet, _) in failed {
-            // A user-defined network has no such route, because the host cannot reach its pods.
-            let mut routes = entries.routes.iter();
-            let Some(tunnel) = routes.find(|route| route.to.contains(subnet)) else {
-                continue;
-            };
-            fallback.routes.insert(Route {
-                to: *subnet,
-                ..tunnel.clone()
-            });
-            fallback.rules.insert(Rule {
-                preference: FALLBACK,
-                from: None,
-                to: tunnel.to,
-                device: Some("lo".to_owned()),
-                table: TABLE,
-                suppress: Some(tunnel.to.bits()),
-            });
-        }
-        entries.extend(fallback);
-        entries
-    }
 }
-
-/// The preference of the rule that finds the fallback routes. It precedes [`preference::HOST`].
-const FALLBACK: u32 = preference::MIGRATED;
 
 fn cluster_subnet(view: NetworkView<'_>, subnet: &Prefix) -> Option<Prefix> {
     let mut clusters = view.share.network.prefixes();

@@ -116,7 +116,7 @@ fn of_features(view: NetworkView<'_>, found: &Found) -> Option<Problem> {
         );
         return problem("RouteAdvertisementsEnabled", &text);
     }
-    // If the default network is only advertised, traffic from hosts to remote pods still leaves the tunnels.
+    // If the default network is only advertised, a host without our ip rules still follows the BGP routes to remote pods.
     let leaves_tunnels = view.no_overlay().is_some() || name.is_default();
     if found.must_encrypt && leaves_tunnels {
         let text = "IPsec is enabled (NB_Global ipsec=true) and OVN encrypts only tunnels, so pod traffic would cross the underlay in clear text; to accept that, set [no-overlay] allow-unencrypted = true";

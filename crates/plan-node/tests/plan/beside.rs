@@ -102,12 +102,10 @@ fn a_second_subnet_of_a_network_has_rules_of_its_own() {
     assert_eq!(
         shown,
         [
-            "rule 2898 from 10.128.0.0/16 to 10.128.0.0/16 lookup main suppress_prefixlength 16",
-            "rule 2898 from 10.128.0.0/16 to 10.132.0.0/18 lookup main suppress_prefixlength 18",
-            "rule 2898 from 10.132.0.0/18 to 10.128.0.0/16 lookup main suppress_prefixlength 16",
-            "rule 2898 from 10.132.0.0/18 to 10.132.0.0/18 lookup main suppress_prefixlength 18",
-            "rule 2899 to 10.128.0.0/16 iif lo lookup main suppress_prefixlength 16",
-            "rule 2899 to 10.132.0.0/18 iif lo lookup main suppress_prefixlength 18",
+            "rule 2898 from 10.128.0.0/16 to 10.128.0.0/16 iif ovn-k8s-mp0 lookup main suppress_prefixlength 16",
+            "rule 2898 from 10.128.0.0/16 to 10.132.0.0/18 iif ovn-k8s-mp0 lookup main suppress_prefixlength 18",
+            "rule 2898 from 10.132.0.0/18 to 10.128.0.0/16 iif ovn-k8s-mp0 lookup main suppress_prefixlength 16",
+            "rule 2898 from 10.132.0.0/18 to 10.132.0.0/18 iif ovn-k8s-mp0 lookup main suppress_prefixlength 18",
             "rule 2900 to 10.128.1.0/24 lookup main suppress_prefixlength 16",
             "rule 2901 to 10.128.0.0/16 lookup 2900000000",
             "rule 2901 to 10.132.0.0/18 lookup 2900000000",

@@ -51,23 +51,6 @@ fn may_hold_peer(plan: &Plan) -> bool {
     sets.unwrap()["noverlay_routed_default_v4"].contains_key(&peer())
 }
 
-fn fallback(plan: &Plan) -> Vec<String> {
-    let rules = plan
-        .steering
-        .rules
-        .iter()
-        .filter(|rule| rule.preference == 2897);
-    let routes = plan
-        .steering
-        .routes
-        .iter()
-        .filter(|route| route.to == peer());
-    rules
-        .map(ToString::to_string)
-        .chain(routes.map(ToString::to_string))
-        .collect()
-}
-
 #[test]
 fn a_set_gains_a_subnet_only_if_its_path_works() {
     for (verdict, expected) in [
@@ -102,42 +85,20 @@ fn with_path_direct_the_host_path_is_probed_but_not_steered() {
 }
 
 #[test]
-fn the_host_uses_the_tunnel_for_a_failed_subnet_even_after_a_restart() {
-    let expected = [
-        "rule 2897 to 10.128.0.0/16 iif lo lookup 2900000000 suppress_prefixlength 16",
-        "route 10.128.2.0/24 via 10.128.1.1 dev ovn-k8s-mp0 table 2900000000",
-    ];
-    let restarted = |verdict| Probes {
-        inherited: [peer()].into(),
-        ..probes(verdict)
-    };
-    for probes in [
-        probes(FAILED),
-        probes(Verdict::Silent),
-        restarted(Verdict::Unknown),
-    ] {
-        assert_eq!(fallback(&plan(Step::Steering, probes)), expected);
-    }
-    for probes in [probes(Verdict::Unknown), restarted(Verdict::Working)] {
-        assert_eq!(fallback(&plan(Step::Steering, probes)), [""; 0]);
-    }
-}
-
-#[test]
-fn the_host_follows_bgp_routes_only_while_they_are_probed() {
-    for (step, expected) in [
-        (Step::Host, false),
-        (Step::Ready, false),
-        (Step::Steering, true),
-    ] {
-        let plan = plan(step, Probes::default());
-        let follows = plan
-            .steering
-            .rules
-            .iter()
-            .any(|rule| rule.preference == 2899);
+fn only_packets_from_the_management_port_follow_bgp_routes() {
+    for step in [Step::Host, Step::Ready, Step::Steering] {
+        let plan = plan(step, probes(Verdict::Working));
+        let rules = plan.steering.rules.iter();
+        let to_peer = rules.filter(|rule| rule.to.contains(&peer()));
+        assert_eq!(
+            Vec::from_iter(to_peer.map(ToString::to_string)),
+            [
+                "rule 2898 from 10.128.0.0/16 to 10.128.0.0/16 iif ovn-k8s-mp0 lookup main suppress_prefixlength 16",
+                "rule 2901 to 10.128.0.0/16 lookup 2900000000",
+            ]
+        );
         let peers = &plan.probing[&NetworkName::default_network()].peers;
-        assert_eq!((follows, !peers.is_empty()), (expected, expected));
+        assert_eq!(!peers.is_empty(), step == Step::Steering);
     }
 }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use crate::adopt_tunneled as tunneled;
 use crate::cluster;
 use crate::failover::assert_untranslated;
 use crate::harness::{Standing, able, call, wait};
@@ -36,6 +37,7 @@ fn traffic_recovers_from_each_fault_and_the_cause_is_reported() {
     assert_eq!(stopped.detail("/pings/lost"), 0);
     assert_eq!(stopped.detail("/udp/unanswered"), 0);
     assert_direct(&lab);
+    tunneled::assert_large_datagrams_pass(&lab);
 }
 
 /// Whether the first node's pod can connect to this port of the second node's pod.
@@ -151,6 +153,11 @@ fn direct_and_closed_with_per_pod_snat(gateway_mode: &str) {
     let access = call(&["check-access", "--only", "no-overlay"]);
     access.assert_all_hold();
     assert_eq!(access.passed("access"), ["no-overlay"; 3]);
+    std::thread::scope(|scope| {
+        scope.spawn(|| tunneled::assert_the_mac_address_is_announced(&lab));
+        tunneled::assert_large_datagrams_pass(&lab);
+        tunneled::assert_an_egress_ip_keeps_the_pods_address(&lab);
+    });
 }
 
 #[test]

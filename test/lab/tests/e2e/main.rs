@@ -15,6 +15,7 @@
 
 mod adopt_failover;
 mod adopt_paths;
+mod adopt_tunneled;
 mod advertised;
 mod beside;
 mod beside_features;

@@ -3,6 +3,7 @@
 //! Invariant: the address is published only after OVN has programmed the router, and a router that can still be built is removed
 //! only after peers have had time to see the address go. Not here: the rows (`router`, `policies`).
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::address::{Family, InterfaceAddr, Mac};
@@ -98,6 +99,8 @@ pub struct Decision {
     pub mac: Option<Mac>,
     /// OVN-Kubernetes runs with `disable-snat-multiple-gws`.
     pub per_pod_snat: bool,
+    /// The address sets of the pods that must stay on Geneve because of an EgressIP. Empty without per-pod SNAT.
+    pub egress_ip_sets: BTreeSet<(Family, String)>,
     /// Why the direct path is wanted but cannot be built.
     pub problem: Option<Problem>,
     /// Decide again after this time, even if nothing changes.
@@ -133,6 +136,11 @@ impl Receiver {
             per_pod_snat: self.site.per_pod_snat,
             ..Decision::default()
         };
+        if self.site.per_pod_snat {
+            decision
+                .egress_ip_sets
+                .clone_from(&self.site.egress_ip_sets);
+        }
         let is_unpublished =
             !inputs.is_wanted && inputs.is_node_known && inputs.published.is_none();
         self.unpublished = is_unpublished.then(|| self.unpublished.unwrap_or(now));

@@ -27,6 +27,14 @@ priority=21,arp,{multicast} actions=NORMAL
 priority=121,icmp6,{multicast},icmp_type=136 actions=NORMAL
 "
     );
+    if !lab.outward.is_local() {
+        for ip in ["ip", "ipv6"] {
+            writeln!(
+                flows,
+                "priority=110,{ip},in_port={uplink},nw_frag=yes actions=ct(table=0,zone=64004)"
+            )?;
+        }
+    }
     if !lab.outward.disable_snat_multiple_gws {
         return Ok(flows);
     }
