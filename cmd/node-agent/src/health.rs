@@ -19,7 +19,7 @@ use telemetry::{Chain, Readiness};
 use tokio::sync::Notify;
 use tokio::time::MissedTickBehavior;
 
-pub(crate) use self::monitor::{AgentState, Database, Health, OvnState};
+pub(crate) use self::monitor::{AgentState, Database, Health, OvnState, Unready};
 use self::monitor::{Monitor, Sample};
 use crate::databases;
 use crate::keys::ApiKey;
@@ -99,17 +99,14 @@ impl Observer {
         let mut sessions = sessions.into_iter();
         let down = sessions.find(|(_, sessions)| sessions.is_some_and(|s| !s.is_up()));
         let missing = self.readiness.missing();
-        let unready = (!missing.is_empty()).then(|| {
-            let mut text = missing.join(", ");
-            for cause in self.readiness.causes(&missing).lines() {
-                text.push_str("; ");
-                text.push_str(cause);
-            }
-            text
+        let unready = (!missing.is_empty()).then(|| Unready {
+            causes: self.readiness.causes(&missing),
+            checks: missing,
         });
         Sample {
             down: down.map(|(database, _)| database),
             unready,
+            faults: self.readiness.faults().current(),
             progress: read_progress(&self.north.probe),
         }
     }
@@ -155,7 +152,7 @@ async fn observe(observer: Observer, sources: Sources, stalled: IntGaugeVec) {
             if health.is_ovn_impaired() {
                 tracing::warn!(?agent, ?ovn, "OVN is not applying changes");
             } else {
-                tracing::info!(?agent, ?ovn, "the node's health changed");
+                tracing::info!(?agent, ?ovn, faults = ?health.faults, "the node's health changed");
             }
             sources.health.send_replace(health);
             sources.queues.api.enqueue(ApiKey::Report);

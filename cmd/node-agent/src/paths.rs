@@ -9,7 +9,7 @@ use host::echo::{self, Answer, EchoError};
 use model::{NetworkName, NodeName};
 use plan_node::paths::prober::{Due, Passage, Prober};
 use plan_node::paths::visit::{Reply, Verdict};
-use plan_node::paths::{Paths, report};
+use plan_node::paths::{PathKey, Paths, report};
 use telemetry::{Chain, WarnOnce};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -34,6 +34,8 @@ const AT_ONCE: usize = 32;
 pub struct PathReport {
     /// Networks whose packets do not pass everywhere, and a sentence on each.
     pub narrow: BTreeMap<NetworkName, String>,
+    /// For the same networks, the nodes that their packets do not reach.
+    pub narrow_nodes: BTreeMap<NetworkName, BTreeSet<NodeName>>,
     /// Each way has been tried since the process started: what is not said is not so.
     pub settled: bool,
     /// What is known of the ways of each network that has any.
@@ -153,6 +155,7 @@ impl<F: Fn() + Send + 'static> Pathfinder<F> {
         };
         let now = PathReport {
             narrow: report::by_network(&self.node, &paths, &narrow),
+            narrow_nodes: narrow_nodes(&paths, &narrow),
             settled: prober.is_settled(),
             networks: prober.by_network(),
             off: false,
@@ -175,6 +178,26 @@ impl<F: Fn() + Send + 'static> Pathfinder<F> {
             (self.changed)();
         }
     }
+}
+
+/// The nodes that each network's packets do not reach. `narrow` has the largest size that passes.
+fn narrow_nodes(
+    paths: &Paths,
+    narrow: &BTreeMap<PathKey, u32>,
+) -> BTreeMap<NetworkName, BTreeSet<NodeName>> {
+    let mut all: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+    for (key, passes) in narrow {
+        let loads = paths
+            .get(key)
+            .into_iter()
+            .flat_map(|path| path.loads.iter());
+        for (network, _) in loads.filter(|(_, load)| load.size() > *passes) {
+            all.entry(network.clone())
+                .or_default()
+                .insert(key.node.clone());
+        }
+    }
+    all
 }
 
 /// Schedules a visit of each node that has begun to lose large packets, or whose failure has ended.

@@ -8,8 +8,10 @@ mod blame;
 mod cluster;
 mod evidence;
 mod explained;
+mod finding;
 mod lost;
 mod nodes;
+mod ovn_advertisements;
 mod peers;
 mod symptoms;
 #[cfg(test)]
@@ -19,24 +21,20 @@ mod verdict;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::NetworkName;
+use model::{Cause, NetworkName};
 use serde::Serialize;
 
 pub(crate) use self::advice::advice;
 pub(crate) use self::evidence::{Evidence, Freshness, NodeEvidence, Session, is_conclusive};
 use self::explained::Explained;
+pub(crate) use self::finding::Finding;
 use self::nodes::{Context, Examination};
 use self::symptoms::{Kind, Symptoms};
+use crate::facts::{NodeLine, Report};
 use crate::snapshot::Snapshot;
-use crate::status::{NodeLine, Report};
 
 /// How many names a message lists.
 const NAMED: usize = 5;
-
-/// A cause that is no fault: noverlay routes nothing.
-pub(crate) const ALL_GENEVE: &str = "AllNetworksUseGeneve";
-/// A cause that puts every report in doubt.
-const CRD_OUTDATED: &str = "CrdOutdated";
 
 /// The state of the cluster's pod traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -49,25 +47,6 @@ pub(crate) enum State {
     Broken,
     /// Something is wrong or missing, and the reports do not show whether pods reach each other.
     Unknown,
-}
-
-/// One cause, and where it is.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct Finding {
-    /// The node at fault.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) node: Option<String>,
-    /// The second node, if the evidence cannot tell two nodes apart.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) peer: Option<String>,
-    /// The network, if only one is concerned. Named as in NodeRoutes.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) network: Option<String>,
-    pub(crate) cause: String,
-    pub(crate) message: String,
-    pub(crate) fix: String,
-    /// `docs/troubleshooting.md#ANCHOR`.
-    pub(crate) docs: String,
 }
 
 /// The result of the diagnosis.
@@ -92,36 +71,6 @@ pub(crate) enum NodeState {
     Healthy,
     /// It matches `no-hostsubnet-nodes`.
     Excluded,
-}
-
-impl Finding {
-    fn new(cause: &str, message: impl Into<String>) -> Self {
-        let (fix, anchor) = advice(cause);
-        Self {
-            node: None,
-            peer: None,
-            network: None,
-            cause: cause.to_owned(),
-            message: message.into(),
-            fix: fix.to_owned(),
-            docs: format!("docs/troubleshooting.md#{anchor}"),
-        }
-    }
-
-    fn on(mut self, node: &str) -> Self {
-        self.node = Some(node.to_owned());
-        self
-    }
-
-    fn in_network(mut self, network: Option<&str>) -> Self {
-        self.network = network.map(str::to_owned);
-        self
-    }
-
-    /// The nodes that it names: none, one or a pair.
-    pub(crate) fn nodes(&self) -> impl Iterator<Item = &str> {
-        self.node.iter().chain(&self.peer).map(String::as_str)
-    }
 }
 
 impl Verdict {
@@ -157,7 +106,7 @@ impl<'a> Diagnosis<'a> {
         findings.sort_by_cached_key(|finding| {
             let peers = finding.nodes().map(|n| outage.get(n).copied().unwrap_or(0));
             let weight = peers.min().unwrap_or(most);
-            (Reverse(weight), advice::rank(&finding.cause))
+            (Reverse(weight), finding.kind())
         });
         Self {
             verdict: verdict::of_cluster(&evidence, !outage.is_empty(), findings),
@@ -197,8 +146,12 @@ fn examine<'a>(
         has_agents: evidence.has_agents,
         is_unconfigured: !findings.is_empty(),
         networks: &cluster::routed_networks(report),
+        allocated: &cluster::allocated_networks(snapshot, report),
     };
-    let is_checked = evidence.has_agents && findings.iter().all(|f| f.cause != ALL_GENEVE);
+    let is_checked = evidence.has_agents
+        && findings
+            .iter()
+            .all(|f| f.kind() != Cause::AllNetworksUseGeneve);
     let lines = report
         .nodes
         .iter()
@@ -209,10 +162,13 @@ fn examine<'a>(
         let examination = Examination::new(node, context, &mut explained);
         findings.extend(examination.findings(line, lost.contains(node.name)));
     }
+    ovn_advertisements::merge(evidence, &mut findings);
     findings.extend(peers::findings(evidence, symptoms, &mut explained));
     let all = symptoms.kinds().flat_map(|kind| symptoms.of_kind(kind));
     let involved: BTreeSet<&str> = all.flat_map(|s| [s.reporter, s.peer]).collect();
-    let blamed = findings.iter().filter(|finding| finding.cause != "Probing");
+    let blamed = findings
+        .iter()
+        .filter(|finding| finding.kind() != Cause::Probing);
     let blamed: BTreeSet<String> = blamed.flat_map(Finding::nodes).map(Into::into).collect();
     let probing = findings.iter().flat_map(Finding::nodes);
     let probing: BTreeSet<String> = probing.map(Into::into).collect();
@@ -237,7 +193,7 @@ fn examine<'a>(
     findings.extend(cluster::others(snapshot, report, is_installed, &findings));
     if !evidence.has_agents {
         let message = "no node-agent reports, so routes and packets were not checked";
-        findings.push(Finding::new("NoNodeAgents", message));
+        findings.push(Finding::new(Cause::NoNodeAgents, message));
     }
     (findings, states)
 }
@@ -255,15 +211,15 @@ fn unattributed(node: &NodeEvidence<'_>, line: &NodeLine) -> Finding {
     let networks = node.current_networks().iter();
     let mut conditions = networks.flat_map(|network| &network.conditions);
     let finding = match conditions.find(|condition| condition.status == "False") {
-        Some(condition) => Finding::new(&condition.reason, &condition.message),
+        Some(condition) => Finding::reported(condition),
         None if node.reports_outage() => {
-            Finding::new("PeersUnreachable", "its pods cannot reach some peers")
+            Finding::new(Cause::PeersUnreachable, "its pods cannot reach some peers")
         }
         None if line.expected.is_none() => {
             let message = "the node-agent has not reported the default network";
-            Finding::new("AgentNotReporting", message)
+            Finding::new(Cause::AgentNotReporting, message)
         }
-        None => Finding::new("RouteMissing", "some expected routes are missing"),
+        None => Finding::new(Cause::RouteMissing, "some expected routes are missing"),
     };
     finding.on(node.name)
 }

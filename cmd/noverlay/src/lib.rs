@@ -9,6 +9,7 @@ mod conf;
 mod convert;
 mod diagnosis;
 mod examples;
+mod facts;
 mod output;
 mod pages;
 mod plan;

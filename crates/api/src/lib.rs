@@ -27,6 +27,7 @@ pub mod heartbeat;
 pub mod nad;
 pub mod node_routes;
 pub mod operator_network;
+pub mod reports;
 pub mod route_advertisements;
 pub mod selector;
 mod underlay_ready;

@@ -4,6 +4,8 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
+use model::Cause;
+use model::gap::{Absence, Gap};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -46,7 +48,10 @@ pub struct NodeRoutesStatus {
     /// The node-agent's version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// The node's conditions AgentReady, OvnApplied and Ready.
+    /// The readiness checks that fail while AgentReady has the reason NotReady.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failing_checks: Vec<String>,
+    /// The node's conditions AgentReady, OvnApplied and Ready, and PodsAttachable once it has been False.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -60,27 +65,30 @@ pub const MODE_BUILD: &str = "build";
 /// A node condition: False while the node-agent lacks a database session or is not ready for another reason.
 pub const AGENT_READY: &str = "AgentReady";
 /// A reason of [`AGENT_READY`]: no session with the OVN Northbound database.
-pub const NORTHBOUND_DOWN: &str = "NorthboundDown";
+pub const NORTHBOUND_DOWN: &str = Cause::NorthboundDown.name();
 /// A reason of [`AGENT_READY`]: no session with the OVN Southbound database.
-pub const SOUTHBOUND_DOWN: &str = "SouthboundDown";
+pub const SOUTHBOUND_DOWN: &str = Cause::SouthboundDown.name();
 /// A reason of [`AGENT_READY`]: no session with the Open vSwitch database.
-pub const SWITCH_DATABASE_DOWN: &str = "SwitchDatabaseDown";
+pub const SWITCH_DATABASE_DOWN: &str = Cause::SwitchDatabaseDown.name();
 /// A reason of [`AGENT_READY`]: the message has the reasons of `/readyz`.
-pub const NOT_READY: &str = "NotReady";
+pub const NOT_READY: &str = Cause::NotReady.name();
 
 /// A node condition: False while OVN does not process the node-agent's writes, and Unknown without the databases.
 pub const OVN_APPLIED: &str = "OvnApplied";
 /// A reason of [`OVN_APPLIED`]: `sb_cfg` is behind `nb_cfg` and does not advance.
-pub const NORTHD_STALLED: &str = "NorthdStalled";
+pub const NORTHD_STALLED: &str = Cause::NorthdStalled.name();
 /// A reason of [`OVN_APPLIED`]: ovn-controller is behind `sb_cfg` and does not advance.
-pub const CONTROLLER_STALLED: &str = "ControllerStalled";
+pub const CONTROLLER_STALLED: &str = Cause::ControllerStalled.name();
+
+/// A node condition: False while new pods get no address, or their CNI requests fail. It does not affect [`AGENT_READY`].
+pub const PODS_ATTACHABLE: &str = "PodsAttachable";
 
 /// A node condition: False if another condition in the object is False, a route is missing, or a subnet is unreachable.
 pub const READY: &str = "Ready";
 /// A reason of [`READY`]: a subnet of another node has no route.
-pub const ROUTE_MISSING: &str = "RouteMissing";
+pub const ROUTE_MISSING: &str = Cause::RouteMissing.name();
 /// A reason of [`READY`]: probes show that pods cannot reach a subnet of another node.
-pub const PEERS_UNREACHABLE: &str = "PeersUnreachable";
+pub const PEERS_UNREACHABLE: &str = Cause::PeersUnreachable.name();
 
 /// A condition's type: False while routes are retained because too many would go at once.
 pub const WITHDRAWALS_PROCESSED: &str = "WithdrawalsProcessed";
@@ -120,6 +128,12 @@ pub struct NetworkRoutes {
     /// The first ten subnets that lack a route: the node, the subnet, and where the route is missing.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
+    /// The entries of `missing`, for programs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_routes: Vec<MissingRoute>,
+    /// The nodes to which the path MTU is too small. Present while `PathsCarryMtu` is False.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub narrow_paths: Option<NarrowPaths>,
     /// Destinations inside the network that are not imported, counted by reason. Other destinations appear only in metrics.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped: Vec<SkippedRoutes>,
@@ -142,6 +156,45 @@ pub struct NetworkRoutes {
 )]
 fn is_zero(number: &i32) -> bool {
     *number == 0
+}
+
+/// A subnet of another node that lacks a route.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct MissingRoute {
+    /// Name of the other node.
+    pub node: String,
+    /// Pod subnet of the other node.
+    pub subnet: String,
+    /// Whether the kernel has a route. Absent while the Northbound database is down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub in_kernel: Option<bool>,
+    /// Whether OVN has a route. Absent while the Northbound database is down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub in_ovn: Option<bool>,
+}
+
+impl<N: ToString> From<&Gap<N>> for MissingRoute {
+    fn from(gap: &Gap<N>) -> Self {
+        let is_known = gap.absence != Absence::Unknown;
+        Self {
+            node: gap.node.to_string(),
+            subnet: gap.subnet.to_string(),
+            in_kernel: is_known.then_some(gap.absence == Absence::Ovn),
+            in_ovn: is_known.then_some(gap.absence == Absence::Kernel),
+        }
+    }
+}
+
+/// The nodes that full-size pod packets do not reach.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct NarrowPaths {
+    /// Number of such nodes.
+    pub count: i32,
+    /// The first ten of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<String>,
 }
 
 /// Routes that are not imported.

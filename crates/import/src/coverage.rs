@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::address::Prefix;
+use model::gap::{Absence, Gap};
 use model::names::NodeName;
 use model::{hash, route_digest};
 
@@ -34,6 +35,8 @@ pub struct Coverage {
     pub in_ovn: usize,
     /// The first ten gaps in the order of nodes and subnets, for a person.
     pub missing: Vec<String>,
+    /// The same gaps as values.
+    pub gaps: Vec<Gap>,
     /// Ten characters that change with the set of destinations and the state of each.
     pub digest: String,
 }
@@ -58,6 +61,7 @@ pub fn evaluate(
         in_kernel: 0,
         in_ovn: 0,
         missing: Vec::new(),
+        gaps: Vec::new(),
         digest: String::new(),
     };
     let mut identity = String::new();
@@ -69,14 +73,20 @@ pub fn evaluate(
             coverage.in_kernel += usize::from(state.0);
             coverage.in_ovn += usize::from(state.1);
             identity.push_str(&route_digest::line(node, subnet, state));
-            let gap = match state {
+            let absence = match state {
                 (true, true) => continue,
-                (true, false) => "in kernel, not in OVN",
-                (false, true) => "in OVN, not in kernel",
-                (false, false) => "neither in kernel nor in OVN",
+                (true, false) => Absence::Ovn,
+                (false, true) => Absence::Kernel,
+                (false, false) => Absence::Both,
             };
             if coverage.missing.len() < NAMED {
-                coverage.missing.push(format!("{node} {subnet}: {gap}"));
+                let gap = Gap {
+                    node: node.clone(),
+                    subnet: *subnet,
+                    absence,
+                };
+                coverage.missing.push(gap.to_string());
+                coverage.gaps.push(gap);
             }
         }
     }

@@ -5,10 +5,12 @@
 
 pub mod address;
 pub mod asn;
+pub mod cause;
 pub mod diff;
 pub mod direct;
 pub mod discovery;
 pub mod frr;
+pub mod gap;
 pub mod gateway;
 pub mod hash;
 pub mod intent;
@@ -35,6 +37,7 @@ pub mod user_network;
 
 pub use address::{Family, InterfaceAddr, Mac, Prefix};
 pub use asn::Asn;
+pub use cause::Cause;
 pub use diff::Diff;
 pub use names::{NetworkName, NodeName, ObjectKey, RouterName};
 pub use network::Network;

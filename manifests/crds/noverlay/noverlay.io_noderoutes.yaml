@@ -66,7 +66,9 @@ spec:
             description: The routes of each network on this node.
             properties:
               conditions:
-                description: The node's conditions AgentReady, OvnApplied and Ready.
+                description: >-
+                  The node's conditions AgentReady, OvnApplied and Ready, and PodsAttachable once
+                  it has been False.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -116,6 +118,11 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              failingChecks:
+                description: The readiness checks that fail while AgentReady has the reason NotReady.
+                items:
+                  type: string
+                type: array
               mode:
                 description: The node-agent's mode, adopt or build.
                 type: string
@@ -207,9 +214,48 @@ spec:
                       items:
                         type: string
                       type: array
+                    missingRoutes:
+                      description: The entries of `missing`, for programs.
+                      items:
+                        description: A subnet of another node that lacks a route.
+                        properties:
+                          inKernel:
+                            description: Whether the kernel has a route. Absent while the Northbound database is down.
+                            type: boolean
+                          inOvn:
+                            description: Whether OVN has a route. Absent while the Northbound database is down.
+                            type: boolean
+                          node:
+                            description: Name of the other node.
+                            type: string
+                          subnet:
+                            description: Pod subnet of the other node.
+                            type: string
+                        required:
+                        - node
+                        - subnet
+                        type: object
+                      type: array
                     name:
                       description: Name of the network.
                       type: string
+                    narrowPaths:
+                      description: >-
+                        The nodes to which the path MTU is too small. Present while `PathsCarryMtu` is
+                        False.
+                      properties:
+                        count:
+                          description: Number of such nodes.
+                          format: int32
+                          type: integer
+                        nodes:
+                          description: The first ten of them.
+                          items:
+                            type: string
+                          type: array
+                      required:
+                      - count
+                      type: object
                     paths:
                       description: The paths to other nodes' pods. Absent if probes are disabled.
                       properties:

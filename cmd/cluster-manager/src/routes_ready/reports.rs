@@ -7,8 +7,10 @@ use std::sync::Arc;
 use api::node_routes::{
     AGENT_READY, BUILT, NetworkRoutes, NodeRoutesStatus, OVN_APPLIED, PATHS_VERIFIED,
 };
+use api::reports;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::core::DynamicObject;
+use model::cause::{Cause, Scope};
 use model::intent::REPORTS_MISSING;
 use model::text::abridged;
 use model::{NetworkName, NodeName};
@@ -17,13 +19,6 @@ use plan_cluster::routes_ready::{
 };
 
 const LONGEST_TEXT: usize = 600;
-/// Reasons of `PathsVerified` whose cause is on the reporting node.
-const LOCAL_CAUSES: [&str; 4] = [
-    "CannotProbe",
-    "DroppedOnHost",
-    "ForeignRoute",
-    "HostDoesNotForward",
-];
 
 /// What the cache keeps of a NodeRoutes object.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,7 +38,7 @@ pub(super) fn cached(object: &DynamicObject) -> Cached {
 fn decode(object: &DynamicObject) -> Option<Arc<Report>> {
     let status: NodeRoutesStatus =
         serde_json::from_value(object.data.get("status")?.clone()).ok()?;
-    let find = |kind, word| find(&status.conditions, kind, word);
+    let find = |kind, word| reports::condition(&status.conditions, kind, word);
     // A node-agent without its databases cannot know whether its report is still true.
     let faults = [
         (find(OVN_APPLIED, "False"), OVN_NOT_APPLIED),
@@ -60,9 +55,10 @@ fn decode(object: &DynamicObject) -> Option<Arc<Report>> {
     }))
 }
 
-fn find<'a>(conditions: &'a [Condition], kind: &str, status: &str) -> Option<&'a Condition> {
-    let mut all = conditions.iter();
-    all.find(|condition| condition.type_ == kind && condition.status == status)
+/// Whether a reason is known to have its cause on the reporting node.
+fn is_local(reason: &str) -> bool {
+    let cause = Cause::named(reason);
+    cause != Cause::Other && cause.entry().scope != Scope::Pair
 }
 
 fn fault(condition: &Condition, reason: &'static str) -> Fault {
@@ -72,15 +68,16 @@ fn fault(condition: &Condition, reason: &'static str) -> Fault {
 }
 
 fn routes(network: &NetworkRoutes) -> Routes {
-    let find = |kind, word| find(&network.conditions, kind, word);
+    let find = |kind, word| reports::condition(&network.conditions, kind, word);
     let failing = find(PATHS_VERIFIED, "False");
-    let local = failing.filter(|condition| LOCAL_CAUSES.contains(&condition.reason.as_str()));
+    let local = failing.filter(|condition| is_local(&condition.reason));
     let unbuilt = find(BUILT, "False").map(|condition| fault(condition, NETWORK_NOT_BUILT));
     Routes {
         fault: unbuilt.or_else(|| Some(fault(local?, PEERS_UNREACHABLE))),
         missing: missing(network, failing.is_some()),
         unreachable: unreachable(network, failing.is_some()),
-        is_probing: find(PATHS_VERIFIED, "Unknown").is_some_and(|c| c.reason == "Probing"),
+        is_probing: find(PATHS_VERIFIED, "Unknown")
+            .is_some_and(|c| c.reason == Cause::Probing.name()),
         digest: abridged(&network.digest, LONGEST_TEXT),
     }
 }
@@ -92,12 +89,13 @@ fn missing(network: &NetworkRoutes, is_failing: bool) -> Peers {
     }
     let routed = network.in_kernel.min(network.in_ovn);
     let count = usize::try_from(network.expected.saturating_sub(routed)).unwrap_or(0);
-    // Each entry is `NODE SUBNET: WHERE`.
-    let mut gaps = network.missing.iter().filter_map(|gap| gap.split_once(' '));
+    let gaps = reports::gaps(network);
     Peers {
-        count: count.max(network.missing.len()),
-        nodes: gaps.clone().map(|(node, _)| NodeName::from(node)).collect(),
-        first: gaps.next().map(|(_, gap)| abridged(gap, LONGEST_TEXT)),
+        count: count.max(network.missing.len()).max(gaps.len()),
+        nodes: gaps.iter().map(|gap| NodeName::from(gap.node)).collect(),
+        first: gaps
+            .first()
+            .map(|gap| format!("{}: {}", gap.subnet, gap.absence.as_str())),
     }
 }
 
@@ -122,6 +120,7 @@ fn unreachable(network: &NetworkRoutes, is_failing: bool) -> Peers {
 
 #[cfg(test)]
 mod tests {
+    use plan_cluster::routes_ready::{Evaluator, Member, Object, Targets};
     use serde_json::{Value, json};
 
     use super::*;
@@ -187,5 +186,64 @@ mod tests {
         }
         let routes = network(&json!({"conditions": [condition(BUILT, "False", "Drained")]}));
         assert_eq!(routes.fault.unwrap().reason, NETWORK_NOT_BUILT);
+    }
+
+    /// The reason and message of `RoutesReady` if n1 and n2 report these changes, and n3 reports none.
+    fn routes_ready(changes: &Value, conditions: &[Value]) -> (String, String) {
+        let (network, object) = (NetworkName::default_network(), Object::Network("x".into()));
+        let members = [1, 2, 3].map(|n| Member {
+            name: format!("n{n}").as_str().into(),
+            subnets: [(
+                network.clone(),
+                vec![format!("10.128.{n}.0/24").parse().unwrap()],
+            )]
+            .into_iter()
+            .collect(),
+            needs_subnets: true,
+            is_unready: false,
+            is_silent: false,
+            report: Some(if n < 3 {
+                decoded(changes, conditions)
+            } else {
+                decoded(&json!({}), &[])
+            }),
+        });
+        let mut targets = Targets::default();
+        targets.objects.insert(object.clone(), [network].into());
+        let condition = Evaluator::default()
+            .conditions(&targets, &members)
+            .remove(&object)
+            .unwrap();
+        (condition.reason, condition.message)
+    }
+
+    #[test]
+    fn routes_ready_does_not_depend_on_wording() {
+        let older = json!({"inOvn": 1, "missing": ["n3 10.128.3.0/24: in kernel, not in OVN"]});
+        let typed = json!({"inOvn": 1, "missing": ["x"],
+        "missingRoutes": [{"node": "n3", "subnet": "10.128.3.0/24", "inKernel": true, "inOvn": false}]});
+        let expected = routes_ready(&older, &[]);
+        assert!(
+            expected.1.ends_with("2 nodes lack a route to n3"),
+            "{expected:?}"
+        );
+        assert_eq!(routes_ready(&typed, &[]), expected);
+        for (kind, cause, reason) in [
+            (AGENT_READY, "NotReady", REPORTS_MISSING),
+            (OVN_APPLIED, "NorthdStalled", OVN_NOT_APPLIED),
+            (BUILT, "MtuTooLarge", NETWORK_NOT_BUILT),
+            (PATHS_VERIFIED, "CannotProbe", PEERS_UNREACHABLE),
+            (PATHS_VERIFIED, "DroppedOnHost", PEERS_UNREACHABLE),
+            (PATHS_VERIFIED, "ForeignRoute", PEERS_UNREACHABLE),
+            (PATHS_VERIFIED, "HostDoesNotForward", PEERS_UNREACHABLE),
+        ] {
+            let mut failed = condition(kind, "False", cause);
+            failed["message"] = json!("x");
+            let found = routes_ready(&json!({"conditions": [failed]}), &[failed]);
+            assert_eq!(
+                found,
+                (reason.into(), format!("0/3 nodes; n1 reports {cause}: x"))
+            );
+        }
     }
 }

@@ -3,9 +3,11 @@
 //! Invariant: time is the number of samples, so a paused agent blames nobody; a repair counts with its first sample.
 //! Not here: taking samples.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ovn::progress::Progress;
+use telemetry::Fault;
 
 /// The time between two samples.
 pub(super) const PERIOD: Duration = Duration::from_secs(1);
@@ -29,8 +31,15 @@ pub(crate) enum Database {
 pub(crate) enum AgentState {
     Ready,
     Down(Database),
-    /// With the reasons of `/readyz`.
-    NotReady(String),
+    NotReady(Unready),
+}
+
+/// Why `/readyz` fails.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Unready {
+    pub(crate) checks: Vec<&'static str>,
+    /// One line for each check that gives a cause.
+    pub(crate) causes: String,
 }
 
 /// Whether OVN processes what the agent writes.
@@ -48,6 +57,8 @@ pub(crate) enum OvnState {
 pub(crate) struct Health {
     pub(crate) agent: Option<AgentState>,
     pub(crate) ovn: Option<OvnState>,
+    /// What the components report without becoming unready.
+    pub(crate) faults: BTreeMap<Fault, String>,
 }
 
 impl Health {
@@ -63,7 +74,8 @@ pub(super) struct Sample {
     /// The first database without a session.
     pub(super) down: Option<Database>,
     /// The reasons of `/readyz`, if it fails.
-    pub(super) unready: Option<String>,
+    pub(super) unready: Option<Unready>,
+    pub(super) faults: BTreeMap<Fault, String>,
     /// `None` if `NB_Global` has no row.
     pub(super) progress: Option<Progress>,
 }
@@ -100,6 +112,7 @@ pub(super) struct Monitor {
 
 impl Monitor {
     pub(super) fn observe(&mut self, sample: Sample) -> Health {
+        self.health.faults = sample.faults;
         let down_for = self.down.count(sample.down.map(drop));
         let unready_for = self.unready.count(sample.unready.as_ref().map(drop));
         let lag = lag(sample.progress).filter(|_| sample.down.is_none());
@@ -155,10 +168,17 @@ mod tests {
         }
     }
 
+    fn failing(check: &'static str) -> Unready {
+        Unready {
+            checks: vec![check],
+            causes: String::new(),
+        }
+    }
+
     fn down(database: Database) -> Sample {
         Sample {
             down: Some(database),
-            unready: Some("ovn".to_owned()),
+            unready: Some(failing("ovn")),
             ..at(2, 1, 1)
         }
     }
@@ -167,6 +187,7 @@ mod tests {
         Health {
             agent: Some(agent),
             ovn: Some(ovn),
+            ..Health::default()
         }
     }
 
@@ -190,10 +211,10 @@ mod tests {
     #[test]
     fn each_fault_is_reported_after_its_grace_and_cleared_at_once() {
         let unready = Sample {
-            unready: Some("flows".to_owned()),
+            unready: Some(failing("flows")),
             ..at(1, 1, 1)
         };
-        let not_ready = AgentState::NotReady("flows".to_owned());
+        let not_ready = AgentState::NotReady(failing("flows"));
         let stalled = |state| (GRACE, health(AgentState::Ready, state));
         let lost = |database| {
             let lost = health(AgentState::Down(database), OvnState::Unknown);
@@ -248,5 +269,26 @@ mod tests {
         assert_eq!(count, STARTUP_GRACE);
         assert_eq!(health.agent, Some(AgentState::Down(Database::Northbound)));
         assert_eq!(Monitor::default().observe(at(2, 1, 1)).ovn, None);
+    }
+
+    #[test]
+    fn a_fault_of_a_component_counts_at_once_and_leaves_the_agent_ready() {
+        let (mut monitor, readiness) = (running(), telemetry::Readiness::default());
+        let sample = || Sample {
+            faults: readiness.faults().current(),
+            ..at(1, 1, 1)
+        };
+        let fault = Fault::PodAddressesExhausted;
+        readiness.clone().faults().set(fault, Some("full".into()));
+        let faults = [(fault, "full".into())].into();
+        assert_eq!(
+            monitor.observe(sample()),
+            Health {
+                faults,
+                ..healthy()
+            }
+        );
+        readiness.faults().set(fault, None);
+        assert_eq!(monitor.observe(sample()), healthy());
     }
 }

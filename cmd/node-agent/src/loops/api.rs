@@ -195,6 +195,7 @@ impl ApiReconciler {
                 routes.conditions.push(condition);
                 events.extend(event);
             }
+            routes.narrow_paths = paths::narrow_paths(routes, &paths, self.existing_network(&name));
             events.extend(self.report_paths(routes, &planned.plan));
         }
         networks.sort_by(|a, b| a.name.cmp(&b.name));

@@ -7,15 +7,14 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
+use model::Cause;
 
 use super::report::{Check, Outcome, group};
 use super::{ovn_kubernetes, unreadable};
 use crate::diagnosis::Finding;
 use crate::snapshot::{APP_LABEL, Kind, NAMESPACE, Snapshot};
-use crate::why::causes::NO_CLUSTER_MANAGER;
 use crate::why::{Section, listed};
 
-pub(super) const CONFIGURATION_REFUSED: &str = "ConfigurationRefused";
 const GROUP: &str = "installation";
 
 pub(super) fn checks(snapshot: &Snapshot, findings: &[Finding]) -> Vec<Check> {
@@ -153,13 +152,13 @@ fn versions(snapshot: &Snapshot) -> Outcome {
     .warning()
 }
 
-fn failure(findings: &[Finding], cause: &str) -> Option<Outcome> {
-    let own = findings.iter().filter(|finding| finding.cause == cause);
+fn failure(findings: &[Finding], cause: Cause) -> Option<Outcome> {
+    let own = findings.iter().filter(|finding| finding.kind() == cause);
     Outcome::of_findings(own.cloned().collect())
 }
 
 fn leader(snapshot: &Snapshot, findings: &[Finding]) -> Outcome {
-    if let Some(failure) = failure(findings, NO_CLUSTER_MANAGER) {
+    if let Some(failure) = failure(findings, Cause::NoClusterManager) {
         return failure;
     }
     let lease = snapshot
@@ -174,7 +173,7 @@ fn leader(snapshot: &Snapshot, findings: &[Finding]) -> Outcome {
 }
 
 fn configuration(snapshot: &Snapshot, findings: &[Finding]) -> Outcome {
-    if let Some(failure) = failure(findings, CONFIGURATION_REFUSED) {
+    if let Some(failure) = failure(findings, Cause::ConfigurationRefused) {
         return failure;
     }
     match &snapshot.settings {

@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 
 use api::node_routes::MODE_BUILD;
 use kube::ResourceExt;
+use model::Cause;
 use model::node::annotation;
+use model::path::PodPath;
 use model::user_network::attachment::ROUTE_ADVERTISEMENTS;
 use plan_cluster::MANAGED_BY;
 use serde_json::Value;
@@ -34,6 +36,7 @@ pub(super) fn checks(snapshot: &Snapshot) -> Vec<Check> {
             ("route-advertisements", route_advertisements(snapshot)),
             ("ipsec", ipsec(snapshot)),
             ("zones", zones(snapshot)),
+            ("port-security", port_security(snapshot)),
         ],
     )
 }
@@ -190,4 +193,17 @@ fn zones(snapshot: &Snapshot) -> Outcome {
         ),
         None => Outcome::passed(format!("no two Nodes have the same {ZONE}")),
     }
+}
+
+/// The API does not show the switches' settings, and the first probe could already disable a port.
+fn port_security(snapshot: &Snapshot) -> Outcome {
+    let paths = snapshot.settings.as_ref().map(|settings| settings.paths);
+    if paths.is_some_and(|p| p.probe_interval.is_none() || !p.preference.allows(PodPath::Direct)) {
+        return Outcome::passed("the direct path is off, so nodes use no second MAC address");
+    }
+    Outcome::failed(
+        "the direct path sends from a second MAC address on each node, and a switch with port security may then disable the port",
+        "If your switches limit the MAC addresses of a port, set [no-overlay] path = host before you enable no-overlay mode.",
+        Section::of_cause(Cause::DirectPathFiltered.name()),
+    ).warning()
 }

@@ -3,33 +3,33 @@
 //! Invariant: every finding fails one check, and a check passes only on current reports of all nodes.
 //! Not here: finding causes (`diagnosis`).
 
-use api::node_routes::NetworkRoutes;
+use api::node_routes::{AGENT_READY, NetworkRoutes, OVN_APPLIED};
+use model::cause::{Area, Cause, Step};
 
-use super::installation::CONFIGURATION_REFUSED;
 use super::report::{Check, Outcome, group};
 use crate::diagnosis::{Diagnosis, Finding, NodeEvidence};
 use crate::snapshot::Snapshot;
-use crate::why::causes::{self, NO_CLUSTER_MANAGER, NO_NODE_AGENTS, PROBING};
-use crate::why::{StepName, listed};
+use crate::why::{causes, listed};
+
+const READYZ: &str = "curl http://NODE_IP:9161/readyz";
+const POD_NETWORK: &str = "pod-network";
 
 /// The check that a finding fails. The installation has checks of its own, and pending probes fail none.
 fn check_of(finding: &Finding) -> Option<&'static str> {
-    Some(match (finding.cause.as_str(), causes::step_of(finding)) {
-        (NO_CLUSTER_MANAGER | CONFIGURATION_REFUSED, _) => return None,
-        (PROBING, _) => return None,
-        ("MalformedObject", _) => "objects",
-        ("CrdOutdated", _) => "reports",
-        ("NodeUnreachable" | "NodeNotReady", _) => "nodes",
-        ("AgentNotReporting" | "FrrAgentNotReporting" | "NotReady" | NO_NODE_AGENTS, _) => {
-            "reports"
-        }
-        (_, StepName::Network | StepName::Snat) => "networks",
-        (_, StepName::Advertisement) => "advertisements",
-        (_, StepName::FrrConfiguration) => "frr-configuration",
-        (_, StepName::Session) => "sessions",
-        (_, StepName::KernelRoute) => "kernel-routes",
-        (_, StepName::OvnRoute) => "ovn-routes",
-        (_, StepName::Probe) => "probes",
+    Some(match (finding.kind().entry().area, finding.step) {
+        _ if finding.kind() == Cause::Probing => return None,
+        (Area::Installation, _) => return None,
+        (Area::Objects, _) => "objects",
+        (Area::Nodes, _) => "nodes",
+        (Area::Reports, _) => "reports",
+        (Area::PodNetwork, _) => POD_NETWORK,
+        (Area::Routing, Step::Network | Step::Snat) => "networks",
+        (Area::Routing, Step::Advertisement) => "advertisements",
+        (Area::Routing, Step::FrrConfiguration) => "frr-configuration",
+        (Area::Routing, Step::Session) => "sessions",
+        (Area::Routing, Step::KernelRoute) => "kernel-routes",
+        (Area::Routing, Step::OvnRoute) => "ovn-routes",
+        (Area::Routing, Step::Probe) => "probes",
     })
 }
 
@@ -59,6 +59,10 @@ fn has_routes(node: &NodeEvidence<'_>, count: fn(&NetworkRoutes) -> i32) -> bool
     reports(node)
         && node.route_counts_are_current()
         && networks.all(|network| count(network) == network.expected)
+}
+
+fn is_working(node: &NodeEvidence<'_>) -> bool {
+    reports(node) && node.failed(AGENT_READY).is_none() && node.failed(OVN_APPLIED).is_none()
 }
 
 fn reaches_all(node: &NodeEvidence<'_>) -> bool {
@@ -94,8 +98,7 @@ fn without_findings(snapshot: &Snapshot, nodes: &[&NodeEvidence<'_>]) -> Vec<Che
     let reporting = if snapshot.node_routes.is_empty() {
         Outcome::not_checked("no node-agent reports")
     } else {
-        let command = "curl http://NODE_IP:9161/readyz";
-        all(reports, "every node-agent reports", command)
+        all(reports, "every node-agent reports", READYZ)
     };
     let is_ready: fn(&NodeEvidence<'_>) -> bool = |node| node.node.ready == Some(true);
     let in_kernel: fn(&NodeEvidence<'_>) -> bool = |node| has_routes(node, |n| n.in_kernel);
@@ -144,12 +147,30 @@ pub(super) fn checks(
     let findings = causes::findings(snapshot, diagnosis);
     let nodes: Vec<_> = diagnosis.evidence.nodes().collect();
     let mut checks = without_findings(snapshot, &nodes);
+    let indirect = nodes.iter().filter_map(|node| node.unused_direct_path());
+    if let Some(outcome) = Outcome::of_findings(indirect.collect()) {
+        checks.extend(group("routing", [("direct-path", outcome.warning())]));
+    }
+    let serves_pods = snapshot
+        .settings
+        .as_ref()
+        .is_some_and(|s| s.pod_network.is_enabled());
+    if serves_pods || findings.iter().any(|f| check_of(f) == Some(POD_NETWORK)) {
+        let passed = "no node reports a problem with pods, Services or NetworkPolicies";
+        checks.extend(group(
+            "pods",
+            [(POD_NETWORK, on_all(&nodes, is_working, passed, READYZ))],
+        ));
+    }
     for check in &mut checks {
         let own = findings.iter().filter(|f| check_of(f) == Some(check.name));
-        let own = own.filter(|finding| expects_agents || finding.cause != NO_NODE_AGENTS);
+        let own = own.filter(|finding| expects_agents || finding.kind() != Cause::NoNodeAgents);
         if let Some(failure) = Outcome::of_findings(own.cloned().collect()) {
             check.outcome = failure;
         }
     }
     checks
 }
+
+#[cfg(test)]
+mod tests;

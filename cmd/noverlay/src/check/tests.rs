@@ -73,7 +73,9 @@ fn openshift(snapshot: &mut Snapshot, config: &serde_json::Value) {
 }
 
 fn plan(snapshot: &mut Snapshot, routing: &str) {
-    snapshot.settings = Some(settings(&no_overlay("adopt", routing, "enabled")));
+    let text = no_overlay("adopt", routing, "enabled")
+        .replace("[no-overlay]", "[no-overlay]\npath = host");
+    snapshot.settings = Some(settings(&text));
 }
 
 #[test]
@@ -89,7 +91,7 @@ fn a_prepared_cluster_passes_and_lists_what_the_api_does_not_show() {
         "{text}"
     );
     assert!(
-        text.ends_with("\nPassed: 10 passed, 0 with a warning, 0 failed, 3 not checked\n"),
+        text.ends_with("\nWarning: 10 passed, 1 with a warning, 0 failed, 3 not checked\n"),
         "{text}"
     );
 }
@@ -158,6 +160,30 @@ fn each_missing_prerequisite_fails_its_check() {
 }
 
 #[test]
+fn port_security_is_a_warning_unless_the_direct_path_is_off() {
+    let mut snapshot = prepared(3);
+    assert!(
+        outcome(&snapshot, true, "port-security")
+            .fix
+            .unwrap()
+            .contains("path = host")
+    );
+    for (line, state) in [
+        ("", Warning),
+        ("path = direct", Warning),
+        ("path = host", Passed),
+        ("probe-interval = 0", Passed),
+    ] {
+        snapshot.settings = Some(settings(&format!("[no-overlay]\n{line}\n")));
+        assert_eq!(
+            outcome(&snapshot, true, "port-security").state,
+            state,
+            "{line}"
+        );
+    }
+}
+
+#[test]
 fn nodes_that_share_a_zone_fail() {
     let mut snapshot = prepared(3);
     for node in &mut snapshot.nodes {
@@ -189,10 +215,9 @@ fn limits_of_managed_routing_depend_on_the_planned_configuration() {
         (prepared(101), "mesh-size"),
     ] {
         let report = run(&snapshot, true);
-        assert_eq!(
-            (report.state, names(&report, Warning)),
-            (Warning, vec![name])
-        );
+        let mut warnings = names(&report, Warning);
+        warnings.retain(|name| *name != "port-security");
+        assert_eq!((report.state, warnings), (Warning, vec![name]));
         plan(&mut snapshot, "managed");
         assert_eq!(names(&run(&snapshot, true), Failed), [name]);
         plan(&mut snapshot, "unmanaged");

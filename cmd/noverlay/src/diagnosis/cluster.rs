@@ -3,16 +3,18 @@
 //! Invariant: without noverlay's daemons, nothing that only they write is missed.
 //! Not here: nodes.
 
+use std::collections::BTreeSet;
+
 use api::cluster_user_defined_network::Transport;
 use api::heartbeat;
 use kube_edge::lease::RENEW_DEADLINE;
-use model::NetworkName;
 use model::user_network::CUDN_PREFIX;
+use model::{Cause, NetworkName};
 
 use super::nodes::since;
-use super::{ALL_GENEVE, CRD_OUTDATED, Evidence, Finding, list};
+use super::{Evidence, Finding, list};
+use crate::facts::{NetworkLine, Report};
 use crate::snapshot::{Kind, Snapshot};
-use crate::status::{NetworkLine, Report};
 
 /// The findings that explain why nodes have no configuration. `is_installed`: some daemon of noverlay has run.
 pub(super) fn blockers(
@@ -33,19 +35,19 @@ pub(super) fn blockers(
         if !waiting.is_empty() {
             message.push_str(&format!("; waiting: {}", list(&waiting)));
         }
-        findings.push(Finding::new("NoClusterManager", message));
+        findings.push(Finding::new(Cause::NoClusterManager, message));
     }
     let is_geneve = |line: &NetworkLine| line.transport == Some(Transport::Geneve);
     if report.route_advertisements.is_empty() && report.networks.iter().all(is_geneve) {
         let message = "all networks use Geneve and nothing is advertised, so no routes or packets were checked";
-        findings.push(Finding::new(ALL_GENEVE, message));
+        findings.push(Finding::new(Cause::AllNetworksUseGeneve, message));
     } else if report.route_advertisements.is_empty() {
         let message = "no RouteAdvertisements: nothing is advertised";
-        findings.push(Finding::new("NoRouteAdvertisements", message));
+        findings.push(Finding::new(Cause::NoRouteAdvertisements, message));
     }
     for line in report.route_advertisements.iter().filter(|ra| !ra.accepted) {
         let message = format!("{}: {}", line.name, line.message);
-        findings.push(Finding::new("AdvertisementNotAccepted", message));
+        findings.push(Finding::new(Cause::AdvertisementNotAccepted, message));
     }
     findings
 }
@@ -63,6 +65,27 @@ pub(super) fn routed_networks(report: &Report) -> Vec<NetworkName> {
         .collect()
 }
 
+/// The accepted user-defined networks of which every node needs a subnet. Allocation starts with the first namespace.
+pub(super) fn allocated_networks(snapshot: &Snapshot, report: &Report) -> Vec<NetworkName> {
+    let is_in_use = |line: &&NetworkLine| {
+        line.is_well()
+            && !line.third_party
+            && line.nodes_with_subnets.is_some()
+            && !line.namespaces.is_empty()
+    };
+    let in_use: BTreeSet<&str> = report
+        .networks
+        .iter()
+        .filter(is_in_use)
+        .map(|line| &*line.name)
+        .collect();
+    let all = snapshot.networks.iter().map(api::read_cudn);
+    all.filter(|cudn| in_use.contains(cudn.name.as_str()))
+        .filter(|cudn| cudn.network.as_ref().is_ok_and(|network| network.primary))
+        .map(|cudn| cudn.network_name())
+        .collect()
+}
+
 /// Agents leave out the fields that the CRD lacks. Older agents, which have no Leases, match the older CRD.
 fn outdated_definition(snapshot: &Snapshot) -> Option<Finding> {
     snapshot.leases.first()?;
@@ -70,7 +93,7 @@ fn outdated_definition(snapshot: &Snapshot) -> Option<Finding> {
     let line = lines
         .find(|line| line.starts_with("the installed CRDs lack") && line.contains("NodeRoutes"))?;
     let message = format!("{line}, so the node-agents' reports are incomplete");
-    Some(Finding::new(CRD_OUTDATED, message))
+    Some(Finding::new(Cause::CrdOutdated, message))
 }
 
 /// A leader stops working when it misses its renewal deadline, which is before its Lease expires.
@@ -95,33 +118,36 @@ pub(super) fn others(
     is_installed: bool,
     known: &[Finding],
 ) -> Vec<Finding> {
-    let has = |cause: &str| known.iter().any(|finding| finding.cause == cause);
+    let has = |cause: Cause| known.iter().any(|finding| finding.kind() == cause);
     let malformed = snapshot.malformed.iter();
-    let malformed = malformed.map(|object| Finding::new("MalformedObject", &object.message));
+    let malformed = malformed.map(|object| Finding::new(Cause::MalformedObject, &object.message));
     let mut findings: Vec<Finding> = malformed.collect();
     findings.extend(outdated_definition(snapshot));
-    let is_advertised = !has("NoRouteAdvertisements") && !has("AdvertisementNotAccepted");
+    let is_advertised =
+        !report.route_advertisements.is_empty() && !has(Cause::AdvertisementNotAccepted);
     for line in report.networks.iter().filter(|line| !line.is_well()) {
         // Only user-defined networks have the condition `NetworkCreated`.
         let prefix = line.created.map_or("", |_| CUDN_PREFIX);
         let network = format!("{prefix}{}", line.name);
-        let finding = |cause: &str, text: &str| {
+        let finding = |cause: Cause, text: &str| {
             let message = format!("network {}: {text}", line.name);
             Finding::new(cause, message).in_network(Some(&network))
         };
         let refused = line.configuration_refused.iter();
-        findings.extend(refused.map(|text| finding("ConfigurationRefused", text)));
-        if line.created == Some(false) || (line.accepted == Some(false) && is_advertised) {
-            findings.push(finding("NetworkNotReady", &line.message));
+        findings.extend(refused.map(|text| finding(Cause::ConfigurationRefused, text)));
+        if line.created == Some(false)
+            || (line.accepted == Some(false) && (is_advertised || has(Cause::AllNetworksUseGeneve)))
+        {
+            findings.push(finding(Cause::NetworkNotReady, &line.message));
         }
     }
-    let expects_complete = is_installed && !has("FrrConfigurationRejected");
+    let expects_complete = is_installed && !has(Cause::FrrConfigurationRejected);
     for line in report.route_advertisements.iter().filter(|ra| ra.accepted) {
         let message = format!("{}: {}", line.name, line.message);
         if !line.complete && expects_complete {
-            findings.push(Finding::new("AdvertisementIncomplete", message));
+            findings.push(Finding::new(Cause::AdvertisementIncomplete, message));
         } else if line.sessions_up.as_deref() == Some("False") && known.is_empty() {
-            findings.push(Finding::new("BgpSessionsDown", message));
+            findings.push(Finding::new(Cause::BgpSessionsDown, message));
         }
     }
     findings

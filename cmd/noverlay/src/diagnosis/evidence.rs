@@ -9,20 +9,24 @@ use std::net::IpAddr;
 use api::frr_state::{BGPSessionState, FRRNodeState};
 use api::heartbeat::{self, FRR_AGENT, NODE_AGENT};
 use api::node_routes::{
-    AGENT_READY, MODE_ADOPT, MODE_BUILD, NORTHBOUND_DOWN, NetworkRoutes, NodeRoutesStatus,
+    AGENT_READY, BUILT, MODE_ADOPT, MODE_BUILD, NORTHBOUND_DOWN, NetworkRoutes, NodeRoutesStatus,
     PATHS_VERIFIED,
 };
+use api::reports;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Node as KubeNode;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use k8s_openapi::jiff::Timestamp;
+use model::Cause;
 use model::node::{Fact, Node};
 use plan_cluster::fabric::roles::Role;
 use settings::OvnTopology;
 
+use super::finding::Finding;
+use crate::facts::agents::Agents;
+use crate::facts::ovn_route_advertisements;
+use crate::facts::sessions::{is_established, is_first_poll, is_from_frr_agent};
 use crate::snapshot::Snapshot;
-use crate::status::agents::Agents;
-use crate::status::sessions::{is_established, is_first_poll, is_from_frr_agent};
 
 /// The age of an agent's Lease, in seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,6 +67,8 @@ pub(crate) struct Session<'a> {
     pub(crate) state: &'a BGPSessionState,
     /// The peer as reported: an address or an interface.
     pub(crate) address: &'a str,
+    /// `None` for an interface.
+    pub(crate) ip: Option<IpAddr>,
     /// The peer's name if it is a node.
     pub(crate) peer: Option<&'a str>,
     pub(crate) bgp: &'a str,
@@ -146,8 +152,27 @@ impl<'a> NodeEvidence<'a> {
     /// A node condition of its NodeRoutes, if it is False and current.
     pub(crate) fn failed(&self, kind: &str) -> Option<&'a Condition> {
         let status = self.routes.filter(|_| !self.routes_are_stale())?;
-        let mut conditions = status.conditions.iter();
-        conditions.find(|c| c.type_ == kind && c.status == "False")
+        reports::condition(&status.conditions, kind, "False")
+    }
+
+    /// Its report that OVN-Kubernetes' own route advertisements are on.
+    pub(crate) fn ovn_advertisements(&self) -> Option<String> {
+        let networks = self.current_networks().iter();
+        let mut unbuilt =
+            networks.filter_map(|n| reports::condition(&n.conditions, BUILT, "False"));
+        let reported = unbuilt.find(|c| c.reason == Cause::RouteAdvertisementsEnabled.name());
+        reported
+            .map(|c| c.message.clone())
+            .or_else(|| ovn_route_advertisements(self.object))
+    }
+
+    /// Why some of its traffic does not take the direct path. That is no fault, because another path works.
+    pub(crate) fn unused_direct_path(&self) -> Option<Finding> {
+        let condition = self
+            .current_networks()
+            .iter()
+            .find_map(reports::unused_direct_path)?;
+        Some(Finding::reported(condition).on(self.name))
     }
 
     /// Whether current probes show which peers its pods reach.
@@ -161,7 +186,8 @@ impl<'a> NodeEvidence<'a> {
     pub(crate) fn reports_outage(&self) -> bool {
         let needs_routes = self.mode == Some(OvnTopology::Build) && self.route_counts_are_current();
         self.current_networks().iter().any(|network| {
-            let is_narrow = |c: &Condition| c.status == "False" && c.reason == "PathTooNarrow";
+            let is_narrow =
+                |c: &Condition| c.status == "False" && c.reason == Cause::PathTooNarrow.name();
             network.paths.as_ref().map_or_else(
                 || {
                     (needs_routes && network.in_ovn < network.expected)
@@ -274,8 +300,7 @@ impl<'a> Evidence<'a> {
                 continue;
             };
             let address = status.peer.as_deref().unwrap_or("?");
-            // An IPv6 address is reported with dashes for colons.
-            let ip = address.replace('-', ":").parse::<IpAddr>().ok();
+            let ip = reports::peer_address(address);
             let bfd = status.bfd_status.as_deref().unwrap_or_default();
             let is_fine = |word: &&str| bfd.eq_ignore_ascii_case(word);
             let is_provisional =
@@ -283,6 +308,7 @@ impl<'a> Evidence<'a> {
             node.sessions.push(Session {
                 state,
                 address,
+                ip,
                 peer: ip.and_then(|ip| *owners.get(&ip)?),
                 bgp: status.bgp_status.as_deref().unwrap_or("unknown"),
                 established: is_established(state),
@@ -333,7 +359,8 @@ impl<'a> Evidence<'a> {
 /// Whether the network's probes show which peers its pods reach.
 pub(crate) fn is_conclusive(network: &NetworkRoutes) -> bool {
     let is_inconclusive = |c: &Condition| {
-        c.type_ == PATHS_VERIFIED && (c.status == "Unknown" || c.reason == "CannotProbe")
+        c.type_ == PATHS_VERIFIED
+            && (c.status == "Unknown" || c.reason == Cause::CannotProbe.name())
     };
     network.paths.is_some() && !network.conditions.iter().any(is_inconclusive)
 }

@@ -6,26 +6,19 @@
 use std::collections::BTreeSet;
 
 use api::node_routes::{
-    AGENT_READY, NOT_READY, OVN_APPLIED, PATHS_CARRY_MTU, PATHS_VERIFIED, WITHDRAWALS_PROCESSED,
-    WITHIN_LIMITS,
+    AGENT_READY, NOT_READY, OVN_APPLIED, PATHS_CARRY_MTU, PATHS_VERIFIED, PODS_ATTACHABLE,
+    WITHDRAWALS_PROCESSED, WITHIN_LIMITS,
 };
+use api::reports;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
-use model::NetworkName;
+use model::{Cause, NetworkName};
 
 use super::evidence::{Freshness, NodeEvidence};
 use super::explained::{Effect, Explained};
 use super::symptoms::probe_kind;
 use super::{Finding, list};
-use crate::status::{self, NodeLine};
-
-/// How frr-agent, in any version, reports a daemon that is hung or stopped.
-const UNRESPONSIVE: [&str; 5] = [
-    "is not responding",
-    "does not answer",
-    "is not running",
-    "does not run",
-    "cannot query",
-];
+use crate::facts::{self, NodeLine};
 
 /// What is known about the whole cluster.
 #[derive(Debug, Clone, Copy)]
@@ -36,6 +29,8 @@ pub(super) struct Context<'e> {
     pub(super) is_unconfigured: bool,
     /// The accepted user-defined networks without an overlay.
     pub(super) networks: &'e [NetworkName],
+    /// The user-defined networks of which every node needs a subnet.
+    pub(super) allocated: &'e [NetworkName],
 }
 
 /// Collects the findings of one node.
@@ -62,49 +57,58 @@ impl<'e, 'a> Examination<'e, 'a> {
 
     /// `is_lost`: the node is silent, and its peers cannot reach it.
     pub(super) fn findings(mut self, line: &NodeLine, is_lost: bool) -> Vec<Finding> {
-        let not_ready = status::not_ready(self.node.object);
+        let not_ready = facts::not_ready(self.node.object);
         let is_stale = self.node.routes_are_stale();
         if let Some(ip) = self.node.node.internal_ip_of_pods() {
             let message = format!("the Node's InternalIP {ip} is in one of its pod subnets");
-            self.add("NodeAddressOfPods", message, &[Effect::Everything]);
+            self.add(Cause::NodeAddressOfPods, message, &[Effect::Everything]);
         } else if let Some(message) = &self.node.setup_failure {
-            self.add("NodeSetupFailed", message, &[Effect::Everything]);
+            self.add(Cause::NodeSetupFailed, message, &[Effect::Everything]);
         } else if is_lost {
             let silence = match self.since(self.node.agent) {
                 since if since.is_empty() => "has stopped reporting".to_owned(),
                 since => format!("has been silent{since}"),
             };
             let message = format!("no peer reaches the node, and it {silence}");
-            self.add("NodeUnreachable", message, &[Effect::Everything]);
+            self.add(Cause::NodeUnreachable, message, &[Effect::Everything]);
         } else if let (Some(message), true) = (&not_ready, is_stale) {
-            self.add("NodeNotReady", message, &[Effect::Everything]);
+            self.add(Cause::NodeNotReady, message, &[Effect::Everything]);
         } else if line.subnets.is_empty() {
             self.annotations();
-            self.unconfigured("NoNodeSubnet", "the node has no pod subnet");
+            self.unconfigured(Cause::NoNodeSubnet, "the node has no pod subnet");
         } else {
             self.node_agent();
             self.networks();
             self.frr(line);
             self.annotations();
             if let Some(message) = not_ready {
-                self.add("NodeNotReady", message, &[]);
+                self.add(Cause::NodeNotReady, message, &[]);
             }
             self.readiness();
             self.unreported_networks();
+            self.missing_subnets();
+            self.pod_network();
         }
         self.findings
     }
 
-    fn add(&mut self, cause: &str, message: impl Into<String>, effects: &[Effect]) {
-        let finding = Finding::new(cause, message).on(self.node.name);
-        self.findings.push(finding);
+    fn add(&mut self, cause: Cause, message: impl Into<String>, effects: &[Effect]) {
+        self.push(Finding::new(cause, message), effects);
+    }
+
+    fn has(&self, cause: Cause) -> bool {
+        self.findings.iter().any(|finding| finding.kind() == cause)
+    }
+
+    fn push(&mut self, finding: Finding, effects: &[Effect]) {
+        self.findings.push(finding.on(self.node.name));
         for effect in effects {
             self.explained.add(self.node.name, *effect, None);
         }
     }
 
     /// Adds a finding about missing configuration, unless the cluster's findings explain it.
-    fn unconfigured(&mut self, cause: &str, message: &str) {
+    fn unconfigured(&mut self, cause: Cause, message: &str) {
         for effect in [Effect::Routing, Effect::Traffic] {
             self.explained.add(self.node.name, effect, None);
         }
@@ -133,12 +137,20 @@ impl<'e, 'a> Examination<'e, 'a> {
                 .then(|| "the node has no NodeRoutes report".to_owned())
         };
         if let Some(message) = silence {
-            self.add("AgentNotReporting", message, &[Effect::Traffic]);
+            self.add(Cause::AgentNotReporting, message, &[Effect::Traffic]);
         }
-        let database = node.failed(AGENT_READY).filter(|c| c.reason != NOT_READY);
-        if let Some(condition) = database.or_else(|| node.failed(OVN_APPLIED)) {
-            self.add(&condition.reason, &condition.message, &[Effect::Traffic]);
+        if let Some(condition) = self.ovn_failure() {
+            self.push(Finding::reported(condition), &[Effect::Traffic]);
         }
+    }
+
+    /// A database is down, or OVN has stalled.
+    fn ovn_failure(&self) -> Option<&'a Condition> {
+        let database = self
+            .node
+            .failed(AGENT_READY)
+            .filter(|c| c.reason != NOT_READY);
+        database.or_else(|| self.node.failed(OVN_APPLIED))
     }
 
     /// One finding for each reason, however many networks have it.
@@ -159,14 +171,14 @@ impl<'e, 'a> Examination<'e, 'a> {
                         Effect::Traffic
                     };
                     self.explained.add(self.node.name, effect, name);
-                } else if condition.reason != "Probing" {
+                } else if condition.reason != Cause::Probing.name() {
                     continue;
                 }
                 let mut known = self.findings.iter_mut();
                 if let Some(known) = known.find(|finding| finding.cause == condition.reason) {
                     known.network = None;
                 } else {
-                    let finding = Finding::new(&condition.reason, &condition.message);
+                    let finding = Finding::reported(condition);
                     let finding = finding.on(self.node.name).in_network(Some(&network.name));
                     self.findings.push(finding);
                 }
@@ -181,42 +193,37 @@ impl<'e, 'a> Examination<'e, 'a> {
             let pod = node.frr_agent_pod.clone();
             let message = (pod.filter(|_| !node.frr_agent.is_stale()))
                 .unwrap_or_else(|| format!("frr-agent has not reported{since}"));
-            return self.add("FrrAgentNotReporting", message, &[]);
+            return self.add(Cause::FrrAgentNotReporting, message, &[]);
         }
         let status = node.frr.and_then(|state| state.status.as_ref());
-        let conversion = status.and_then(|status| status.last_conversion_result.as_deref());
-        let reload = status.and_then(|status| status.last_reload_result.as_deref());
-        let failure = |result: Option<&'a str>| {
-            let result = result.filter(|result| *result != "success")?;
-            Some(result.strip_prefix("failed: ").unwrap_or(result))
-        };
-        let is_unresponsive = |text: &&str| UNRESPONSIVE.iter().any(|words| text.contains(words));
-        let unresponsive = failure(reload).filter(is_unresponsive);
-        let rejected = failure(conversion).or(failure(reload).filter(|_| unresponsive.is_none()));
-        if let Some(message) = unresponsive {
-            let effects = [Effect::Routing, Effect::Traffic];
-            self.add("FrrDaemonUnresponsive", message, &effects);
-        }
-        if let Some(message) = rejected {
-            self.add("FrrConfigurationRejected", message, &[Effect::Routing]);
+        for fault in status.into_iter().flat_map(reports::frr_faults) {
+            let effects: &[Effect] = if fault.cause == Cause::FrrDaemonUnresponsive {
+                &[Effect::Routing, Effect::Traffic]
+            } else {
+                &[Effect::Routing]
+            };
+            self.push(
+                Finding::new(fault.cause, fault.message).at_step(fault.step),
+                effects,
+            );
         }
         if line.frr == "unknown" {
             let message = "neither frr-k8s nor frr-agent has reported a result in FRRNodeState";
-            self.add("FrrAgentNotReporting", message, &[Effect::Routing]);
+            self.add(Cause::FrrAgentNotReporting, message, &[Effect::Routing]);
         } else if self.findings.is_empty() && !line.knows_sessions() && !line.sessions_pending {
-            self.unconfigured("BgpSessionsDown", "the node reports no BGP session");
+            self.unconfigured(Cause::BgpSessionsDown, "the node reports no BGP session");
         }
     }
 
     fn annotations(&mut self) {
-        let cause = "RouteAdvertisementsEnabled";
-        if let Some(message) = status::ovn_route_advertisements(self.node.object)
-            && !self.findings.iter().any(|finding| finding.cause == cause)
+        let cause = Cause::RouteAdvertisementsEnabled;
+        if let Some(message) = facts::ovn_route_advertisements(self.node.object)
+            && !self.has(cause)
         {
             self.add(cause, message, &[Effect::Traffic]);
         }
-        for message in status::malformed_annotations(&self.node.node) {
-            self.add("NodeAnnotationMalformed", message, &[Effect::Traffic]);
+        for message in facts::malformed_annotations(&self.node.node) {
+            self.add(Cause::NodeAnnotationMalformed, message, &[Effect::Traffic]);
         }
     }
 
@@ -242,9 +249,55 @@ impl<'e, 'a> Examination<'e, 'a> {
                 list(&names)
             );
             let only = names.first().copied().filter(|_| names.len() == 1);
-            let finding = Finding::new("NetworkNotReported", message);
+            let finding = Finding::new(Cause::NetworkNotReported, message);
             self.findings.push(finding.on(node.name).in_network(only));
         }
+    }
+
+    /// The node-agent need not report a network of which it has no subnet.
+    fn missing_subnets(&mut self) {
+        if !self.context.has_agents || self.has(Cause::NoNodeSubnet) {
+            return;
+        }
+        let subnets = self.node.node.subnets.known();
+        for network in self.context.allocated {
+            if subnets
+                .and_then(|all| all.get(network))
+                .is_none_or(|own| own.is_empty())
+            {
+                let message = format!("the node has no subnet of network {network}");
+                let finding = Finding::new(Cause::NoNodeSubnet, message);
+                self.push(finding.in_network(Some(network.as_str())), &[]);
+            }
+        }
+    }
+
+    /// Faults of pods, Services and NetworkPolicies. They explain no lost route or probe.
+    fn pod_network(&mut self) {
+        // All three need OVN.
+        let is_explained = self.ovn_failure().is_some();
+        if let Some(condition) = self.node.failed(AGENT_READY).filter(|_| !is_explained) {
+            for cause in self
+                .readiness_causes()
+                .into_iter()
+                .filter(|cause| *cause != Cause::NotReady)
+            {
+                self.add(cause, &condition.message, &[]);
+            }
+        }
+        let explains_requests = is_explained || self.has(Cause::PodsNotServed);
+        if let Some(finding) = self.node.failed(PODS_ATTACHABLE).map(Finding::reported)
+            && !(explains_requests && finding.kind() == Cause::CniRequestsFailing)
+        {
+            self.push(finding, &[]);
+        }
+    }
+
+    fn readiness_causes(&self) -> BTreeSet<Cause> {
+        self.node
+            .routes
+            .map(reports::readiness_causes)
+            .unwrap_or_default()
     }
 
     /// An agent is also unready for most of the causes above, so this is reported only without them.
@@ -254,9 +307,11 @@ impl<'e, 'a> Examination<'e, 'a> {
             return;
         }
         if let Some(condition) = node.failed(AGENT_READY) {
-            self.add(NOT_READY, &condition.message, &[Effect::Traffic]);
+            if self.readiness_causes().contains(&Cause::NotReady) {
+                self.add(Cause::NotReady, &condition.message, &[Effect::Traffic]);
+            }
         } else if let Some(message) = node.agent_pod.as_ref().or(node.frr_agent_pod.as_ref()) {
-            self.add(NOT_READY, message, &[]);
+            self.add(Cause::NotReady, message, &[]);
         }
     }
 }

@@ -5,12 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::cause::{Cause, Step};
+
 use super::blame::{self, Blame};
 use super::evidence::{Evidence, NodeEvidence};
 use super::explained::{Effect, Explained};
 use super::symptoms::{Kind, Symptom, Symptoms};
 use super::{Finding, list};
-use crate::status::sessions::is_from_frr_agent;
+use crate::facts::sessions::is_from_frr_agent;
 
 pub(super) fn findings<'a>(
     evidence: &Evidence<'a>,
@@ -74,7 +76,10 @@ fn common_network<'a>(symptoms: &[Symptom<'a>]) -> Option<&'a str> {
 
 fn describe(evidence: &Evidence<'_>, kind: Kind, blame: &Blame<'_>) -> Vec<Finding> {
     let name = |end: &str| match evidence.node(end) {
-        None if matches!(kind, Kind::Session | Kind::Bfd) => format!("external peer {end}"),
+        None if matches!(kind, Kind::Session | Kind::Bfd) => {
+            let address = api::reports::peer_address(end).map(|ip| ip.to_string());
+            format!("external peer {}", address.as_deref().unwrap_or(end))
+        }
         Some(_) | None => end.to_owned(),
     };
     let node = |end: &str| evidence.node(end).map(|node| node.name.to_owned());
@@ -93,7 +98,12 @@ fn describe(evidence: &Evidence<'_>, kind: Kind, blame: &Blame<'_>) -> Vec<Findi
         if is_polled && matches!(kind, Kind::Session | Kind::Bfd) {
             message.push_str("; frr-k8s updates this only every two minutes");
         }
-        Finding::new(cause, message).in_network(common_network(symptoms))
+        let finding = Finding::new(cause, message).in_network(common_network(symptoms));
+        if matches!(kind, Kind::Import | Kind::Steering) {
+            finding.at_step(Step::OvnRoute)
+        } else {
+            finding
+        }
     };
     let mut findings = Vec::new();
     for (end, symptoms) in &blame.nodes {
@@ -131,41 +141,45 @@ fn message(
     symptoms: &[Symptom<'_>],
     between: &str,
     is_several: bool,
-) -> (&'static str, String) {
+) -> (Cause, String) {
     let (reporter, detail) = symptoms
         .first()
-        .map_or(("", ""), |s| (s.reporter, s.detail));
+        .map(|s| (s.reporter, s.detail.to_string()))
+        .unwrap_or_default();
     match kind {
         Kind::LargeProbe => (
-            "LargePacketsLost",
+            Cause::LargePacketsLost,
             format!("small probes pass between {between}, but probes at the pod MTU are lost"),
         ),
-        Kind::PathMtu => ("PathTooNarrow", detail.to_owned()),
-        Kind::Session => ("BgpSessionsDown", format!("BGP is down between {between}")),
+        Kind::PathMtu => (Cause::PathTooNarrow, detail),
+        Kind::Session => (
+            Cause::BgpSessionsDown,
+            format!("BGP is down between {between}"),
+        ),
         Kind::Bfd => (
-            "BfdDown",
+            Cause::BfdDown,
             format!(
                 "BFD is down between {between} although BGP is established, so a node failure would be detected late"
             ),
         ),
         Kind::Import | Kind::KernelRoute | Kind::Steering => (
-            "RouteMissing",
+            Cause::RouteMissing,
             format!("routes are missing between {between}; {reporter} lacks {detail}"),
         ),
         Kind::Dropped => (
-            "DroppedOnHost",
+            Cause::DroppedOnHost,
             format!("probes between {between} enter the host of {reporter} but do not leave it"),
         ),
         Kind::Probe => (
             if is_several {
-                "NoPeerReplies"
+                Cause::NoPeerReplies
             } else {
-                "NoReply"
+                Cause::NoReply
             },
             format!("probes between the pod subnets of {between} get no reply"),
         ),
         Kind::Unreachable => (
-            "PeersUnreachable",
+            Cause::PeersUnreachable,
             format!("pod traffic is lost between {between}"),
         ),
     }

@@ -4,12 +4,16 @@
 //! Not here: who is at fault (`blame`).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
-use api::node_routes::{NetworkRoutes, PATHS_CARRY_MTU, Paths};
+use api::node_routes::{NetworkRoutes, Paths};
+use api::reports;
+use model::Cause;
+use model::gap::{Absence, Gap};
 use settings::OvnTopology;
 
 use super::evidence::{Evidence, NodeEvidence};
-use crate::status::Report;
+use crate::facts::Report;
 
 /// NodeRoutes names at most this many unreachable nodes.
 const LISTED: usize = 10;
@@ -42,8 +46,25 @@ pub(super) struct Symptom<'a> {
     pub(super) peer: &'a str,
     /// Absent if several networks, or none in particular, are concerned.
     pub(super) network: Option<&'a str>,
-    /// The reporter's own words.
-    pub(super) detail: &'a str,
+    pub(super) detail: Detail<'a>,
+}
+
+/// What a finding's message quotes.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Detail<'a> {
+    None,
+    Message(&'a str),
+    Gap(Gap<&'a str>),
+}
+
+impl fmt::Display for Detail<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::None => Ok(()),
+            Self::Message(message) => f.write_str(message),
+            Self::Gap(gap) => write!(f, "{gap}"),
+        }
+    }
 }
 
 impl<'a> Symptom<'a> {
@@ -77,7 +98,7 @@ impl<'a> Symptoms<'a> {
                     reporter: node.name,
                     peer: session.peer_name(),
                     network: None,
-                    detail: session.bgp,
+                    detail: Detail::None,
                 };
                 all.add(kind, symptom);
             }
@@ -94,7 +115,11 @@ impl<'a> Symptoms<'a> {
             let missing = network.expected.saturating_sub(routed);
             self.add_list(node.name, network, &missing_routes(node, network), missing);
         }
-        self.add_list(node.name, network, &narrow_paths(network), 0);
+        if let Some(narrow) = reports::narrow_paths(network) {
+            let entry = |peer: &&'a str| (Kind::PathMtu, *peer, Detail::Message(narrow.message));
+            let entries: Vec<Entry<'a>> = narrow.nodes.iter().map(entry).collect();
+            self.add_list(node.name, network, &entries, narrow.count.unwrap_or(0));
+        }
         let Some(paths) = &network.paths else {
             return;
         };
@@ -104,7 +129,9 @@ impl<'a> Symptoms<'a> {
         let failed = if is_cut { paths.failed } else { 0 };
         self.add_list(node.name, network, &failures, failed);
         let names = paths.unreachable_nodes.iter();
-        let names: Vec<Entry<'a>> = names.map(|n| (Kind::Unreachable, n.as_str(), "")).collect();
+        let names: Vec<Entry<'a>> = names
+            .map(|n| (Kind::Unreachable, n.as_str(), Detail::None))
+            .collect();
         let is_cut = names.len() >= LISTED;
         let unreachable = if is_cut { paths.unreachable } else { 0 };
         self.add_list(node.name, network, &names, unreachable);
@@ -163,50 +190,37 @@ impl<'a> Symptoms<'a> {
     }
 }
 
-/// An entry of a list in NodeRoutes: its kind, the peer, and the text.
-type Entry<'a> = (Kind, &'a str, &'a str);
+/// An entry of a list in NodeRoutes: its kind, the peer, and the detail.
+type Entry<'a> = (Kind, &'a str, Detail<'a>);
 
-/// Reads entries such as `n2 10.128.1.0/24: in kernel, not in OVN`.
 fn missing_routes<'a>(node: &NodeEvidence<'_>, network: &'a NetworkRoutes) -> Vec<Entry<'a>> {
-    let entry = |text: &'a String| {
-        let (peer, _) = text.split_once(' ')?;
-        let kind = match (text.ends_with(": in kernel, not in OVN"), node.mode) {
-            (false, _) => Kind::KernelRoute,
-            (true, Some(OvnTopology::Build)) => Kind::Import,
-            (true, _) => Kind::Steering,
+    let entry = |gap: Gap<&'a str>| {
+        let kind = match (gap.absence, node.mode) {
+            (Absence::Ovn, Some(OvnTopology::Build)) => Kind::Import,
+            (Absence::Ovn, _) => Kind::Steering,
+            (Absence::Kernel | Absence::Both | Absence::Unknown, _) => Kind::KernelRoute,
         };
-        Some((kind, peer, text.as_str()))
+        (kind, gap.node, Detail::Gap(gap))
     };
-    network.missing.iter().filter_map(entry).collect()
-}
-
-/// The peers that the message of `PathsCarryMtu` names as `node NAME (`.
-fn narrow_paths(network: &NetworkRoutes) -> Vec<Entry<'_>> {
-    let conditions = network.conditions.iter();
-    let failed = conditions.filter(|c| c.type_ == PATHS_CARRY_MTU && c.status == "False");
-    let mut entries = Vec::new();
-    for condition in failed {
-        let parts = condition.message.split("node ").skip(1);
-        let peers = parts.filter_map(|part| Some(part.split_once(" (")?.0));
-        let peers = peers.filter(|peer| !peer.contains(' '));
-        entries.extend(peers.map(|peer| (Kind::PathMtu, peer, condition.message.as_str())));
-    }
-    entries
+    reports::gaps(network).into_iter().map(entry).collect()
 }
 
 /// The kind of a probe failure that either end can have caused. Any other cause is the reporter's own, or is harmless.
 pub(super) fn probe_kind(cause: &str) -> Option<Kind> {
-    match cause {
-        "LargePacketsLost" => Some(Kind::LargeProbe),
-        "DroppedOnHost" => Some(Kind::Dropped),
-        "NoReply" | "NoPeerReplies" => Some(Kind::Probe),
-        _ => None,
-    }
+    let kinds = [
+        (Cause::LargePacketsLost, Kind::LargeProbe),
+        (Cause::DroppedOnHost, Kind::Dropped),
+        (Cause::NoReply, Kind::Probe),
+        (Cause::NoPeerReplies, Kind::Probe),
+    ];
+    kinds
+        .into_iter()
+        .find_map(|(known, kind)| (known.name() == cause).then_some(kind))
 }
 
 fn failed_probes(paths: &Paths) -> Vec<Entry<'_>> {
     let failures = paths.failures.iter();
     failures
-        .filter_map(|f| Some((probe_kind(&f.cause)?, f.node.as_str(), f.path.as_str())))
+        .filter_map(|f| Some((probe_kind(&f.cause)?, f.node.as_str(), Detail::None)))
         .collect()
 }

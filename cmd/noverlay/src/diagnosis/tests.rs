@@ -1,7 +1,10 @@
 //! The verdict for each kind of fault on n1, in both modes, and for reports that are incomplete.
 
+pub(crate) mod adopt;
 mod large;
 mod overlaps;
+pub(crate) mod pod_network;
+pub(crate) mod wording;
 
 use serde_json::json;
 
@@ -267,4 +270,18 @@ fn an_internal_ip_in_a_pod_subnet_is_the_first_finding() {
     let verdict = verdict(&cluster);
     assert_eq!(causes(&verdict)[0], "n1 NodeAddressOfPods");
     assert!(verdict.findings[0].fix.contains("--node-ip"));
+}
+
+#[test]
+fn the_diagnosis_and_its_facts_do_not_import_status() {
+    for module in ["src/diagnosis", "src/facts"] {
+        let children = std::fs::read_dir(module)
+            .unwrap()
+            .map(|entry| entry.unwrap().path());
+        let files = children.chain([format!("{module}.rs").into()]);
+        for file in files.filter(|file| file.file_stem().unwrap() != "tests") {
+            let text = std::fs::read_to_string(&file).unwrap();
+            assert!(!text.contains("crate::status"), "{}", file.display());
+        }
+    }
 }

@@ -3,9 +3,12 @@
 //! Invariant: the state is Healthy only without findings, and Degraded only if probes cover every pair of nodes.
 //! Not here: the findings themselves.
 
+use std::collections::BTreeSet;
+
+use model::Cause;
+
 use super::{
-    ALL_GENEVE, CRD_OUTDATED, Diagnosis, Evidence, Finding, Freshness, NodeEvidence, NodeState,
-    State, Verdict,
+    Diagnosis, Evidence, Finding, Freshness, NodeEvidence, NodeState, State, Verdict, list,
 };
 
 pub(super) fn of_cluster(
@@ -76,16 +79,16 @@ fn has_subnets(node: &NodeEvidence<'_>) -> bool {
 fn state(findings: &[Finding], has_outage: bool, is_probed: bool) -> State {
     let is_only_unknown = |f: &Finding| {
         [
-            "Probing",
-            "MalformedObject",
-            "NetworkNotReported",
-            ALL_GENEVE,
+            Cause::Probing,
+            Cause::MalformedObject,
+            Cause::NetworkNotReported,
+            Cause::AllNetworksUseGeneve,
         ]
-        .contains(&f.cause.as_str())
+        .contains(&f.kind())
     };
     if findings.is_empty() {
         State::Healthy
-    } else if findings.iter().any(|f| f.cause == CRD_OUTDATED) {
+    } else if findings.iter().any(|f| f.kind() == Cause::CrdOutdated) {
         State::Unknown
     } else if has_outage {
         State::Broken
@@ -124,6 +127,19 @@ fn healthy(nodes: &[&NodeEvidence<'_>]) -> String {
             on(count)
         )),
     }
+    let indirect: Vec<Finding> = nodes
+        .iter()
+        .filter_map(|node| node.unused_direct_path())
+        .collect();
+    for cause in indirect.iter().map(Finding::kind).collect::<BTreeSet<_>>() {
+        let alike = indirect.iter().filter(|finding| finding.kind() == cause);
+        let names: Vec<&str> = alike.flat_map(Finding::nodes).collect();
+        message.push_str(&format!(
+            "; some traffic cannot use the direct path ({} on {})",
+            cause.name(),
+            list(&names)
+        ));
+    }
     let undated = nodes.iter().filter(|node| node.agent == Freshness::Unknown);
     match undated.count() {
         0 => {}
@@ -141,7 +157,7 @@ fn unhealthy(state: State, findings: &[Finding]) -> String {
     let Some(first) = findings.first() else {
         return traffic.to_owned();
     };
-    if first.cause == ALL_GENEVE {
+    if first.kind() == Cause::AllNetworksUseGeneve {
         return first.message.clone();
     }
     let place = match (&first.node, &first.peer) {

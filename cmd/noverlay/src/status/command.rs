@@ -51,7 +51,7 @@ pub struct StatusArguments {
     node: Option<String>,
     /// Output format.
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
-    output: Format,
+    pub output: Format,
     /// Wait until the verdict is Healthy.
     #[arg(long, group = "repeat")]
     wait: bool,
@@ -63,11 +63,11 @@ pub struct StatusArguments {
     timeout: Option<Duration>,
     /// Namespace of the FRRConfigurations. Detected by default.
     #[arg(long, value_name = "NAMESPACE")]
-    frr_namespace: Option<String>,
+    pub frr_namespace: Option<String>,
     /// The cluster-manager's configuration file; TOML if the name ends in .toml, otherwise ovnkube.conf (gcfg) syntax.
     /// Read from the cluster by default.
     #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
+    pub config: Option<PathBuf>,
 }
 
 /// Values of `noverlay status --output`.

@@ -1,6 +1,8 @@
 //! What counts as well, and what the table says.
 
 use super::*;
+use crate::facts::networks;
+use crate::snapshot::Snapshot;
 use api::cluster_user_defined_network::{ClusterUserDefinedNetwork, Transport as UserTransport};
 use api::frr_state::{BGPSessionState, FRRNodeState};
 use api::nad::NetworkAttachmentDefinition;

@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::node_routes::MODE_ADOPT;
 
+use super::escape;
 use super::table::{NODE_COLUMNS, add_row, applies, known, node_cells, table, trim_lines};
 use super::view::{NetworkView, NodeView, PathCounts, View};
-use super::{escape, paths};
 use crate::diagnosis::{Finding, NodeState, State, Verdict};
+use crate::facts::paths;
 use crate::output::{Color, Tone};
 
 /// How many findings are printed without `-o wide`.
@@ -255,7 +256,8 @@ fn peers(nodes: &[NodeView<'_>]) -> String {
     let mut rows = table(&["PEER", "NODE", "VRF", "BGP", "BFD"]);
     for peer in nodes.iter().flat_map(|node| node.peers.iter().flatten()) {
         let cells = [
-            peer.address.to_owned(),
+            api::reports::peer_address(peer.address)
+                .map_or_else(|| peer.address.to_owned(), |ip| ip.to_string()),
             applies(peer.node),
             applies(peer.vrf),
             known(peer.bgp),

@@ -160,6 +160,7 @@ fn walk(
         network: Network::of(snapshot, &name.unwrap_or_else(NetworkName::default_network)),
         families: families([source, destination]),
         is_adopt_mode: network::is_adopt_mode(snapshot),
+        is_inbound: source.place == Place::External,
     };
     let end = |endpoint| {
         End::of(&context, endpoint)

@@ -1,14 +1,16 @@
 //! The steps between a pod and a host outside the cluster.
 //! In: the pod's end and the external address. Out: both directions.
-//! Invariant: the delivery is always unknown, because no probe leaves the cluster.
+//! Invariant: the delivery is unknown, because no probe leaves the cluster, unless noverlay itself drops the connection.
 //! Not here: EgressIPs, EgressFirewalls and external gateways.
 
 use std::net::IpAddr;
 
 use api::frr_configuration::Neighbor;
+use model::Cause;
 
 use super::Section;
 use super::answer::{Delivery, Direction, Step, StepName, StepState};
+use super::network::Carrier;
 use super::sessions;
 use super::walk::{Context, End};
 
@@ -34,7 +36,13 @@ impl Context<'_> {
             self.outbound_snat(end, &router),
             probe.fix(format!("In a pod on {name}, run: ping -c 3 {address}")),
         ];
-        let mut inbound = vec![network];
+        let admission = self.admission(end, network);
+        let delivery = if admission.has_failed() {
+            Delivery::Lost
+        } else {
+            UNKNOWN
+        };
+        let mut inbound = vec![admission];
         let otherwise = if self.network.outbound_snat == Some(true) {
             "replies go to the node's address"
         } else {
@@ -48,8 +56,50 @@ impl Context<'_> {
                 "the default route suffices",
                 UNKNOWN,
             ),
-            Direction::new((address, label), &inbound, otherwise, UNKNOWN),
+            Direction::new((address, label), &inbound, otherwise, delivery),
         ]
+    }
+
+    /// The inbound step `network`. In adopt mode, replies always pass, but new connections need external access.
+    fn admission(&self, end: &End<'_>, passed: Step) -> Step {
+        let is_guarded = self.is_adopt_mode
+            && self.network.carrier == Carrier::NoOverlay
+            && end.node.routes.is_some();
+        if !(self.is_inbound && is_guarded) {
+            return passed;
+        }
+        let (step, evidence) = (passed.step, passed.evidence);
+        let closed = |why: String| {
+            step.failed(
+                Cause::ExternalAccessDisabled.name(),
+                format!("{evidence}; {why}"),
+            )
+        };
+        match self.external_access() {
+            Some(Ok(true)) => step.passed(format!("{evidence}; external access is enabled")),
+            Some(Ok(false)) => closed(format!(
+                "external access is disabled, so {} drops new connections",
+                end.name
+            )),
+            Some(Err(problem)) => closed(problem),
+            None => step
+                .unknown(format!(
+                    "{evidence}; no object shows whether external access is enabled"
+                ))
+                .fix("Pass the configuration file with --config."),
+        }
+    }
+
+    /// The network's setting, if it can be read.
+    fn external_access(&self) -> Option<Result<bool, String>> {
+        if self.network.name.is_default() {
+            return Some(Ok(self.snapshot.settings.as_ref()?.external_access));
+        }
+        let mut all = self.snapshot.networks.iter().map(api::read_cudn);
+        Some(
+            all.find(|cudn| cudn.network_name() == self.network.name)?
+                .external_access(),
+        )
     }
 
     fn outbound_snat(&self, end: &End<'_>, router: &str) -> Step {
@@ -85,7 +135,7 @@ impl Context<'_> {
         }
         let routers = self.sessions(end, |session| session.peer.is_none());
         let mut steps = vec![
-            self.advertisement(),
+            self.diagnosed_advertisement(),
             configured,
             sessions::judge(end, &routers),
         ];

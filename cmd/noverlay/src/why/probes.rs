@@ -3,7 +3,9 @@
 //! Invariant: only a current probe result says that packets pass between nodes.
 //! Not here: which node is at fault, which the diagnosis decides.
 
-use api::node_routes::{BUILT, PATHS_CARRY_MTU, PATHS_VERIFIED, PathFailure, Paths};
+use api::node_routes::{BUILT, NetworkRoutes, PATHS_VERIFIED, PathFailure, Paths};
+use api::reports;
+use model::{Cause, Prefix};
 
 use super::answer::{Delivery, Step, StepName, listed};
 use super::network::Carrier;
@@ -16,6 +18,48 @@ const NAMED: usize = 10;
 
 fn exceeds(count: i32, listed: usize) -> bool {
     usize::try_from(count).is_ok_and(|count| count > listed)
+}
+
+fn is_filtered(failure: &PathFailure) -> bool {
+    failure.cause == Cause::DirectPathFiltered.name()
+}
+
+/// The path to one subnet that answers probes, and why it is not the direct one.
+fn path_to(subnet: Prefix, report: &NetworkRoutes, paths: &Paths) -> String {
+    let filtered: Vec<&PathFailure> = paths.failures.iter().filter(|f| is_filtered(f)).collect();
+    let own = filtered
+        .iter()
+        .find(|failure| failure.subnet == subnet.to_string());
+    let gaps = reports::gaps(report);
+    let is_unsteered = paths.tunnel > 0 && gaps.iter().any(|gap| gap.subnet == subnet);
+    // A path remains possible unless the lists name all of its subnets.
+    let possible = [
+        (
+            "the direct path",
+            !is_unsteered && own.is_none() && paths.direct > 0,
+        ),
+        (
+            "the host path",
+            !is_unsteered
+                && paths.host > 0
+                && (own.is_some() || paths.tunnel > 0 || exceeds(paths.host, filtered.len())),
+        ),
+        (
+            "the tunnel",
+            is_unsteered || exceeds(paths.tunnel, gaps.len()),
+        ),
+    ];
+    let names: Vec<&str> = possible
+        .into_iter()
+        .filter_map(|(name, is)| is.then_some(name))
+        .collect();
+    let general = reports::unused_direct_path(report).filter(|_| paths.direct == 0);
+    let cause = own.map(|f| &f.cause).or(general.map(|c| &c.reason));
+    let cause = cause.map(|cause| format!(" ({cause})")).unwrap_or_default();
+    if names.is_empty() {
+        return format!("the path to {subnet} is not reported{cause}");
+    }
+    format!("{subnet} takes {}{cause}", names.join(" or "))
 }
 
 impl<'a> Walk<'a> {
@@ -35,19 +79,23 @@ impl<'a> Walk<'a> {
     pub(super) fn failures(&self) -> impl Iterator<Item = &'a PathFailure> {
         let subnets: Vec<String> = self.to.subnets.iter().map(ToString::to_string).collect();
         let failures = self.paths().into_iter().flat_map(|paths| &paths.failures);
-        failures.filter(move |f| subnets.contains(&f.subnet) && f.cause != "DirectPathFiltered")
+        failures.filter(move |f| subnets.contains(&f.subnet) && !is_filtered(f))
     }
 
+    /// Filtered direct paths come last, so a list that ends with one has all other failures.
     fn has_unlisted_failures(&self) -> bool {
-        self.paths()
-            .is_some_and(|paths| exceeds(paths.failed, paths.failures.len()))
+        self.paths().is_some_and(|paths| {
+            exceeds(paths.failed, paths.failures.len())
+                && !paths.failures.last().is_some_and(is_filtered)
+        })
     }
 
     /// Whether the source has no results yet, or cannot get any.
     fn is_probing(&self) -> bool {
         let mut conditions = self.from.report.iter().flat_map(|r| &r.conditions);
         conditions.any(|c| {
-            c.type_ == PATHS_VERIFIED && (c.status == "Unknown" || c.reason == "CannotProbe")
+            c.type_ == PATHS_VERIFIED
+                && (c.status == "Unknown" || c.reason == Cause::CannotProbe.name())
         })
     }
 
@@ -84,14 +132,13 @@ impl<'a> Walk<'a> {
             .and_then(|s| s.get(network));
         let others = all.into_iter().flatten();
         let mut others = others.filter(|subnet| !self.to.subnets.contains(subnet));
-        let missing = self.from.report.iter().flat_map(|report| &report.missing);
+        let gaps = self.from.report.map(reports::gaps).unwrap_or_default();
         let has_other = others.any(|subnet| {
-            let subnet = subnet.to_string();
             paths
                 .failures
                 .iter()
-                .any(|failure| failure.subnet == subnet)
-                || missing.clone().any(|entry| entry.contains(&subnet))
+                .any(|f| f.subnet == subnet.to_string())
+                || gaps.iter().any(|gap| gap.subnet == *subnet)
         });
         has_other
             && self.failures().next().is_none()
@@ -101,18 +148,36 @@ impl<'a> Walk<'a> {
 
     /// The source's report that the path MTU to the destination is too small, if the diagnosis still counts it.
     fn too_narrow(&self) -> Option<&'a str> {
-        let condition = self.from.failing(PATHS_CARRY_MTU)?;
-        let mut findings = self.context.findings.iter();
-        let is_named = condition
-            .message
-            .contains(&format!("node {} (", self.to.name));
-        (is_named && findings.any(|f| f.cause == condition.reason)).then_some(&*condition.message)
+        let narrow = reports::narrow_paths(self.from.report?)?;
+        let is_counted = self
+            .context
+            .findings
+            .iter()
+            .any(|f| f.kind() == Cause::PathTooNarrow);
+        (is_counted && narrow.nodes.contains(&self.to.name)).then_some(narrow.message)
+    }
+
+    /// The paths to the destination's subnets. Empty if the node's totals leave no question.
+    fn own_paths(&self, paths: &Paths) -> String {
+        let used = [paths.direct, paths.host, paths.tunnel]
+            .into_iter()
+            .filter(|count| *count > 0)
+            .count();
+        let report = self
+            .from
+            .report
+            .filter(|r| used > 1 || reports::unused_direct_path(r).is_some());
+        let describe = |subnet: &Prefix| Some(format!("; {}", path_to(*subnet, report?, paths)));
+        self.to.subnets.iter().filter_map(describe).collect()
     }
 
     pub(super) fn probe(&self) -> Step {
         let (from, to) = (self.from.name, self.to.name);
         let reaches = self.reaches();
-        if let Some(first) = self.failures().find(|f| f.cause != "CannotProbe") {
+        if let Some(first) = self
+            .failures()
+            .find(|f| f.cause != Cause::CannotProbe.name())
+        {
             let failed = |f: &PathFailure| format!("{} path to {}: {}", f.path, f.subnet, f.cause);
             let tunnel = match reaches {
                 Some(true) => "; another path carries the traffic",
@@ -123,16 +188,20 @@ impl<'a> Walk<'a> {
             return STEP.failed(&first.cause, evidence).on(from);
         }
         if let Some(message) = self.too_narrow() {
-            return STEP.failed("PathTooNarrow", message).on(from);
+            return STEP.failed(Cause::PathTooNarrow.name(), message).on(from);
         }
         let back = self.reversed();
-        if reaches.is_none() && back.failures().any(|f| f.cause == "LargePacketsLost") {
+        if reaches.is_none()
+            && back
+                .failures()
+                .any(|f| f.cause == Cause::LargePacketsLost.name())
+        {
             return back.probe();
         }
         let reason = match (reaches, self.paths()) {
             (Some(false), _) => {
                 let evidence = format!("the pods of {from} do not reach those of {to}");
-                return STEP.failed("NoReply", evidence).on(to);
+                return STEP.failed(Cause::NoReply.name(), evidence).on(to);
             }
             (Some(true), _) if back.reaches() == Some(false) => {
                 format!("{from} reports no loss, but the probes of {to} do not reach it")
@@ -143,7 +212,8 @@ impl<'a> Walk<'a> {
                     counts += &format!(", {} tunnel", paths.tunnel);
                 }
                 return STEP.passed(format!(
-                    "{to} answers {from} at the pod MTU (peer subnets by path: {counts})"
+                    "{to} answers {from} at the pod MTU (peer subnets by path: {counts}){}",
+                    self.own_paths(paths)
                 ));
             }
             _ if self.is_probing() => format!("{from} has no probe results"),
@@ -165,7 +235,9 @@ impl<'a> Walk<'a> {
         let results = [self.reaches(), back.reaches()];
         if results.contains(&Some(false)) {
             let failures: Vec<_> = self.failures().chain(back.failures()).collect();
-            let is_large = failures.iter().any(|f| f.cause == "LargePacketsLost");
+            let is_large = failures
+                .iter()
+                .any(|f| f.cause == Cause::LargePacketsLost.name());
             return if is_large {
                 Delivery::LargeLost
             } else {

@@ -4,7 +4,8 @@
 //! Not here: whether OVN has applied its rows, which the diagnosis decides.
 
 use api::node_routes::{AGENT_READY, BUILT, NetworkRoutes, WITHIN_LIMITS};
-use model::{Family, Prefix};
+use model::gap::Absence;
+use model::{Cause, Family, Prefix};
 
 use super::Section;
 use super::answer::{Step, StepName, listed};
@@ -34,15 +35,11 @@ impl Table {
         }
     }
 
-    /// The subnet of an entry such as `n2 10.128.1.0/24: in kernel, not in OVN`, if it is missing from this table.
-    fn lacks(self, entry: &str) -> Option<Prefix> {
-        let (destination, gap) = entry.split_once(": ")?;
-        let present = match self {
-            Self::Kernel => "in kernel",
-            Self::Ovn => "in OVN",
-        };
-        let subnet = destination.rsplit(' ').next()?.parse().ok()?;
-        (!gap.starts_with(present)).then_some(subnet)
+    fn lacks(self, absence: Absence) -> bool {
+        match self {
+            Self::Kernel => absence != Absence::Ovn,
+            Self::Ovn => absence != Absence::Kernel,
+        }
     }
 }
 
@@ -57,8 +54,10 @@ impl Walk<'_> {
         let Some(report) = self.counted() else {
             return Presence::Unknown(self.from.without_routes());
         };
-        let entries = report.missing.iter();
-        let mut gaps: Vec<Prefix> = entries.filter_map(|entry| table.lacks(entry)).collect();
+        let entries = api::reports::gaps(report)
+            .into_iter()
+            .filter(|gap| table.lacks(gap.absence));
+        let mut gaps: Vec<Prefix> = entries.map(|gap| gap.subnet).collect();
         let total = report.expected.saturating_sub(table.count(report));
         let named = gaps.len();
         gaps.retain(|subnet| self.to.subnets.contains(subnet));
@@ -86,7 +85,10 @@ impl Walk<'_> {
     pub(super) fn kernel_route(&self) -> Step {
         let (step, from) = (StepName::KernelRoute, self.from.name);
         let counts = self.counts(Table::Kernel);
-        if let Some(failure) = self.failures().find(|f| f.cause == "ForeignRoute") {
+        if let Some(failure) = self
+            .failures()
+            .find(|f| f.cause == Cause::ForeignRoute.name())
+        {
             let subnet = &failure.subnet;
             let evidence = format!("a non-BGP route on {from} overrides the route to {subnet}");
             return step.failed(&failure.cause, evidence).on(from);
@@ -102,7 +104,7 @@ impl Walk<'_> {
             (Presence::Missing(subnets), _) => {
                 let subnets = listed(subnets);
                 let evidence = format!("{from} has no route to {subnets} ({counts})");
-                step.failed("RouteMissing", evidence).on(from)
+                step.failed(Cause::RouteMissing.name(), evidence).on(from)
             }
             (Presence::Unknown(reason), _) => {
                 let commands = self.to.subnets.iter().map(|subnet| match subnet.family() {
@@ -136,7 +138,7 @@ impl Walk<'_> {
                 None => {
                     let subnets = listed(subnets);
                     let evidence = format!("OVN on {from} has no route to {subnets} ({counts})");
-                    let step = step.failed("RouteMissing", evidence).on(from);
+                    let step = step.failed(Cause::RouteMissing.name(), evidence).on(from);
                     step.run_on(from, &command).docs(Section::OVN_ROUTE)
                 }
             },

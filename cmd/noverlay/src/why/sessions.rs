@@ -3,17 +3,15 @@
 //! Invariant: a session that does not carry these routes, or that has a working twin, does not fail the step.
 //! Not here: sessions between route reflectors, and between routers.
 
-use std::net::IpAddr;
-
 use kube::ResourceExt;
-use model::Family;
+use model::{Cause, Family};
 use plan_cluster::fabric::roles::Role;
 
 use super::answer::{Step, StepName, StepState, listed};
 use super::causes;
 use super::walk::{Context, End, Walk};
 use crate::diagnosis::Session;
-use crate::status::sessions::is_from_frr_agent;
+use crate::facts::sessions::is_from_frr_agent;
 
 const STEP: StepName = StepName::Session;
 const SUMMARY: &str = "vtysh -c 'show bgp vrf all summary'";
@@ -97,13 +95,7 @@ impl Context<'_> {
 }
 
 fn family(session: &Session<'_>) -> Option<Family> {
-    // An IPv6 address is reported with dashes for colons.
-    session
-        .address
-        .replace('-', ":")
-        .parse::<IpAddr>()
-        .ok()
-        .map(Family::of)
+    session.ip.map(Family::of)
 }
 
 fn describe(session: &Session<'_>) -> String {
@@ -113,7 +105,9 @@ fn describe(session: &Session<'_>) -> String {
     format!(
         "{} {} {}{}",
         session.peer.unwrap_or("router"),
-        session.address,
+        session
+            .ip
+            .map_or_else(|| session.address.to_owned(), |ip| ip.to_string()),
         session.bgp,
         bfd.map(|state| format!(" (BFD {state})"))
             .unwrap_or_default()
@@ -139,9 +133,10 @@ pub(super) fn judge(end: &End<'_>, sessions: &[&Session<'_>]) -> Step {
     sorted.sort_by_key(|session| session.established && !session.bfd_down);
     let evidence = format!("{name} to {}", listed(sorted.into_iter().map(describe)));
     if lacks(|session| session.established) {
-        STEP.failed("BgpSessionsDown", evidence).on(name)
+        STEP.failed(Cause::BgpSessionsDown.name(), evidence)
+            .on(name)
     } else if lacks(|session| session.established && !session.bfd_down) {
-        STEP.failed("BfdDown", evidence).on(name)
+        STEP.failed(Cause::BfdDown.name(), evidence).on(name)
     } else {
         STEP.passed(evidence)
     }

@@ -5,15 +5,16 @@
 
 use api::node_routes::{AGENT_READY, BUILT, NetworkRoutes};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use model::cause::{self, Area, Cause, Scope};
 use model::node::Fact;
 use model::{Family, Prefix};
 
 use super::Section;
 use super::answer::{Delivery, Direction, Step, StepName, listed};
-use super::causes::{self, NO_CLUSTER_MANAGER};
+use super::causes;
 use super::endpoint::Endpoint;
 use super::network::{Carrier, Network};
-use crate::diagnosis::{self, Diagnosis, Finding, NodeEvidence};
+use crate::diagnosis::{Diagnosis, Finding, NodeEvidence};
 use crate::snapshot::Snapshot;
 
 /// What both directions share.
@@ -25,9 +26,24 @@ pub(super) struct Context<'a> {
     /// The IP families that both endpoints have.
     pub(super) families: Vec<Family>,
     pub(super) is_adopt_mode: bool,
+    /// Whether an external host opens the connection.
+    pub(super) is_inbound: bool,
 }
 
 impl Context<'_> {
+    /// The step `advertisement`. While OVN-Kubernetes' own advertisements are on, creating one would do harm.
+    pub(super) fn diagnosed_advertisement(&self) -> Step {
+        let step = self.advertisement();
+        match self
+            .findings
+            .iter()
+            .find(|f| f.kind() == Cause::RouteAdvertisementsEnabled)
+        {
+            Some(finding) if step.has_failed() => step.explained_by(finding),
+            Some(_) | None => step,
+        }
+    }
+
     /// Whether Geneve carries what is not routed.
     pub(super) fn has_tunnel(&self) -> bool {
         self.is_adopt_mode && !self.network.lacks_tunnel
@@ -124,7 +140,7 @@ impl Walk<'_> {
         } else if !self.context.network.uses_bgp() {
             let mut steps = vec![network, self.snat(), self.probe()];
             if self.context.network.carrier == Carrier::Unknown {
-                steps.push(self.context.advertisement());
+                steps.push(self.context.diagnosed_advertisement());
             }
             let otherwise = "an overlay needs no BGP routes between nodes".to_owned();
             (steps, otherwise, self.delivery())
@@ -143,7 +159,7 @@ impl Walk<'_> {
     fn routed(&self, network: Step) -> Vec<Step> {
         vec![
             network,
-            self.context.advertisement(),
+            self.context.diagnosed_advertisement(),
             self.frr_configuration(),
             self.session(),
             self.kernel_route(),
@@ -165,7 +181,7 @@ impl Walk<'_> {
     /// Without a cluster-manager, nothing else about a new node is a fault of its own.
     fn awaits_manager(&self) -> bool {
         let mut findings = self.context.findings.iter();
-        self.end_without_subnet().is_some() && findings.any(|f| f.cause == NO_CLUSTER_MANAGER)
+        self.end_without_subnet().is_some() && findings.any(|f| f.kind() == Cause::NoClusterManager)
     }
 
     fn network(&self) -> Step {
@@ -180,7 +196,7 @@ impl Walk<'_> {
             if self.awaits_manager() {
                 return StepName::Network.unknown(evidence + " yet");
             }
-            let step = StepName::Network.failed("NoNodeSubnet", evidence);
+            let step = StepName::Network.failed(Cause::NoNodeSubnet.name(), evidence);
             return step
                 .on(end.name)
                 .fix(format!(
@@ -234,16 +250,23 @@ impl Walk<'_> {
             let is_ours = match (&finding.node, &finding.peer) {
                 (Some(node), peer) => is_end(node) && peer.as_ref().is_none_or(is_end),
                 // A network without an accepted advertisement is not ready either, but that has its own step.
-                (None, _) if finding.cause == "NetworkNotReady" => {
+                (None, _) if finding.kind() == Cause::NetworkNotReady => {
                     let network = &self.context.network;
                     let lacks_advertisement =
                         network.uses_bgp() && self.context.advertisement().has_failed();
                     !network.name.is_default() && !lacks_advertisement
                 }
-                (None, _) => finding.cause == NO_CLUSTER_MANAGER || causes::is_per_peer(finding),
+                (None, _) if finding.kind() == Cause::RouteAdvertisementsEnabled => self
+                    .ends()
+                    .iter()
+                    .any(|end| end.node.ovn_advertisements().is_some()),
+                (None, _) => {
+                    finding.kind() == Cause::NoClusterManager || causes::is_per_peer(finding)
+                }
             };
             is_ours
-                && finding.cause != causes::PROBING
+                && finding.kind() != Cause::Probing
+                && finding.kind().entry().scope != Scope::NewPods
                 && finding.network.as_deref().is_none_or(|n| n == network)
         })
     }
@@ -253,25 +276,21 @@ impl Walk<'_> {
         let findings = self.findings().filter(|f| !causes::is_per_peer(f));
         let mut faults: Vec<Finding> = findings.cloned().collect();
         for end in self.ends() {
-            faults.extend(end.failing(BUILT).map(|condition| {
-                let (fix, _) = diagnosis::advice(&condition.reason);
-                Finding {
-                    node: Some(end.name.to_owned()),
-                    peer: None,
-                    network: None,
-                    cause: condition.reason.clone(),
-                    message: condition.message.clone(),
-                    fix: fix.to_owned(),
-                    docs: Section::of_cause(&condition.reason).link(),
-                }
-            }));
+            faults.extend(
+                end.failing(BUILT)
+                    .map(|c| Finding::reported(c).on(end.name)),
+            );
         }
         // A node that loses large packets may also lose its reports.
-        for narrow in self.findings().filter(|f| f.cause == "LargePacketsLost") {
-            faults.retain(|f| f.node != narrow.node || !f.cause.ends_with("AgentNotReporting"));
+        let silent = [Cause::AgentNotReporting, Cause::FrrAgentNotReporting];
+        for narrow in self
+            .findings()
+            .filter(|f| f.kind() == Cause::LargePacketsLost)
+        {
+            faults.retain(|f| f.node != narrow.node || !silent.contains(&f.kind()));
         }
         if self.awaits_manager() {
-            faults.retain(|fault| fault.cause == NO_CLUSTER_MANAGER);
+            faults.retain(|fault| fault.kind() == Cause::NoClusterManager);
         }
         faults
     }
@@ -280,15 +299,15 @@ impl Walk<'_> {
     fn applies(&self, fault: &Finding) -> bool {
         let is_local = self.from.name == self.to.name;
         let uses_bgp = !is_local && self.context.network.uses_bgp();
-        match causes::step_of(fault) {
+        match fault.step {
             _ if uses_bgp || self.awaits_manager() => true,
-            StepName::Network | StepName::OvnRoute => true,
-            StepName::Session => !is_local && fault.cause == "NodeUnreachable",
-            StepName::Advertisement
-            | StepName::FrrConfiguration
-            | StepName::KernelRoute
-            | StepName::Snat
-            | StepName::Probe => false,
+            cause::Step::Network | cause::Step::OvnRoute => true,
+            cause::Step::Session => !is_local && fault.kind() == Cause::NodeUnreachable,
+            cause::Step::Advertisement
+            | cause::Step::FrrConfiguration
+            | cause::Step::KernelRoute
+            | cause::Step::Snat
+            | cause::Step::Probe => false,
         }
     }
 
@@ -308,7 +327,8 @@ impl Walk<'_> {
             .findings()
             .chain(&faults)
             .filter(|finding| causes::step_of(finding) <= step.step)
-            .filter(|finding| finding.cause != NO_CLUSTER_MANAGER)
+            .filter(|finding| finding.kind() != Cause::NoClusterManager)
+            .filter(|finding| finding.kind().entry().area != Area::PodNetwork)
             .min_by_key(|finding| std::cmp::Reverse(causes::step_of(finding)));
         match nearest {
             Some(finding) if step.has_failed() => step.explained_by(finding),

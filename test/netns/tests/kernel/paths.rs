@@ -241,6 +241,15 @@ impl Found {
 
     fn narrow(&self) -> Option<String> {
         let report = self.reports.borrow();
+        assert!(report.narrow.keys().eq(report.narrow_nodes.keys()));
+        for (text, nodes) in report.narrow.values().zip(report.narrow_nodes.values()) {
+            assert!(
+                nodes
+                    .iter()
+                    .all(|node| text.contains(&format!("node {node} ("))),
+                "{nodes:?}: {text}"
+            );
+        }
         report.narrow.get(&NetworkName::default_network()).cloned()
     }
 }

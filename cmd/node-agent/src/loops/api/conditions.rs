@@ -2,6 +2,7 @@
 //! In: what was reported before, what is wrong now. Out: a condition, and an event where it changes.
 //! Invariant: an event comes with another status, never with other words alone. Not here: what is wrong.
 
+use api::node_routes::NetworkRoutes;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use model::NetworkName;
@@ -38,9 +39,14 @@ impl ApiReconciler {
 
     /// The network's condition of this kind as it was reported.
     pub(super) fn existing(&self, network: &NetworkName, kind: &str) -> Option<&Condition> {
-        let mut networks = self.reported.iter().flat_map(|r| &r.status.networks);
-        let of_network = networks.find(|routes| routes.name == network.as_str())?;
+        let of_network = self.existing_network(network)?;
         of_network.conditions.iter().find(|c| c.type_ == kind)
+    }
+
+    /// The network's entry as it was reported.
+    pub(super) fn existing_network(&self, network: &NetworkName) -> Option<&NetworkRoutes> {
+        let mut networks = self.reported.iter().flat_map(|r| &r.status.networks);
+        networks.find(|routes| routes.name == network.as_str())
     }
 }
 

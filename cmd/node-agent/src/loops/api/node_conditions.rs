@@ -1,21 +1,25 @@
-//! The node-level conditions of NodeRoutes: AgentReady, OvnApplied and Ready.
+//! The node-level conditions of NodeRoutes: AgentReady, OvnApplied, PodsAttachable and Ready.
 //! In: the node's health, its networks, the conditions written before. Out: the conditions.
 //! Invariant: what is not known yet after a restart stays as it was written; a message does not change while its cause lasts.
 //! Not here: deciding the health (`health`), conditions of networks (`conditions`).
 
 use api::node_routes::{
-    AGENT_READY, CONTROLLER_STALLED, NORTHBOUND_DOWN, NORTHD_STALLED, NOT_READY, NetworkRoutes,
-    OVN_APPLIED, PEERS_UNREACHABLE, READY, ROUTE_MISSING, SOUTHBOUND_DOWN, SWITCH_DATABASE_DOWN,
+    AGENT_READY, CONTROLLER_STALLED, MissingRoute, NORTHBOUND_DOWN, NORTHD_STALLED, NOT_READY,
+    NetworkRoutes, NodeRoutesStatus, OVN_APPLIED, PEERS_UNREACHABLE, PODS_ATTACHABLE, READY,
+    ROUTE_MISSING, SOUTHBOUND_DOWN, SWITCH_DATABASE_DOWN,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use model::Cause;
+use model::gap::Absence;
+use telemetry::Fault;
 
 use super::conditions::stated;
-use crate::health::{AgentState, Database, Health, OvnState};
+use crate::health::{AgentState, Database, Health, OvnState, Unready};
 
 /// A condition's status, reason and message.
 type State<'a> = (&'a str, &'a str, String);
 
-/// The three conditions.
+/// The conditions. `PodsAttachable` is absent until it first becomes False.
 pub(super) fn conditions(
     health: &Health,
     networks: &[NetworkRoutes],
@@ -35,8 +39,41 @@ pub(super) fn conditions(
     };
     let agent = condition(AGENT_READY, health.agent.as_ref().map(agent_state));
     let ovn = condition(OVN_APPLIED, health.ovn.map(ovn_state));
-    let ready = condition(READY, Some(summary([&agent, &ovn], networks)));
-    vec![agent, ovn, ready]
+    let has_failed =
+        !health.faults.is_empty() || existing.iter().any(|c| c.type_ == PODS_ATTACHABLE);
+    let pods = has_failed.then(|| condition(PODS_ATTACHABLE, pods_state(health)));
+    let ready = condition(
+        READY,
+        Some(summary([&agent, &ovn], pods.as_ref(), networks)),
+    );
+    [agent, ovn]
+        .into_iter()
+        .chain(pods)
+        .chain([ready])
+        .collect()
+}
+
+/// The checks that `AgentReady` is about.
+pub(super) fn failing_checks(health: &Health, existing: Option<&NodeRoutesStatus>) -> Vec<String> {
+    match &health.agent {
+        Some(AgentState::NotReady(unready)) => {
+            unready.checks.iter().map(ToString::to_string).collect()
+        }
+        Some(AgentState::Ready | AgentState::Down(_)) => Vec::new(),
+        None => existing.map_or_else(Vec::new, |status| status.failing_checks.clone()),
+    }
+}
+
+/// The first fault is the reason, and the message has all of them.
+fn pods_state(health: &Health) -> Option<State<'static>> {
+    let cause = match health.faults.keys().next() {
+        Some(Fault::PodAddressesExhausted) => Cause::PodAddressesExhausted,
+        Some(Fault::CniRequestsFailing) => Cause::CniRequestsFailing,
+        None if health.agent.is_none() => return None,
+        None => return Some(("True", PODS_ATTACHABLE, "new pods can be attached".into())),
+    };
+    let messages: Vec<&str> = health.faults.values().map(String::as_str).collect();
+    Some(("False", cause.name(), messages.join("; ")))
 }
 
 fn agent_state(state: &AgentState) -> State<'static> {
@@ -49,8 +86,9 @@ fn agent_state(state: &AgentState) -> State<'static> {
         AgentState::Down(Database::Northbound) => down(NORTHBOUND_DOWN, "OVN Northbound"),
         AgentState::Down(Database::Southbound) => down(SOUTHBOUND_DOWN, "OVN Southbound"),
         AgentState::Down(Database::Switch) => down(SWITCH_DATABASE_DOWN, "Open vSwitch"),
-        AgentState::NotReady(reasons) => {
-            let message = format!("the node-agent is not ready: {reasons}");
+        AgentState::NotReady(Unready { checks, causes }) => {
+            let mut message = format!("the node-agent is not ready: {}", checks.join(", "));
+            message.extend(causes.lines().flat_map(|cause| ["; ", cause]));
             ("False", NOT_READY, message)
         }
     }
@@ -75,13 +113,18 @@ fn ovn_state(state: OvnState) -> State<'static> {
 }
 
 /// The first problem: causes come before their symptoms.
-fn summary<'a>(node: [&'a Condition; 2], networks: &'a [NetworkRoutes]) -> State<'a> {
+fn summary<'a>(
+    node: [&'a Condition; 2],
+    pods: Option<&'a Condition>,
+    networks: &'a [NetworkRoutes],
+) -> State<'a> {
     let copy = |c: &'a Condition| (c.status.as_str(), c.reason.as_str(), c.message.clone());
     let of_networks = networks.iter().flat_map(|network| &network.conditions);
     let mut all = node.into_iter().chain(of_networks);
     (all.find(|c| c.status == "False").map(copy))
         .or_else(|| networks.iter().find_map(missing_route))
         .or_else(|| networks.iter().find_map(unreachable_peers))
+        .or_else(|| pods.filter(|c| c.status == "False").map(copy))
         .or_else(|| node.into_iter().find(|c| c.status != "True").map(copy))
         .unwrap_or_else(|| ("True", READY, "the node-agent reports no problem".into()))
 }
@@ -105,10 +148,15 @@ fn unreachable_peers(network: &NetworkRoutes) -> Option<State<'static>> {
 
 /// Removes the claim of where a route is missing: an import that waits for the Northbound database cannot update it.
 pub(super) fn mark_stale(networks: &mut [NetworkRoutes]) {
-    for entry in networks.iter_mut().flat_map(|network| &mut network.missing) {
-        if let Some((subnet, _)) = entry.split_once(": ") {
-            *entry = format!("{subnet}: unknown while the Northbound database is down");
+    for network in networks {
+        let mut gaps = api::reports::gaps(network);
+        for gap in &mut gaps {
+            gap.absence = Absence::Unknown;
         }
+        let entries = gaps
+            .iter()
+            .map(|gap| (gap.to_string(), MissingRoute::from(gap)));
+        (network.missing, network.missing_routes) = entries.unzip();
     }
 }
 
@@ -122,6 +170,7 @@ mod tests {
         Health {
             agent: Some(agent),
             ovn: Some(ovn),
+            ..Health::default()
         }
     }
 
@@ -174,9 +223,63 @@ mod tests {
         let mut networks = [lacking()];
         for _ in 0..2 {
             mark_stale(&mut networks);
+            let typed = &networks[0].missing_routes[0];
+            assert_eq!(
+                (&*typed.node, typed.in_kernel, typed.in_ovn),
+                ("n2", None, None)
+            );
             assert_eq!(
                 networks[0].missing,
                 ["n2 fd00:10::/64: unknown while the Northbound database is down"]
+            );
+        }
+    }
+
+    #[test]
+    fn failing_checks_follow_their_condition() {
+        let unready = Unready {
+            checks: vec!["pods", "services"],
+            causes: "services: rejected\n".into(),
+        };
+        let unready = health(AgentState::NotReady(unready), OvnState::Applied);
+        let message = conditions(&unready, &[], &[]).remove(0).message;
+        assert_eq!(
+            message,
+            "the node-agent is not ready: pods, services; services: rejected"
+        );
+        let written = NodeRoutesStatus {
+            failing_checks: failing_checks(&unready, None),
+            ..NodeRoutesStatus::default()
+        };
+        assert_eq!(
+            failing_checks(&Health::default(), Some(&written)),
+            ["pods", "services"]
+        );
+        let healthy = health(AgentState::Ready, OvnState::Applied);
+        assert!(failing_checks(&healthy, Some(&written)).is_empty());
+    }
+
+    #[test]
+    fn a_fault_of_new_pods_has_its_own_condition() {
+        let reasons = |all: &[Condition]| Vec::from_iter(all.iter().map(|c| &*c.reason)).join(" ");
+        let healthy = health(AgentState::Ready, OvnState::Applied);
+        assert_eq!(
+            reasons(&conditions(&healthy, &[], &[])),
+            "AgentReady OvnApplied Ready"
+        );
+        for fault in [Fault::PodAddressesExhausted, Fault::CniRequestsFailing] {
+            let mut faulty = healthy.clone();
+            faulty.faults.insert(fault, "details".into());
+            let written = conditions(&faulty, &[], &[]);
+            assert_eq!(
+                reasons(&written),
+                format!("AgentReady OvnApplied {fault:?} {fault:?}")
+            );
+            assert_eq!(conditions(&Health::default(), &[], &written), written);
+            let repaired = conditions(&healthy, &[], &written);
+            assert_eq!(
+                reasons(&repaired),
+                "AgentReady OvnApplied PodsAttachable Ready"
             );
         }
     }

@@ -3,7 +3,7 @@
 //! Invariant: what cannot be tried is Unknown and nothing that has to be mended; True is said only of what has been seen to pass.
 //! Not here: probes (`crate::paths`).
 
-use api::node_routes::PATHS_CARRY_MTU;
+use api::node_routes::{NarrowPaths, NetworkRoutes, PATHS_CARRY_MTU};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use model::NetworkName;
 use model::intent::Event;
@@ -22,6 +22,8 @@ const WORDS: Words = Words {
 const NOT_PERMITTED: &str = "ProbesNotPermitted";
 /// The same, where it was False and nothing shows whether it is still.
 const NOT_PROBED: &str = "NotProbed";
+/// How many nodes the report lists.
+const LISTED: usize = 10;
 
 impl ApiReconciler {
     /// Whether a network that was reported keeps its entry until its ways have been tried.
@@ -49,6 +51,25 @@ impl ApiReconciler {
         };
         Some(stated(WORDS.kind, existing, said))
     }
+}
+
+/// The nodes that the entry's condition is about. A condition that is kept over a restart keeps its nodes.
+pub(super) fn narrow_paths(
+    routes: &NetworkRoutes,
+    paths: &PathReport,
+    before: Option<&NetworkRoutes>,
+) -> Option<NarrowPaths> {
+    api::reports::condition(&routes.conditions, PATHS_CARRY_MTU, "False")?;
+    let Some(nodes) = paths
+        .narrow_nodes
+        .get(&NetworkName::from(routes.name.as_str()))
+    else {
+        return before?.narrow_paths.clone();
+    };
+    Some(NarrowPaths {
+        count: i32::try_from(nodes.len()).unwrap_or(i32::MAX),
+        nodes: nodes.iter().take(LISTED).map(ToString::to_string).collect(),
+    })
 }
 
 /// What is said of a network.
@@ -142,5 +163,28 @@ mod tests {
         let mut forbidden = untried;
         forbidden.forbidden = Some("no".to_owned());
         assert_eq!(status(&forbidden, true, None), "Unknown ProbesNotPermitted");
+    }
+
+    #[test]
+    fn narrow_paths_are_bounded_and_last_as_long_as_their_condition() {
+        let entry = |status| NetworkRoutes {
+            name: "default".into(),
+            conditions: vec![stated(WORDS.kind, None, (status, WORDS.bad, String::new())).0],
+            ..NetworkRoutes::default()
+        };
+        let (mut paths, mut written) = (report(None), entry("False"));
+        let nodes = (10..40).map(|n| format!("n{n}").as_str().into());
+        paths
+            .narrow_nodes
+            .insert(NetworkName::default_network(), nodes.collect());
+        let narrow = narrow_paths(&written, &paths, None).unwrap();
+        assert_eq!(
+            (narrow.count, narrow.nodes.len(), &*narrow.nodes[0]),
+            (30, 10, "n10")
+        );
+        written.narrow_paths = Some(narrow);
+        let after_restart = |status| narrow_paths(&entry(status), &report(None), Some(&written));
+        assert_eq!(after_restart("False"), written.narrow_paths);
+        assert_eq!(after_restart("True"), None);
     }
 }

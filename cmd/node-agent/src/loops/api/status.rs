@@ -68,14 +68,15 @@ impl ApiReconciler {
         if health.agent == Some(AgentState::Down(Database::Northbound)) {
             node_conditions::mark_stale(&mut networks);
         }
-        let existing = self.reported.as_ref();
-        let existing = existing.map_or(&[][..], |report| &report.status.conditions);
+        let before = self.reported.as_ref().map(|report| &report.status);
+        let existing = before.map_or(&[][..], |status| &status.conditions);
         let mode = match self.inputs.configuration.now().settings.ovn.topology {
             OvnTopology::Adopt => MODE_ADOPT,
             OvnTopology::Build => MODE_BUILD,
         };
         NodeRoutesStatus {
             conditions: node_conditions::conditions(&health, &networks, existing),
+            failing_checks: node_conditions::failing_checks(&health, before),
             networks,
             mode: Some(mode.to_owned()),
             version: Some(env!("CARGO_PKG_VERSION").to_owned()),
@@ -118,24 +119,44 @@ impl ApiReconciler {
     ) -> Result<(), WriteError> {
         let body = serde_json::to_value(status).unwrap_or_default();
         let result = self.writer.apply_status::<NodeRoutes>(key, body).await;
-        let is_outdated = result
-            .as_ref()
-            .is_err_and(|error| error.words().contains("field not declared in schema"));
+        let is_outdated = lacks_field(&result);
         let was_outdated = std::mem::replace(&mut self.is_crd_outdated, is_outdated);
         if !is_outdated {
             return result;
         }
         if !was_outdated {
             tracing::warn!(
-                "the NodeRoutes CRD is outdated, so reports omit the node's conditions and paths; apply the current CRD"
+                "the NodeRoutes CRD is outdated, so reports omit the fields that it lacks; apply the current CRD"
             );
         }
-        let body = serde_json::to_value(for_older_crd(status)).unwrap_or_default();
+        let status = without_typed_faults(status.clone());
+        let body = serde_json::to_value(&status).unwrap_or_default();
+        let result = self.writer.apply_status::<NodeRoutes>(key, body).await;
+        if !lacks_field(&result) {
+            return result;
+        }
+        let body = serde_json::to_value(for_older_crd(&status)).unwrap_or_default();
         self.writer.apply_status::<NodeRoutes>(key, body).await
     }
 }
 
-/// The fields that the previous release's CRD has.
+fn lacks_field(result: &Result<(), WriteError>) -> bool {
+    result
+        .as_ref()
+        .is_err_and(|error| error.words().contains("field not declared in schema"))
+}
+
+/// Removes the fields whose content readers can also get from the messages.
+fn without_typed_faults(mut status: NodeRoutesStatus) -> NodeRoutesStatus {
+    status.failing_checks.clear();
+    for network in &mut status.networks {
+        network.missing_routes.clear();
+        network.narrow_paths = None;
+    }
+    status
+}
+
+/// Also removes the paths and the node's own fields, which the first CRD lacks.
 fn for_older_crd(status: &NodeRoutesStatus) -> NodeRoutesStatus {
     let without_paths = |network: &NetworkRoutes| NetworkRoutes {
         paths: None,
@@ -144,5 +165,23 @@ fn for_older_crd(status: &NodeRoutesStatus) -> NodeRoutesStatus {
     NodeRoutesStatus {
         networks: status.networks.iter().map(without_paths).collect(),
         ..NodeRoutesStatus::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_crd_without_the_typed_faults_still_gets_everything_else() {
+        let older = json!({"mode": "build", "networks": [{
+            "name": "default", "expected": 1, "inKernel": 0, "inOvn": 0, "imported": 0, "digest": "", "missing": ["x"],
+            "paths": {"direct": 0, "host": 0, "tunnel": 0, "failed": 0, "unreachable": 1}}]});
+        let mut current = older.clone();
+        current["failingChecks"] = json!(["pods"]);
+        current["networks"][0]["missingRoutes"] = json!([{"node": "n2", "subnet": "10.0.0.0/24"}]);
+        current["networks"][0]["narrowPaths"] = json!({"count": 1});
+        let reduced = without_typed_faults(serde_json::from_value(current).unwrap());
+        assert_eq!(json!(reduced), older);
     }
 }

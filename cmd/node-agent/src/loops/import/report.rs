@@ -229,6 +229,8 @@ fn routes(
         retained: number(pods.retained),
         digest: coverage.digest,
         missing: coverage.missing,
+        missing_routes: coverage.gaps.iter().map(Into::into).collect(),
+        narrow_paths: None,
         skipped: skipped.collect(),
         paths: None,
         conditions: Vec::new(),

@@ -163,3 +163,19 @@ fn a_route_outside_of_the_network_that_comes_and_goes_changes_nothing_that_is_wr
     assert_ne!(reported(pods(), &[]), quiet);
     assert_ne!(reported(Vec::new(), &[imported("10.128.2.0/23")]), quiet);
 }
+
+#[test]
+fn a_missing_route_is_reported_as_text_and_as_fields() {
+    let seen = importer(vec![route("10.128.2.0/23", RouteKind::Unicast)], &[]);
+    let expected = [(NodeName::from("n2"), vec![prefix("10.128.2.0/23")])].into();
+    let (name, coverage) = (
+        NetworkName::default_network(),
+        evaluate(&expected, &seen, None),
+    );
+    let report = routes(&name, coverage, (&seen, None), &BTreeMap::new());
+    assert_eq!(report.missing, ["n2 10.128.2.0/23: in kernel, not in OVN"]);
+    assert_eq!(
+        serde_json::json!(report)["missingRoutes"],
+        serde_json::json!([{"node": "n2", "subnet": "10.128.2.0/23", "inKernel": true, "inOvn": false}])
+    );
+}

@@ -71,7 +71,7 @@ impl NetworkLine {
 }
 
 /// The default network's NetworkAttachmentDefinition. Without a configuration file, frr-k8s' namespace identifies OpenShift.
-pub(super) fn default_attachment(settings: Option<&Settings>, frr_namespace: &str) -> ObjectKey {
+pub(crate) fn default_attachment(settings: Option<&Settings>, frr_namespace: &str) -> ObjectKey {
     match (settings, frr_namespace) {
         (Some(settings), _) => settings.network.nad.clone(),
         (None, "openshift-frr-k8s") => ObjectKey::new("openshift-ovn-kubernetes", "default"),
@@ -187,7 +187,7 @@ fn with_subnets(nodes: &[Node], network: &NetworkName) -> usize {
 }
 
 /// A line for each ClusterUserDefinedNetwork, by name. `mode` is known if the configuration file is given.
-pub(super) fn lines(
+pub(crate) fn lines(
     networks: &[ClusterUserDefinedNetwork],
     attachments: &[NetworkAttachmentDefinition],
     nodes: &[Node],

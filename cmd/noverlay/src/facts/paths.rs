@@ -8,7 +8,7 @@ use api::node_routes::{NetworkRoutes, NodeRoutesStatus, PATHS_VERIFIED, Paths};
 const COUNTS: &str = "peer subnets by path";
 
 /// Whether a note only counts paths.
-pub(super) fn is_count(note: &str) -> bool {
+pub(crate) fn is_count(note: &str) -> bool {
     note.contains(COUNTS)
 }
 

@@ -1,6 +1,6 @@
 //! Decides whether a node's BGP session reports may be behind its real state.
-//! In: the node's line, its BGPSessionStates, and the time. Out: a note, and whether the reports count against the node.
-//! Invariant: only a new report of frr-k8s is discounted, and only if the node has every route that it expects.
+//! In: the node's BGPSessionStates, and the time. Out: whether they are too new to count against the node.
+//! Invariant: only a new report of frr-k8s is discounted.
 
 use api::frr_state::{BGPSessionState, FRRNodeState};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -8,7 +8,6 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use plan_cluster::MANAGED_BY;
 
-use super::NodeLine;
 use crate::snapshot::Snapshot;
 
 /// frr-k8s reports a new session at once, usually before it is established, and then every two minutes.
@@ -52,28 +51,17 @@ pub(crate) fn is_established(session: &BGPSessionState) -> bool {
     status.and_then(|status| status.bgp_status.as_deref()) == Some("Established")
 }
 
-/// Adds to a node's line what follows from frr-k8s' polling interval. frr-agent reports every change at once.
-pub(super) fn allow_for_polling(
-    line: &mut NodeLine,
+/// Whether frr-k8s has not had time to report the sessions as established.
+pub(super) fn are_new(
     state: &FRRNodeState,
     sessions: &[&BGPSessionState],
     clock: Clock<'_>,
-) {
-    if is_from_frr_agent(state) || line.has_all_sessions() || line.expected.is_none() {
-        return;
-    }
-    let are_new = if sessions.is_empty() {
+) -> bool {
+    if sessions.is_empty() {
         let started = state.metadata.creation_timestamp.as_ref();
         is_recent(clock.advertised, clock.now) || is_recent(started, clock.now)
     } else {
         let mut down = sessions.iter().filter(|session| !is_established(session));
         down.all(|session| is_first_poll(session, clock.now))
-    };
-    line.sessions_pending = are_new && line.expected > Some(0) && line.has_all_routes();
-    let note = if line.sessions_pending {
-        "all expected routes are present; frr-k8s confirms new BGP sessions within two minutes"
-    } else {
-        "frr-k8s reports BGP sessions every two minutes, so their state may be out of date"
-    };
-    line.notes.push(note.to_owned());
+    }
 }

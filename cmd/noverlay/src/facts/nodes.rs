@@ -109,13 +109,33 @@ pub(super) fn lines(snapshot: &Snapshot, decoded: &[Node]) -> Vec<NodeLine> {
         let has_lease = leases.contains(&(NODE_AGENT, name.as_str()));
         let mut line = node_line(node, status, state, own, &agents, has_lease);
         if let Some(state) = state {
-            sessions::allow_for_polling(&mut line, state, own, clock);
+            allow_for_polling(&mut line, state, own, clock);
         }
         line
     };
     let mut lines: Vec<NodeLine> = snapshot.nodes.iter().zip(decoded).map(line).collect();
     lines.sort_by(|a, b| a.name.cmp(&b.name));
     lines
+}
+
+/// Adds to a node's line what follows from frr-k8s' polling interval. frr-agent reports every change at once.
+fn allow_for_polling(
+    line: &mut NodeLine,
+    state: &FRRNodeState,
+    sessions: &[&BGPSessionState],
+    clock: Clock<'_>,
+) {
+    if sessions::is_from_frr_agent(state) || line.has_all_sessions() || line.expected.is_none() {
+        return;
+    }
+    let are_new = sessions::are_new(state, sessions, clock);
+    line.sessions_pending = are_new && line.expected > Some(0) && line.has_all_routes();
+    let note = if line.sessions_pending {
+        "all expected routes are present; frr-k8s confirms new BGP sessions within two minutes"
+    } else {
+        "frr-k8s reports BGP sessions every two minutes, so their state may be out of date"
+    };
+    line.notes.push(note.to_owned());
 }
 
 fn node_line(

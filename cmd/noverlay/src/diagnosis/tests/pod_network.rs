@@ -1,0 +1,97 @@
+//! The verdict for faults of pods, Services and NetworkPolicies, and for a missing subnet.
+
+use serde_json::json;
+
+use super::{Cluster, Degraded, Healthy, causes, probes_fail, verdict};
+use crate::why::tests::cluster::condition;
+
+pub(crate) fn unready(cluster: &mut Cluster, checks: &[&str]) {
+    let message = format!("the node-agent is not ready: {}", checks.join(", "));
+    let status = &mut cluster.get("NodeRoutes", "n1")["status"];
+    status["conditions"] = json!([condition("AgentReady", "False", "NotReady", &message)]);
+    status["failingChecks"] = json!(checks);
+}
+
+/// A fault on n1, its cause and its section.
+type Row = (fn(&mut Cluster), &'static str, &'static str);
+
+#[rustfmt::skip]
+pub(crate) const FAULTS: [Row; 6] = [
+    (|c| unready(c, &["pods"]), "PodsNotServed", "#the-node-agent-cannot-serve-pods"),
+    (|c| unready(c, &["services"]), "ServicesNotProgrammed", "#services-are-not-programmed"),
+    (|c| unready(c, &["node-ports", "services"]), "ServicesNotProgrammed", "#services-are-not-programmed"),
+    (|c| unready(c, &["network-policy"]), "NetworkPoliciesNotProgrammed", "#networkpolicies-are-not-programmed"),
+    (|c| c.agent_fails("PodsAttachable", "PodAddressesExhausted"), "PodAddressesExhausted", "#pod-addresses-are-exhausted"),
+    (|c| c.agent_fails("PodsAttachable", "CniRequestsFailing"), "CniRequestsFailing", "#a-pod-does-not-start"),
+];
+
+#[test]
+fn each_fault_has_its_own_section_and_hides_no_outage() {
+    for (fault, cause, section) in FAULTS {
+        let (mut cluster, cause) = (Cluster::managed("build"), format!("n1 {cause}"));
+        fault(&mut cluster);
+        let alone = verdict(&cluster);
+        assert_eq!(
+            (alone.state, causes(&alone)),
+            (Degraded, vec![cause.clone()])
+        );
+        assert!(alone.findings[0].docs.ends_with(section), "{alone:?}");
+        probes_fail(&mut cluster, "NoPeerReplies", "NoReply");
+        assert_eq!(causes(&verdict(&cluster)), ["n1 NoPeerReplies", &cause]);
+    }
+}
+
+#[test]
+fn a_stalled_ovn_or_a_stale_report_is_the_only_finding() {
+    let mut cluster = Cluster::managed("build");
+    unready(&mut cluster, &["network-policy"]);
+    cluster.agent_fails("PodsAttachable", "CniRequestsFailing");
+    cluster.agent_fails("OvnApplied", "ControllerStalled");
+    assert_eq!(causes(&verdict(&cluster)), ["n1 ControllerStalled"]);
+    cluster.silence("node-agent-n1");
+    assert_eq!(causes(&verdict(&cluster)), ["n1 AgentNotReporting"]);
+}
+
+/// Adds the accepted Geneve network `blue`, of which only n1 and n2 have a subnet.
+pub(crate) fn add_network(cluster: &mut Cluster, role: &str) {
+    let conditions = ["NetworkCreated", "TransportAccepted"].map(|t| condition(t, "True", t, ""));
+    cluster.objects.push(
+        json!({"kind": "ClusterUserDefinedNetwork", "metadata": {"name": "blue"},
+        "spec": {"namespaceSelector": {}, "network": {"topology": "Layer3",
+            "layer3": {"role": role, "subnets": [{"cidr": "10.61.0.0/23", "hostSubnet": 24}]}}},
+        "status": {"conditions": conditions}}),
+    );
+    cluster.objects.push(json!({"kind": "NetworkAttachmentDefinition", "metadata": {
+        "name": "blue", "namespace": "app", "annotations": {"k8s.ovn.org/network-name": "cluster_udn_blue"}}}));
+    for n in [1, 2] {
+        let subnets = json!({"default": [format!("10.128.{n}.0/24")], "cluster_udn_blue": [format!("10.61.{}.0/24", n - 1)]});
+        let annotations = &mut cluster.get("Node", &format!("n{n}"))["metadata"]["annotations"];
+        annotations["k8s.ovn.org/node-subnets"] = json!(subnets.to_string());
+    }
+}
+
+#[test]
+fn a_node_without_a_subnet_of_an_accepted_network_is_not_healthy() {
+    let with = |mode, role| {
+        let mut cluster = Cluster::managed(mode);
+        add_network(&mut cluster, role);
+        cluster
+    };
+    let mut cluster = with("build", "Primary");
+    let lacking = verdict(&cluster);
+    assert_eq!(lacking.state, Degraded);
+    assert_eq!(causes(&lacking), ["n3 NoNodeSubnet"]);
+    assert_eq!(
+        lacking.findings[0].network.as_deref(),
+        Some("cluster_udn_blue")
+    );
+    // Unused and secondary networks get no subnets, and in adopt mode an overlay is OVN-Kubernetes' concern.
+    cluster.remove("NetworkAttachmentDefinition");
+    for exempt in [
+        cluster,
+        with("build", "Secondary"),
+        with("adopt", "Primary"),
+    ] {
+        assert_eq!(verdict(&exempt).state, Healthy);
+    }
+}

@@ -1,0 +1,13 @@
+//! Decodes what nodes report in NodeRoutes, FRRNodeState and BGPSessionState, for the commands and for `RoutesReady`.
+//! In: the objects' status. Out: typed facts.
+//! Invariant: no other module parses their text. This one does so only for FRR, and if a node-agent wrote no typed field.
+//! Not here: whether a report is current, and which node is at fault.
+
+mod frr;
+mod routes;
+
+pub use frr::{FrrFault, frr_faults, peer_address};
+pub use routes::{Narrow, condition, gaps, narrow_paths, readiness_causes, unused_direct_path};
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,270 @@
+//! The table of causes. A row has the name, scope, step, area, troubleshooting section and fix.
+//! Invariant: the order is the rank, so a root cause comes before what it can lead to.
+//! Not here: messages, which depend on the evidence.
+
+use super::entry::{Area, Entry, Scope, Step};
+
+macro_rules! catalog {
+    ($($cause:ident = $name:literal, $scope:ident, $step:ident, $area:ident, $anchor:expr, $fix:expr;)*) => {
+        /// Why something does not work. A lesser cause is more important.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        #[non_exhaustive]
+        pub enum Cause {
+            $(#[doc = concat!("The reason `", $name, "`.")] $cause,)*
+        }
+
+        impl Cause {
+            /// Every cause, the most important first.
+            pub const ALL: &[Self] = &[$(Self::$cause,)*];
+
+            /// The cause of this name. An unknown one, such as a newer node-agent's, is [`Self::Other`].
+            #[must_use]
+            pub fn named(name: &str) -> Self {
+                match name {
+                    $($name => Self::$cause,)*
+                    _ => Self::Other,
+                }
+            }
+
+            /// The name in conditions and in the output of commands.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Self::$cause => $name,)*
+                }
+            }
+
+            /// The rest of its row.
+            #[must_use]
+            pub const fn entry(self) -> Entry {
+                match self {
+                    $(Self::$cause => Entry {
+                        scope: Scope::$scope,
+                        step: Step::$step,
+                        area: Area::$area,
+                        anchor: $anchor,
+                        fix: $fix,
+                    },)*
+                }
+            }
+        }
+    };
+}
+
+const NODE_DOWN: &str = "a-node-does-not-report";
+const SETUP: &str = "a-node-cannot-join-the-pod-network";
+const OVN: &str = "ovn-is-down-or-stalled";
+const SESSIONS: &str = "bgp-sessions-are-down";
+const LOST: &str = "packets-are-lost";
+const LARGE: &str = "large-packets-are-lost";
+const GENEVE: &str = "traffic-stays-on-geneve";
+const NEW_NODE: &str = "a-new-node-gets-no-configuration";
+const START: &str = "pods-on-two-nodes-cannot-reach-each-other";
+const KERNEL: &str = "a-route-is-missing-from-the-kernel";
+const PREVENTS: &str = "ovn-kubernetes-prevents-the-switch";
+const UNBUILT: &str = "a-network-is-not-built-on-a-node";
+const PROBES: &str = "probes-give-no-result";
+const DIRECT: &str = "the-direct-path-is-not-used";
+const DAEMON: &str = "a-daemon-is-not-ready";
+
+const MTU: &str = "Raise the MTU of the underlay, or lower the pod MTU on all nodes.";
+const FILTER: &str = "Let the underlay and the nodes' firewalls pass pod addresses; on a cloud, disable the source/destination check.";
+const ADVERTISEMENT: &str =
+    "Run kubectl describe routeadvertisements, and correct the object that the message names.";
+
+catalog! {
+    CrdOutdated = "CrdOutdated", Node, OvnRoute, Reports, "a-crd-is-missing-or-outdated",
+        "Apply manifests/crds/noverlay of the version that the daemons run.";
+    NodeAddressOfPods = "NodeAddressOfPods", Node, Network, Routing, SETUP,
+        "Set the kubelet's --node-ip to the node's own address, and restart the kubelet.";
+    NodeSetupFailed = "NodeSetupFailed", Node, Network, Routing, SETUP,
+        "Follow the message. The log of the node's openvswitch pod has the details.";
+    NodeUnreachable = "NodeUnreachable", Node, Session, Nodes, NODE_DOWN,
+        "Check the node's power, its link, and that ovs-vswitchd is running.";
+    LargePacketsLost = "LargePacketsLost", Pair, Probe, Routing, LARGE,
+        MTU;
+    SwitchDatabaseDown = "SwitchDatabaseDown", Node, OvnRoute, Routing, OVN,
+        "Restart Open vSwitch's ovsdb-server on the node.";
+    NorthboundDown = "NorthboundDown", Node, OvnRoute, Routing, OVN,
+        "Restart the node's OVN Northbound database, or correct [ovnnorth] address.";
+    SouthboundDown = "SouthboundDown", Node, OvnRoute, Routing, OVN,
+        "Restart the node's OVN Southbound database, or correct [ovnsouth] address.";
+    NorthdStalled = "NorthdStalled", Node, OvnRoute, Routing, OVN,
+        "Read the log of ovn-northd on the node, and restart it.";
+    ControllerStalled = "ControllerStalled", Node, OvnRoute, Routing, OVN,
+        "Read the log of ovn-controller on the node, and restart it.";
+    AgentNotReporting = "AgentNotReporting", Node, OvnRoute, Reports, NODE_DOWN,
+        "Check the node-agent's pod, its log and its access to the API server, and restart it if it hangs.";
+    FrrDaemonUnresponsive = "FrrDaemonUnresponsive", Node, Session, Routing, SESSIONS,
+        "Restart that FRR daemon, or the node's FRR pod.";
+    ForeignRoute = "ForeignRoute", SomePeers, KernelRoute, Routing, LOST,
+        "Delete the route that the message names.";
+    HostDoesNotForward = "HostDoesNotForward", Node, Probe, Routing, LOST,
+        "Enable the forwarding sysctl, or accept the pod subnets in the forward chain, as the message says.";
+    StrictReversePathFilter = "StrictReversePathFilter", Node, Probe, Routing, GENEVE,
+        "Set rp_filter to 2 on the external bridge.";
+    DroppedOnHost = "DroppedOnHost", SomePeers, Probe, Routing, LOST,
+        "Check the node's forward chains (nft list ruleset), ip rules and forwarding sysctls.";
+    FrrConfigurationRejected = "FrrConfigurationRejected", Node, FrrConfiguration, Routing, "frr-rejects-the-configuration",
+        "Correct or delete the FRRConfiguration that the message names.";
+    NoClusterManager = "NoClusterManager", Node, FrrConfiguration, Installation, NEW_NODE,
+        "Check the cluster-manager's pods and logs in the namespace noverlay-system.";
+    RouteAdvertisementsEnabled = "RouteAdvertisementsEnabled", Node, Advertisement, Routing, PREVENTS,
+        "Turn off OVN-Kubernetes' own route advertisements, as docs/migration.md describes. Until then, create no RouteAdvertisements.";
+    OvnKubernetesRoutes = "OvnKubernetesRoutes", Node, Advertisement, Routing, PREVENTS,
+        "Stop OVN-Kubernetes from routing or advertising the network, as docs/migration.md describes.";
+    LeftToOvnKubernetes = "LeftToOvnKubernetes", Node, Advertisement, Routing, PREVENTS,
+        "When OVN-Kubernetes no longer routes the network, annotate the Node with noverlay.io/takeover=allow.";
+    IpsecEnabled = "IpsecEnabled", Node, Network, Routing, PREVENTS,
+        "Stay on Geneve, or accept clear text with [no-overlay] allow-unencrypted = true.";
+    ConfigurationMismatch = "ConfigurationMismatch", Node, Network, Routing, PREVENTS,
+        "Remove the named key from noverlay.conf or give it OVN-Kubernetes' value, and restart the daemons.";
+    PerPodSnatNotSupported = "PerPodSnatNotSupported", Node, Snat, Routing, PREVENTS,
+        "Keep outbound SNAT enabled. In local gateway mode, also disable external access and advertise no overlay.";
+    ZoneHasSeveralNodes = "ZoneHasSeveralNodes", Node, Network, Routing, PREVENTS,
+        "Run OVN-Kubernetes with interconnect and one zone per node.";
+    UnknownTopology = "UnknownTopology", Node, Network, Routing, PREVENTS,
+        "Keep the network on Geneve: its router and management port must have the first two addresses of the node's subnet.";
+    BuiltByNoverlay = "BuiltByNoverlay", Node, Network, Routing, PREVENTS,
+        "Set [ovn] topology = build, or point [ovnnorth] address at OVN-Kubernetes' database.";
+    NotThere = "NotThere", Node, Network, Routing, PREVENTS,
+        "Check the node's ovnkube pod, and that [ovnnorth] address names its database.";
+    NoVrfDevice = "NoVrfDevice", Node, Network, Routing, PREVENTS,
+        "Read the log of the node's ovnkube pod, which creates the network's VRF.";
+    NoRoutesOverTunnels = "NoRoutesOverTunnels", Node, OvnRoute, Routing, PREVENTS,
+        "Check that the other nodes are up, and that OVN-Kubernetes uses Geneve for the network.";
+    InUseByOthers = "InUseByOthers", Node, OvnRoute, Routing, GENEVE,
+        "Remove the third-party rule, route or row that the message names.";
+    ConflictingRoute = "ConflictingRoute", Node, KernelRoute, Routing, GENEVE,
+        "Delete the route that diverts traffic for the node's own pods.";
+    PacketFilterUnusable = "PacketFilterUnusable", Node, Probe, Routing, GENEVE,
+        "Correct the nft error in the message, and check that the node's kernel supports nftables.";
+    SubnetsOverlap = "SubnetsOverlap", Node, Network, Routing, GENEVE,
+        "Recreate the network with a subnet that no other routed network uses.";
+    NoOverlayAnnotationInvalid = "NoOverlayAnnotationInvalid", Node, Network, Routing, GENEVE,
+        "Correct or remove the network's annotation noverlay.io/no-overlay.";
+    OutboundSnatAnnotationInvalid = "OutboundSnatAnnotationInvalid", Node, Snat, Routing, GENEVE,
+        "Set the RouteAdvertisements' annotation noverlay.io/outbound-snat to enabled or disabled.";
+    Uninstalled = "Uninstalled", Node, Network, Routing, GENEVE,
+        "Finish the uninstallation, or remove the Node's annotation noverlay.io/uninstall.";
+    AttachmentMalformed = "AttachmentMalformed", Node, Network, Routing, UNBUILT,
+        "Correct the named field of the network's NetworkAttachmentDefinition.";
+    NetworkIdMissing = "NetworkIdMissing", Node, Network, Routing, UNBUILT,
+        "Check the controller that annotates the NetworkAttachmentDefinition with its ID: the cluster-manager, or OVN-Kubernetes in adopt mode.";
+    NetworkTaken = "NetworkTaken", Node, Network, Routing, UNBUILT,
+        "Delete one of the two networks that have the same ID or row names.";
+    RouteAdvertisementsNotListed = "RouteAdvertisementsNotListed", Node, Network, Routing, UNBUILT,
+        "Install the RouteAdvertisements CRD, and let the node-agent list and watch that kind.";
+    NodeSubnetOutside = "NodeSubnetOutside", Node, Network, Routing, UNBUILT,
+        "Restore the network's subnets, or drain the node and correct its annotation k8s.ovn.org/node-subnets.";
+    NodeSubnetTooSmall = "NodeSubnetTooSmall", Node, Network, Routing, UNBUILT,
+        "Give the node a subnet with room for its router, its management port and pods.";
+    NoTunnels = "NoTunnels", Node, Network, Routing, UNBUILT,
+        "Set ovn-encap-type=geneve, ovn-encap-ip and ovn-is-interconn=true in Open vSwitch's external_ids.";
+    MtuTooLarge = "MtuTooLarge", Node, Network, Routing, UNBUILT,
+        "Lower the network's MTU, or raise that of the node's uplink.";
+    MtuTooSmall = "MtuTooSmall", Node, Network, Routing, UNBUILT,
+        "Raise the uplink's MTU, so that Geneve leaves 1280 bytes for IPv6.";
+    SubnetHoldsHosts = "SubnetHoldsHosts", Node, Network, Routing, UNBUILT,
+        "Recreate the network with a subnet that contains no node or API server address.";
+    RowsBlocked = "RowsBlocked", Node, OvnRoute, Routing, UNBUILT,
+        "Remove the named rows from the Northbound database, and use one database per node.";
+    TransportNotSupported = "TransportNotSupported", Node, Network, Routing, UNBUILT,
+        "Use Geneve for this network, or Layer 3 for no-overlay mode.";
+    BridgeNotSupported = "BridgeNotSupported", Node, Network, Routing, UNBUILT,
+        "Leave one uplink on the external bridge, and remove its VLAN settings and other ports.";
+    LayoutNotSupported = "LayoutNotSupported", Node, Network, Routing, UNBUILT,
+        "Correct defaultGatewayIPs or infrastructureSubnets, so that the gateway and management port get the first two addresses.";
+    VrfNameTaken = "VrfNameTaken", Node, Network, Routing, UNBUILT,
+        "Rename or delete the device that has the VRF's name.";
+    VrfRefused = "VrfRefused", Node, Network, Routing, UNBUILT,
+        "Load the kernel module vrf on the node. The node-agent retries every five minutes.";
+    NoMasqueradeAddress = "NoMasqueradeAddress", Node, Network, Routing, UNBUILT,
+        "Enlarge the masquerade subnet in [gateway].";
+    PlanRefused = "PlanRefused", Node, Network, Routing, UNBUILT,
+        "Correct the input that the message names. If it is valid, report a bug with the output of noverlay bundle.";
+    NotLookedAt = "NotLookedAt", Node, Network, Routing, GENEVE,
+        "Wait a few seconds. If this stays, check the node-agent's access to OVN and to the API server.";
+    CannotProbe = "CannotProbe", SomePeers, Probe, Routing, PROBES,
+        "Grant the node-agent NET_RAW, bring the management port up, and use Linux 5.14 or newer.";
+    DirectPathUnavailable = "DirectPathUnavailable", Node, OvnRoute, Routing, DIRECT,
+        "Remove the obstacle that the message names, or set [no-overlay] path = host.";
+    Other = "Other", Node, Network, Routing, START,
+        "Follow the message, and look up the cause in docs/reference/status.md#noderoutes-conditions.";
+    NodeNotReady = "NodeNotReady", Node, Network, Nodes, NODE_DOWN,
+        "Run kubectl describe node, and check the node and its kubelet.";
+    NodeAnnotationMalformed = "NodeAnnotationMalformed", Node, Network, Routing, NEW_NODE,
+        "Correct or remove the annotation that the message names.";
+    NoNodeSubnet = "NoNodeSubnet", Node, Network, Routing, NEW_NODE,
+        "Check the Node's events for AllocationFailed. In adopt mode, check OVN-Kubernetes.";
+    NoRouteAdvertisements = "NoRouteAdvertisements", Node, Advertisement, Routing, NEW_NODE,
+        "Create a RouteAdvertisements, or enable no-overlay mode with managed routing.";
+    AdvertisementNotAccepted = "AdvertisementNotAccepted", Node, Advertisement, Routing, KERNEL,
+        ADVERTISEMENT;
+    FrrAgentNotReporting = "FrrAgentNotReporting", Node, Session, Reports, NODE_DOWN,
+        "Check the node's frr-agent or frr-k8s pod and its log, and restart it if it hangs.";
+    BgpSessionsDown = "BgpSessionsDown", Pair, Session, Routing, SESSIONS,
+        "Allow TCP port 179 between the peers, and check that bgpd runs and listens.";
+    NoPeerReplies = "NoPeerReplies", Pair, Probe, Routing, LOST,
+        FILTER;
+    NoReply = "NoReply", Pair, Probe, Routing, LOST,
+        FILTER;
+    PathTooNarrow = "PathTooNarrow", Pair, Probe, Routing, LARGE,
+        MTU;
+    OverLimit = "OverLimit", SomePeers, OvnRoute, Routing, "a-route-is-missing-from-ovn",
+        "Filter the routes that the node receives, or raise the network's route limit.";
+    AdvertisementIncomplete = "AdvertisementIncomplete", Node, Advertisement, Routing, KERNEL,
+        ADVERTISEMENT;
+    RouteMissing = "RouteMissing", Pair, KernelRoute, Routing, KERNEL,
+        "Run noverlay why for the two nodes, and check the BGP filters between them.";
+    PeersUnreachable = "PeersUnreachable", Pair, Probe, Routing, LOST,
+        "Run noverlay why for the two nodes. In adopt mode, also allow Geneve (UDP port 6081).";
+    BfdDown = "BfdDown", Pair, Session, Routing, SESSIONS,
+        "Allow UDP port 3784 between the peers, and check that bfdd runs. If zebra was restarted, restart bgpd too.";
+    NetworkNotReady = "NetworkNotReady", Node, Network, Routing, START,
+        "Correct the network or its RouteAdvertisements, as the message says.";
+    ConfigurationRefused = "ConfigurationRefused", Node, Network, Installation, "the-configuration-is-not-in-effect",
+        "Restore the setting in the cluster-manager's configuration file.";
+    MalformedObject = "MalformedObject", Node, Network, Objects, START,
+        "Correct or delete the object.";
+    MassWithdrawalSuppressed = "MassWithdrawalSuppressed", SomePeers, KernelRoute, Routing, "withdrawn-routes-stay-in-ovn",
+        "Correct the BGP policy, or release the withdrawals.";
+    NotReady = "NotReady", Node, OvnRoute, Reports, DAEMON,
+        "Check the agent's /readyz and its log.";
+    PodsNotServed = "PodsNotServed", Node, Network, PodNetwork, "the-node-agent-cannot-serve-pods",
+        "Restore the database or network that the node-agent waits for. Its /readyz names it.";
+    NetworkPoliciesNotProgrammed = "NetworkPoliciesNotProgrammed", Node, Network, PodNetwork, "networkpolicies-are-not-programmed",
+        "Check that the node-agent can watch NetworkPolicies, Pods and Namespaces, and read its log for rejected ACLs.";
+    ServicesNotProgrammed = "ServicesNotProgrammed", Node, Network, PodNetwork, "services-are-not-programmed",
+        "Check that the node-agent can watch Services and EndpointSlices, and read its log for rejected load balancers, flows or nftables rules.";
+    PodAddressesExhausted = "PodAddressesExhausted", NewPods, Network, PodNetwork, "pod-addresses-are-exhausted",
+        "Move pods to other nodes, and keep the kubelet's maxPods below the size of the node's subnet.";
+    CniRequestsFailing = "CniRequestsFailing", NewPods, Network, PodNetwork, "a-pod-does-not-start",
+        "Run kubectl describe pod on a pending pod of the node, and look up its CNI error.";
+    Drained = "Drained", Node, Network, Routing, GENEVE,
+        "After maintenance, remove the Node's annotation noverlay.io/drain.";
+    NotSteered = "NotSteered", Node, OvnRoute, Routing, GENEVE,
+        "Wait a few seconds. If this stays, check the step that the message names.";
+    StillSteered = "StillSteered", Node, OvnRoute, Routing, "a-rollback-does-not-finish",
+        "Wait a few seconds. If this stays, check the step that the message names.";
+    NetworkNotReported = "NetworkNotReported", Node, Network, Routing, UNBUILT,
+        "Wait a few seconds. If this stays, read the node-agent's log.";
+    Probing = "Probing", Pair, Probe, Routing, PROBES,
+        "Wait for the first probes, for example with noverlay status --wait.";
+    AllNetworksUseGeneve = "AllNetworksUseGeneve", Node, Network, Routing, GENEVE,
+        "None is needed, unless you meant to enable no-overlay mode.";
+    NoNodeAgents = "NoNodeAgents", Node, Network, Reports, NODE_DOWN,
+        "If noverlay is installed, check the node-agent's pods. Otherwise use noverlay check and noverlay why.";
+    DirectPathFiltered = "DirectPathFiltered", Pair, Probe, Routing, DIRECT,
+        "Let the underlay accept a second MAC address per node, or set [no-overlay] path = host.";
+    ExternalAccessDisabled = "ExternalAccessDisabled", Node, Network, Routing, "external-hosts-cannot-reach-pods",
+        "Use a Service, or set [no-overlay] external-access = enabled. For a user-defined network, annotate it with noverlay.io/external-access=enabled.";
+    ProbesNotPermitted = "ProbesNotPermitted", Node, Probe, Routing, PROBES,
+        "Grant the node-agent NET_RAW.";
+    NotProbed = "NotProbed", Pair, Probe, Routing, PROBES,
+        "Allow ICMP echo between the nodes, and set [default] mtu-probe-interval above 0.";
+    DatabaseDown = "DatabaseDown", Node, OvnRoute, Routing, OVN,
+        "Restart the database that the condition AgentReady names.";
+    Starting = "Starting", Node, OvnRoute, Reports, DAEMON,
+        "Wait for the node-agent to start. If this stays, read its log.";
+}
