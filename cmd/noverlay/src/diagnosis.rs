@@ -27,14 +27,11 @@ use serde::Serialize;
 pub(crate) use self::advice::advice;
 pub(crate) use self::evidence::{Evidence, Freshness, NodeEvidence, Session, is_conclusive};
 use self::explained::Explained;
-pub(crate) use self::finding::Finding;
+pub(crate) use self::finding::{Finding, list};
 use self::nodes::{Context, Examination};
 use self::symptoms::{Kind, Symptoms};
 use crate::facts::{NodeLine, Report};
 use crate::snapshot::Snapshot;
-
-/// How many names a message lists.
-const NAMED: usize = 5;
 
 /// The state of the cluster's pod traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -236,13 +233,4 @@ fn outage<'a>(
     }
     outage.extend(lost.iter().map(|node| (*node, evidence.nodes().len())));
     outage
-}
-
-/// The first names, and the number of the others.
-pub(crate) fn list(names: &[impl AsRef<str>]) -> String {
-    let named: Vec<&str> = names.iter().take(NAMED).map(AsRef::as_ref).collect();
-    match names.len() - named.len() {
-        0 => named.join(", "),
-        more => format!("{} and {more} more", named.join(", ")),
-    }
 }

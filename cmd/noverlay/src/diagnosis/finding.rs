@@ -6,6 +6,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use model::cause::{Cause, Entry, Step};
 use serde::Serialize;
 
+/// How many names a message lists.
+const NAMED: usize = 5;
+
 /// One cause, and where it is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct Finding {
@@ -76,5 +79,14 @@ impl Finding {
     /// The nodes that it names: none, one or a pair.
     pub(crate) fn nodes(&self) -> impl Iterator<Item = &str> {
         self.node.iter().chain(&self.peer).map(String::as_str)
+    }
+}
+
+/// The first names, and the number of the others.
+pub(crate) fn list(names: &[impl AsRef<str>]) -> String {
+    let named: Vec<&str> = names.iter().take(NAMED).map(AsRef::as_ref).collect();
+    match names.len() - named.len() {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
     }
 }

@@ -5,8 +5,7 @@
 use model::Cause;
 
 use super::evidence::Evidence;
-use super::finding::Finding;
-use super::list;
+use super::finding::{Finding, list};
 
 pub(super) fn merge(evidence: &Evidence<'_>, findings: &mut Vec<Finding>) {
     let reports = evidence
