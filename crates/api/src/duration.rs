@@ -1,6 +1,8 @@
 //! Durations as Kubernetes objects spell them (`1m30s`, `500ms`).
 //! In: text. Out: whole seconds. Invariant: what cannot be read is an error with the text.
 //! Not here: which durations a field allows.
+//!
+//! `kube::core::Duration` (5.0) cannot replace this: it panics on `1m-3s` and on overflow, and users write these values.
 
 /// Reads a duration into whole seconds (fractions are cut off, as frr-k8s does).
 ///
@@ -92,7 +94,17 @@ mod tests {
         ] {
             assert_eq!(seconds(text), Ok(n), "{text}");
         }
-        for wrong in ["", "9", "s", "-3s", "3 s", "1x", "1m30"] {
+        for wrong in [
+            "",
+            "9",
+            "s",
+            "-3s",
+            "3 s",
+            "1x",
+            "1m30",
+            "1m-3s",
+            "99999999999999999999h",
+        ] {
             assert!(seconds(wrong).unwrap_err().contains(wrong), "{wrong}");
         }
     }

@@ -1,4 +1,6 @@
 //! Deletes entries from the host's connection tracker. The calls block, and need `CAP_NET_ADMIN`.
+//!
+//! `netlink-packet-netfilter` (0.4) is not used: it needs derive_more 0.99 in addition to 2, which `hack/deny.toml` forbids.
 
 use std::collections::BTreeSet;
 use std::io;
