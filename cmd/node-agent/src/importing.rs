@@ -53,7 +53,7 @@ pub const TIMING: Timing = Timing {
     },
     gather: Duration::ZERO,
     gather_most: Duration::ZERO,
-    sweep: Duration::from_secs(300),
+    sweep: agent_core::resync::PERIOD,
     retry_first: Duration::from_millis(100),
     retry_most: Duration::from_secs(10),
 };

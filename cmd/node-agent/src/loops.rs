@@ -4,7 +4,6 @@
 
 pub(crate) mod api;
 pub(crate) mod bridge;
-mod failing;
 pub(crate) mod filter;
 pub(crate) mod import;
 pub(crate) mod north;

@@ -191,6 +191,7 @@ fn timing(rest: u64, first: u64, most: u64) -> Timing {
         pace: Pace::Fixed(Duration::from_millis(rest)),
         retry_first: Duration::from_millis(first),
         retry_most: Duration::from_millis(most),
+        sweep: agent_core::resync::PERIOD,
         ..Timing::default()
     }
 }

@@ -40,7 +40,7 @@ use crate::services::AllowedServices;
 const SETTLE: Duration = Duration::from_millis(20);
 const SHARE: u32 = 4;
 /// Facts are read again after this time, even if nothing asked for it.
-const SWEEP: Duration = Duration::from_secs(300);
+const SWEEP: Duration = agent_core::resync::PERIOD;
 /// So many new problems are logged at a time.
 const NAMED: usize = 20;
 

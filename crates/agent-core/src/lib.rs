@@ -2,6 +2,9 @@
 
 pub mod attached;
 pub mod conntrack;
+pub mod events;
+pub mod readiness;
+pub mod resync;
 pub mod transact;
 
 use std::sync::Arc;

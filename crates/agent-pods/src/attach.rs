@@ -9,6 +9,7 @@ use model::ObjectKey;
 use tokio::time::timeout;
 
 use crate::api::Publication;
+use crate::failures::AddError::{self, Ambiguous, Namespace};
 use crate::node::{Node, Records, is_gone};
 use crate::north::North;
 use crate::port::{PodId, Port, Role};
@@ -35,31 +36,35 @@ pub(crate) async fn add(
     plugin: &mut Plugin,
     sandbox: &Sandbox,
     pod: PodArgs,
-) -> Result<Reply, Failure> {
+) -> Result<Reply, AddError> {
     let key = ObjectKey::new(pod.namespace, pod.name);
     let _lock = node.locks.lock(&key).await;
     let uid = match pod.uid {
         Some(uid) => uid,
-        None => node.api.uid(&key).await?,
+        None => node.api.uid(&key).await.map_err(Ambiguous)?,
     };
     let (ports, existing) = reserve(node, sandbox, PodId { key, uid }).await?;
     // If this fails, the plugin creates no veth pair, and the sweep removes the ports.
     let attaching = Attaching::new(node, &ports, existing)?;
-    let Err(failure) = attaching.connect(plugin).await else {
+    let Err(error) = attaching.connect(plugin).await else {
         return Ok(Reply::Done);
     };
     if !existing {
         let mut rollback = std::pin::pin!(attaching.roll_back(sandbox));
         if timeout(ROLLBACK_WAIT, &mut rollback).await.is_err() {
-            plugin.finish(&Reply::Failed(failure.clone())).await;
+            plugin.finish(&Reply::Failed(error.failure().clone())).await;
             rollback.await;
         }
     }
-    Err(failure)
+    Err(error)
 }
 
 /// Returns the sandbox's ports, and whether an earlier ADD has connected them.
-async fn reserve(node: &Node, sandbox: &Sandbox, pod: PodId) -> Result<(Vec<Port>, bool), Failure> {
+async fn reserve(
+    node: &Node,
+    sandbox: &Sandbox,
+    pod: PodId,
+) -> Result<(Vec<Port>, bool), AddError> {
     let (networks, records) = (node.networks()?, node.records().await?);
     records.switch.bridge()?;
     let related = records.select(|port| {
@@ -72,7 +77,7 @@ async fn reserve(node: &Node, sandbox: &Sandbox, pod: PodId) -> Result<(Vec<Port
             let message = format!(
                 "this container is already attached as {ifname} of pod {key}; secondary interfaces are not supported"
             );
-            return Err(Failure::new(Code::REFUSED, message));
+            return Err(Failure::new(Code::REFUSED, message).into());
         }
     }
     let is_connected = |p: &Port| records.switch.state(&p.device()).is_some() && !is_gone(p);
@@ -82,11 +87,12 @@ async fn reserve(node: &Node, sandbox: &Sandbox, pod: PodId) -> Result<(Vec<Port
             .await?;
         return Ok((ports.clone(), true));
     }
-    let is_labelled = node.api.is_labelled(&pod.key.namespace).await?;
-    let roles = layout::roles(&networks, &pod.key.namespace, is_labelled)?;
+    let namespace = &pod.key.namespace;
+    let is_labelled = node.api.is_labelled(namespace).await.map_err(Ambiguous)?;
+    let roles = layout::roles(&networks, namespace, is_labelled).map_err(Namespace)?;
     if !related.is_empty() {
         // A late request for a deleted pod must not displace its successor.
-        node.api.find(&pod).await?;
+        node.api.find(&pod).await.map_err(Ambiguous)?;
     }
     for (earlier, ports) in &related {
         detach::remove(node, earlier, ports).await?;
@@ -137,7 +143,7 @@ pub(crate) async fn restore(node: &Node, ports: &[Port]) -> Result<(), Failure> 
         .await?;
     // Without policies, the repair does not depend on the API server.
     if node.policies.is_some() {
-        attaching.admit().await?;
+        attaching.admit().await.map_err(|e| e.failure().clone())?;
     }
     attaching.plug().await
 }
@@ -165,17 +171,17 @@ impl<'a> Attaching<'a> {
     }
 
     /// Each branch runs to its end even if the other fails, so that no write is in flight during the rollback.
-    async fn connect(&self, plugin: &mut Plugin) -> Result<(), Failure> {
+    async fn connect(&self, plugin: &mut Plugin) -> Result<(), AddError> {
         let namespace = &self.publication.primary.pod.key.namespace;
         let policies = self.node.policies.as_ref();
         let (admitted, connected) = if policies.is_some_and(|p| p.may_exist_in(namespace)) {
             let (admitted, created) = tokio::join!(self.admit(), plugin.create(&self.attachment));
-            admitted.and(created)?;
+            admitted.and(created.map_err(Ambiguous))?;
             (Ok(()), self.activate(plugin).await)
         } else {
             // No policy can select the pod, so its port need not wait for the API server.
             let connect = async {
-                plugin.create(&self.attachment).await?;
+                plugin.create(&self.attachment).await.map_err(Ambiguous)?;
                 self.activate(plugin).await
             };
             tokio::join!(self.admit(), connect)
@@ -184,8 +190,9 @@ impl<'a> Attaching<'a> {
     }
 
     /// Publishes the addresses, and waits until the pod's network policies apply.
-    async fn admit(&self) -> Result<(), Failure> {
-        let pod = self.node.api.publish(&self.publication).await?;
+    async fn admit(&self) -> Result<(), AddError> {
+        let published = self.node.api.publish(&self.publication).await;
+        let pod = published.map_err(Ambiguous)?;
         let Some(policies) = &self.node.policies else {
             return Ok(());
         };
@@ -197,7 +204,7 @@ impl<'a> Attaching<'a> {
         });
         let uuids: Vec<_> = uuids.collect::<Result<_, _>>()?;
         let admitted = policies.admit(&pod, &uuids).await;
-        admitted.map_err(|error| Failure::try_again(telemetry::Chain(&error).to_string()))
+        admitted.map_err(|error| Failure::try_again(telemetry::Chain(&error).to_string()).into())
     }
 
     async fn plug(&self) -> Result<(), Failure> {
@@ -212,14 +219,14 @@ impl<'a> Attaching<'a> {
     }
 
     /// Adds the Open vSwitch ports, and waits for their flows.
-    async fn activate(&self, plugin: &mut Plugin) -> Result<(), Failure> {
+    async fn activate(&self, plugin: &mut Plugin) -> Result<(), AddError> {
         let (node, ports) = (self.node, self.ports);
         if node.was_detached(&self.publication.primary.pod.uid) {
             // Until ovn-northd has caught up, ovn-controller would bind the previous sandbox's port of the same name.
             let is_processed = |north: &North, p| north.row(p).is_some_and(|row| row.is_processed);
             let all = |north: &North| ports.iter().all(|p| is_processed(north, p)).then_some(());
             if !wait(plugin, node.north.until(all)).await? {
-                return Err(timed_out("ovn-northd has not processed the pod's port"));
+                return Err(timed_out("ovn-northd has not processed the pod's port").into());
             }
         }
         self.plug().await?;
@@ -234,8 +241,8 @@ impl<'a> Attaching<'a> {
         let is_in_time = wait(plugin, node.switch.until(all)).await?;
         match pending(&*node.switch.view().await?, ports) {
             None => Ok(()),
-            Some(cause) if is_in_time => Err(Failure::try_again(cause)),
-            Some(cause) => Err(timed_out(&cause)),
+            Some(cause) if is_in_time => Err(Failure::try_again(cause).into()),
+            Some(cause) => Err(timed_out(&cause).into()),
         }
     }
 
@@ -259,10 +266,10 @@ impl<'a> Attaching<'a> {
 }
 
 /// Waits for OVN while the plugin is connected. Returns whether `event` happened in time.
-async fn wait(plugin: &mut Plugin, event: impl Future<Output = ()>) -> Result<bool, Failure> {
+async fn wait(plugin: &mut Plugin, event: impl Future<Output = ()>) -> Result<bool, AddError> {
     tokio::select! {
         happened = timeout(FLOW_TIMEOUT, event) => Ok(happened.is_ok()),
-        failure = plugin.closed() => Err(failure),
+        failure = plugin.closed() => Err(Ambiguous(failure)),
     }
 }
 

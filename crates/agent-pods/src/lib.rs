@@ -5,11 +5,13 @@
 //! created first and deleted last, so the process can be killed at any point.
 //! Not here: anything inside a pod's network namespace (`noverlay-cni`).
 
+mod addresses;
 mod allocator;
 mod api;
 mod attach;
 mod database;
 mod detach;
+mod failures;
 mod isolation;
 mod layout;
 mod locks;
@@ -27,6 +29,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use agent_core::Context;
+use agent_core::readiness::Check;
 use agent_policy::Policies;
 
 use crate::node::Node;
@@ -71,13 +74,14 @@ pub fn start(
     let path = options.socket.clone();
     let listener = server::listen(&path).map_err(|source| StartError::Listen { path, source })?;
     let links = netlink::PodLinkWatcher::open()?;
-    let readiness = context.readiness.clone();
-    readiness.set(sweep::CONDITION, false);
+    let check = Check::new("pods", &context.readiness);
     let (node, writers) = Node::new(context, options)?;
     let node = Arc::new(node);
     let serve = server::serve(Arc::clone(&node), listener);
-    let sweep = sweep::run(node, links, readiness);
+    let (faults, gauge) = (node.faults.clone(), node.metrics.failing.clone());
+    let report = failures::report(node.failures.subscribe(), faults, gauge);
+    let sweep = sweep::run(node, links, check);
     Ok(async move {
-        tokio::join!(writers, serve, sweep);
+        tokio::join!(writers, serve, sweep, report);
     })
 }

@@ -1,6 +1,8 @@
 //! The component's metrics.
 
-use prometheus::{HistogramOpts, HistogramVec, IntCounterVec, IntGaugeVec, Opts, Registry};
+use prometheus::{
+    HistogramOpts, HistogramVec, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
+};
 
 pub(crate) struct Metrics {
     /// Labels: `command`, `result`.
@@ -9,6 +11,7 @@ pub(crate) struct Metrics {
     pub(crate) repairs: IntCounterVec,
     /// Label: `network`.
     pub(crate) available: IntGaugeVec,
+    pub(crate) failing: IntGauge,
 }
 
 impl Metrics {
@@ -30,10 +33,15 @@ impl Metrics {
             requests: HistogramVec::new(requests, &["command", "result"])?,
             repairs: IntCounterVec::new(repairs, &["action"])?,
             available: IntGaugeVec::new(available, &["network"])?,
+            failing: IntGauge::new(
+                "noverlay_cni_requests_failing",
+                "1 while CNI ADD requests keep failing because of the node",
+            )?,
         };
         registry.register(Box::new(metrics.requests.clone()))?;
         registry.register(Box::new(metrics.repairs.clone()))?;
         registry.register(Box::new(metrics.available.clone()))?;
+        registry.register(Box::new(metrics.failing.clone()))?;
         Ok(metrics)
     }
 }

@@ -11,10 +11,12 @@ use model::NetworkName;
 use model::ovs::INTEGRATION_BRIDGE;
 use ovsdb::{Client, ClientConfig};
 use pod_network::Networks;
+use telemetry::Faults;
 use tokio::sync::watch;
 
 use crate::api::ApiServer;
 use crate::database::{CALL_TIMEOUT, Database};
+use crate::failures::Failures;
 use crate::locks::Locks;
 use crate::metrics::Metrics;
 use crate::north::North;
@@ -35,6 +37,8 @@ pub(crate) struct Node {
     pub(crate) openflow: PathBuf,
     pub(crate) locks: Locks,
     pub(crate) metrics: Metrics,
+    pub(crate) faults: Faults,
+    pub(crate) failures: watch::Sender<Failures>,
     /// The UIDs of the pods that were detached last.
     detached: Mutex<VecDeque<String>>,
 }
@@ -71,6 +75,8 @@ impl Node {
             openflow: (options.ovs_rundir).join(format!("{INTEGRATION_BRIDGE}.mgmt")),
             locks: Locks::default(),
             metrics: Metrics::new(&context.registry)?,
+            faults: context.readiness.faults().clone(),
+            failures: watch::Sender::default(),
             detached: Mutex::default(),
         };
         let writers = async move {

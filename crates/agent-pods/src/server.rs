@@ -55,7 +55,12 @@ async fn handle(node: Arc<Node>, mut plugin: Plugin) {
     let (command, result) = match request {
         Request::Add { sandbox, pod } => {
             let name = format!("{}/{}", pod.namespace, pod.name);
+            let namespace = pod.namespace.clone();
             let result = attach::add(&node, &mut plugin, &sandbox, pod).await;
+            let error = result.as_ref().err();
+            node.failures
+                .send_modify(|all| all.record(&namespace, error, Instant::now()));
+            let result = result.map_err(|error| error.failure().clone());
             let (container, took) = (sandbox.container_id, start.elapsed());
             match &result {
                 Ok(_) => tracing::info!(pod = name, container, ?took, "attached the pod"),

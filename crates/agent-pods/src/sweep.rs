@@ -1,4 +1,4 @@
-//! Compares the recorded ports with the node's devices whenever either changes.
+//! Compares the recorded ports with the node's devices whenever either changes, and periodically.
 //!
 //! It removes the ports of a sandbox whose veth pair is gone, as after a reboot. It restores the missing rows of a sandbox
 //! whose veth pairs exist, as after the loss of a database. It never touches a pod with a request in progress.
@@ -6,19 +6,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_core::readiness::Check;
+use agent_core::resync::Resync;
 use cni_protocol::{Failure, Sandbox};
 use model::ObjectKey;
 use netlink::PodLinkWatcher;
-use pod_network::Networks;
-use telemetry::Readiness;
+use pod_network::{Networks, NodeNetwork};
 use tokio::time::sleep;
 
 use crate::node::{Node, Records, is_gone};
 use crate::port::Port;
-use crate::{allocator, attach, detach, isolation, north};
+use crate::{addresses, attach, detach, isolation, north};
 
-/// The readiness condition.
-pub(crate) const CONDITION: &str = "pods";
 /// The pause after a pass, which merges the events of a burst of requests.
 const PAUSE: Duration = Duration::from_millis(250);
 /// The longest pause after failures.
@@ -39,26 +38,30 @@ enum Pass {
 }
 
 /// Runs a pass after each event, and again until one is complete.
-pub(crate) async fn run(node: Arc<Node>, mut links: PodLinkWatcher, readiness: Readiness) {
+pub(crate) async fn run(node: Arc<Node>, mut links: PodLinkWatcher, mut check: Check) {
+    let mut resync = Resync::default();
     let (mut north, mut switch) = (node.north.watch(), node.switch.watch());
     let (mut networks, mut retry) = (node.networks.clone(), PAUSE);
     loop {
         let cause = node.status().err();
-        readiness.set(CONDITION, cause.is_none());
-        readiness.explain(CONDITION, cause.as_ref().map(|cause| cause.msg.as_str()));
-        let result = pass(&node).await;
+        check.record(cause.as_ref().map(|cause| cause.msg.as_str()));
+        let result = check.during(pass(&node)).await;
         retry = match result {
             Pass::Failed => MAX_PAUSE.min(retry * 2),
             Pass::Complete | Pass::Busy => Duration::from_millis(125),
         };
-        sleep(PAUSE).await;
-        tokio::select! {
-            () = sleep(retry), if result != Pass::Complete => {}
-            () = links.deleted() => {}
-            Ok(()) = north.changed() => {}
-            Ok(()) = switch.changed() => {}
-            Ok(()) = networks.changed() => {}
-        }
+        let event = async {
+            sleep(PAUSE).await;
+            tokio::select! {
+                () = sleep(retry), if result != Pass::Complete => {}
+                () = links.deleted() => {}
+                Ok(()) = north.changed() => {}
+                Ok(()) = switch.changed() => {}
+                Ok(()) = networks.changed() => {}
+                () = resync.due() => {}
+            }
+        };
+        check.during(event).await;
     }
 }
 
@@ -69,8 +72,9 @@ async fn pass(node: &Node) -> Pass {
     else {
         return Pass::Complete;
     };
+    let used = |network: &NodeNetwork| Some(north.used(north.switch(network).ok()?));
+    addresses::report(&networks, used, &node.metrics.available, &node.faults);
     let records = Records { north, switch };
-    count_addresses(node, &networks, &records);
     let isolated = isolate(node, &networks, &records).await;
     let sandboxes = records.select(|_| true);
     let repairs = sandboxes.iter().filter_map(|(sandbox, ports)| {
@@ -140,18 +144,4 @@ async fn isolate(node: &Node, networks: &Networks, records: &Records) -> Pass {
         return Pass::Failed;
     }
     Pass::Complete
-}
-
-fn count_addresses(node: &Node, networks: &Networks, records: &Records) {
-    let gauges = &node.metrics.available;
-    gauges.reset();
-    let layer3 = networks.built.iter();
-    for (name, network) in layer3.filter(|(_, network)| network.network.layer2.is_none()) {
-        if let Ok(switch) = records.north.switch(network) {
-            let (used, subnets) = (records.north.used(switch), network.subnets.iter());
-            let least = subnets.map(|s| allocator::available(*s, &used)).min();
-            let least = i64::try_from(least.unwrap_or(0)).unwrap_or(i64::MAX);
-            gauges.with_label_values(&[name.as_str()]).set(least);
-        }
-    }
 }

@@ -10,6 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_core::Context;
+use agent_core::readiness::Check;
+use agent_core::resync::Resync;
 use agent_core::transact::TransactionFailed;
 use ovsdb::{AccessError, Client, Mutation, Mutator, OpResult, Replica, Transaction};
 use plan_policy::Planner;
@@ -81,7 +83,8 @@ impl Controller {
         })
     }
 
-    pub(crate) async fn run(mut self) {
+    pub(crate) async fn run(mut self, mut check: Check) {
+        let mut resync = Resync::default();
         let mut status = self.client.watch();
         loop {
             while let Ok(request) = self.requests.try_recv() {
@@ -95,26 +98,30 @@ impl Controller {
                 .load_missing()
                 .or_else(|| (!is_synced).then(|| CONNECTION.to_owned()));
             if missing.is_none()
-                && let Err(error) = self.pass().await
+                && let Err(error) = check.during(self.pass()).await
             {
                 self.fail(&error);
             }
             let failure = self.failure.as_ref().filter(|_| missing.is_none());
             let awaited = missing.as_deref().or(failure.map(|f| f.awaited.as_str()));
-            self.reporter.waiting_for(awaited);
+            check.record(awaited.map(|what| format!("waiting for {what}")).as_deref());
             for request in &self.pending {
                 request.waits_for(
                     awaited.unwrap_or("the pod's ports to appear in the Northbound database"),
                 );
             }
             let retry_at = failure.map(|failure| failure.retry_at);
-            tokio::select! {
-                () = self.wake.notified() => {}
-                Ok(()) = status.changed() => {}
-                Ok(()) = self.context.networks.changed() => {}
-                Some(request) = self.requests.recv() => self.pending.push(request),
-                () = tokio::time::sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => {}
-            }
+            let event = async {
+                tokio::select! {
+                    () = self.wake.notified() => {}
+                    Ok(()) = status.changed() => {}
+                    Ok(()) = self.context.networks.changed() => {}
+                    Some(request) = self.requests.recv() => self.pending.push(request),
+                    () = tokio::time::sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => {}
+                    () = resync.due() => self.tracker.invalidate_all(&self.planner),
+                }
+            };
+            check.during(event).await;
         }
     }
 

@@ -12,6 +12,7 @@ mod north;
 mod report;
 
 use agent_core::Context;
+use agent_core::readiness::Check;
 
 pub use admission::{AdmitError, Policies};
 
@@ -25,5 +26,6 @@ pub fn start(
     let (requests, receiver) = tokio::sync::mpsc::unbounded_channel();
     let controller = controller::Controller::new(context, receiver)?;
     let cache = controller.inputs.policies();
-    Ok((Policies { requests, cache }, controller.run()))
+    let check = Check::new("network-policy", &context.readiness);
+    Ok((Policies { requests, cache }, controller.run(check)))
 }

@@ -173,6 +173,17 @@ impl Tracker {
         self.sets.dirty.extend(changes.address_sets.iter().cloned());
     }
 
+    /// Makes the next pass read all rows again, and compare every existing or planned one.
+    pub(crate) fn invalidate_all(&mut self, planner: &Planner) {
+        self.generation = None;
+        self.groups
+            .dirty
+            .extend(planner.port_groups().keys().cloned());
+        self.sets
+            .dirty
+            .extend(planner.address_sets().keys().cloned());
+    }
+
     /// The transaction that makes the marked rows equal the plan. They stay marked until [`Self::written`].
     pub(crate) fn diff(
         &self,
@@ -227,4 +238,46 @@ fn switch_port(row: &Record) -> Result<Option<(ObjectKey, SwitchPort)>, AccessEr
         },
     };
     Ok(Some((ObjectKey::new(namespace, pod), port)))
+}
+
+#[cfg(test)]
+mod tests {
+    use ovsdb::cache::{TableLayout, Tables};
+    use plan_policy::Policy;
+
+    use super::*;
+
+    #[test]
+    fn a_full_comparison_finds_missing_and_surplus_rows_without_an_event() {
+        let name = || [("name".into(), serde_json::from_str("\"string\"").unwrap())];
+        let tables =
+            [PORT, PORT_GROUP, ADDRESS_SET, ACL].map(|table| TableLayout::new(table, name()));
+        let mut replica = Replica::new(Tables::new(tables));
+        let surplus = serde_json::json!({"initial": {"name": format!("{NAME_PREFIX}old")}});
+        let rows = serde_json::json!({ADDRESS_SET: {ovsdb::random_uuid().to_string(): surplus}});
+        replica.apply(&rows.to_string()).unwrap();
+        let (mut planner, key) = (Planner::default(), ObjectKey::new("shop", "web"));
+        let port = SwitchPort {
+            name: "shop_web".to_owned(),
+            network: NetworkName::default_network(),
+            families: Family::ALL.into(),
+        };
+        planner.set_policy(&key, Some(Policy::deny_all().into()));
+        planner.set_port(&key, [1; 16], Some(port));
+
+        // The replica never shows the writes.
+        let pass = |tracker: &mut Tracker, planner: &mut Planner| {
+            tracker.update(&replica, planner).unwrap();
+            tracker.invalidate(&planner.plan());
+            let transaction = tracker.diff(&replica, planner).unwrap();
+            tracker.written();
+            transaction.operations().len()
+        };
+        let mut tracker = Tracker::default();
+        let operations = pass(&mut tracker, &mut planner);
+        assert!(operations > 1);
+        assert_eq!(pass(&mut tracker, &mut planner), 0);
+        tracker.invalidate_all(&planner);
+        assert_eq!(pass(&mut tracker, &mut planner), operations);
+    }
 }

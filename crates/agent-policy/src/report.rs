@@ -1,23 +1,19 @@
-//! Reports the component's state as readiness, metrics, logs and events.
+//! Reports the component's state as metrics, logs and events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent_core::Context;
+use agent_core::events;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
-use kube_edge::events::Publisher;
 use model::ObjectKey;
 use model::intent::Event;
 use plan_policy::Planner;
 use prometheus::IntGauge;
-use telemetry::Readiness;
 
 use crate::inputs::Inputs;
 
-const CONDITION: &str = "network-policy";
-
 pub(crate) struct Reporter {
-    readiness: Readiness,
-    events: Publisher,
+    events: events::Queue,
     /// The UID and problem of each policy that has been reported.
     problems: BTreeMap<ObjectKey, (String, String)>,
     port_groups: IntGauge,
@@ -32,10 +28,8 @@ impl Reporter {
             context.registry.register(Box::new(gauge.clone()))?;
             Ok::<_, prometheus::Error>(gauge)
         };
-        context.readiness.set(CONDITION, false);
         Ok(Self {
-            readiness: context.readiness.clone(),
-            events: Publisher::new(context.kube.clone(), "node-agent", context.node.as_str()),
+            events: events::queue(&context.kube, &context.node),
             problems: BTreeMap::new(),
             port_groups: gauge(
                 "noverlay_network_policy_port_groups",
@@ -50,13 +44,6 @@ impl Reporter {
                 "NetworkPolicies that select a pod on this node and cannot be translated.",
             )?,
         })
-    }
-
-    /// Sets readiness. `awaited` is what keeps the rows from being up to date.
-    pub(crate) fn waiting_for(&self, awaited: Option<&str>) {
-        let cause = awaited.map(|what| format!("waiting for {what}"));
-        self.readiness.explain(CONDITION, cause.as_deref());
-        self.readiness.set(CONDITION, awaited.is_none());
     }
 
     /// Reports each new problem of the policies that were `planned`, once.
@@ -76,7 +63,7 @@ impl Reporter {
             };
             let current = (uid.clone(), problem.to_owned());
             if known.as_ref() != Some(&current) {
-                self.publish(key.clone(), uid, problem);
+                self.publish(key, &uid, problem);
             }
             self.problems.insert(key.clone(), current);
         }
@@ -89,7 +76,7 @@ impl Reporter {
         }
     }
 
-    fn publish(&self, key: ObjectKey, uid: String, problem: &str) {
+    fn publish(&self, key: &ObjectKey, uid: &str, problem: &str) {
         let event = Event {
             warning: true,
             reason: "InvalidNetworkPolicy",
@@ -98,7 +85,6 @@ impl Reporter {
             ),
         };
         tracing::warn!("{}", event.message);
-        let events = self.events.clone();
-        tokio::spawn(async move { events.publish::<NetworkPolicy>(&key, &uid, &event).await });
+        self.events.publish::<NetworkPolicy>(key, uid, &event);
     }
 }

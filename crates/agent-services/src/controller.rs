@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_core::Context;
+use agent_core::readiness::Check;
+use agent_core::resync::Resync;
 use agent_core::transact::{TransactionFailed, transact};
 use model::ObjectKey;
 use ovsdb::{AccessError, Changes, Client, Replica, Transaction, Uuid};
@@ -26,9 +28,6 @@ use crate::north::{Batch, LOAD_BALANCER, ServiceId};
 use crate::problems::Problems;
 use crate::stale::NewVips;
 
-const CONDITION: &str = "services";
-/// The interval between comparisons of all Services. They catch edits that coincided with a write to the same row.
-const RESYNC: Duration = Duration::from_secs(300);
 /// The number of changed rows that ends a transaction. It bounds memory, while each transaction costs ovn-northd a run.
 const BATCH_ROWS: usize = 1000;
 
@@ -70,7 +69,6 @@ impl Controller {
         (ingress, problems, new_vips): (Ingress, Problems, NewVips),
         metrics: Metrics,
     ) -> Self {
-        context.readiness.set(CONDITION, false);
         Self {
             caches: Caches::start(context.kube.clone(), context.node.clone()),
             context: context.clone(),
@@ -89,37 +87,48 @@ impl Controller {
         }
     }
 
-    pub(crate) async fn run(mut self) {
+    pub(crate) async fn run(mut self, mut check: Check) {
         let mut status = self.north.watch();
         let mut networks = self.context.networks.clone();
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
         let mut warned = WarnOnce::default();
-        let mut resync = tokio::time::interval_at(Instant::now() + RESYNC, RESYNC);
+        let mut resync = Resync::default();
         loop {
             let is_connected = status.borrow_and_update().connection.is_synced();
             let current = networks.borrow_and_update().clone();
             let current = current.filter(|networks| networks.default_network().is_some());
             if let Some(current) = current.filter(|_| is_connected && self.caches.is_filled()) {
-                if let Err(error) = self.pass(&current).await {
+                if let Err(error) = check.during(self.pass(&current)).await {
                     let message = format!("cannot write the load balancers: {}", Chain(&error));
-                    self.context.readiness.explain(CONDITION, Some(&message));
-                    self.context.readiness.set(CONDITION, false);
+                    check.record(Some(&message));
                     warned.warn((), message);
                     self.metrics.failed("ovn");
-                    tokio::time::sleep(backoff.pause()).await;
+                    check.during(tokio::time::sleep(backoff.pause())).await;
                     continue;
                 }
                 backoff.reset();
                 warned.clear(&());
-                self.context.readiness.explain(CONDITION, None);
-                self.context.readiness.set(CONDITION, self.is_attached);
+                let awaited = "waiting for the networks' switches and routers";
+                check.record((!self.is_attached).then_some(awaited));
+            } else if !is_connected {
+                check.record(Some("waiting for a connection to the Northbound database"));
+            } else if !self.caches.is_filled() {
+                check.record(Some(
+                    "waiting for the API server to list services and endpointslices",
+                ));
+            } else {
+                check.record(Some("waiting for the default network to be built"));
             }
-            tokio::select! {
-                () = self.caches.changed() => {}
-                Ok(()) = status.changed() => {}
-                Ok(()) = networks.changed() => {}
-                _ = resync.tick() => self.synced = None,
-            }
+            let event = async {
+                tokio::select! {
+                    () = self.caches.changed() => {}
+                    Ok(()) = status.changed() => {}
+                    Ok(()) = networks.changed() => {}
+                    // This catches edits that coincided with a write to the same row.
+                    () = resync.due() => self.synced = None,
+                }
+            };
+            check.during(event).await;
         }
     }
 

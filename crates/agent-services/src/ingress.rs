@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use agent_core::Context;
+use agent_core::readiness::Check;
+use agent_core::resync::Resync;
 use host::nft::NftError;
 use host::nft::elements::ElementTable;
 use host::{BridgeControl, FlowError};
@@ -17,14 +18,12 @@ use model::ovs::Flow;
 use plan_node::bridge::FRONTEND_TABLE;
 use plan_services::{Exposure, HostPlan, Protocol};
 use reconcile::Backoff;
-use telemetry::{Chain, Readiness, WarnOnce};
+use telemetry::{Chain, WarnOnce};
 use tokio::sync::Notify;
-use tokio::time::Instant;
 
 use crate::filter;
 use crate::metrics::Metrics;
 
-const CONDITION: &str = "node-ports";
 /// The interval between comparisons with the bridge and nftables. While flows are missing, the host forwards their traffic.
 const RESYNC: Duration = Duration::from_secs(30);
 
@@ -47,13 +46,7 @@ pub(crate) struct Ingress {
 }
 
 impl Ingress {
-    pub(crate) fn new(
-        control: BridgeControl,
-        bridge: String,
-        context: &Context,
-        metrics: Metrics,
-    ) -> (Self, Writer) {
-        context.readiness.set(CONDITION, false);
+    pub(crate) fn new(control: BridgeControl, bridge: String, metrics: Metrics) -> (Self, Writer) {
         let pending = Arc::<Pending>::default();
         let writer = Writer {
             pending: Arc::clone(&pending),
@@ -61,7 +54,6 @@ impl Ingress {
             control,
             bridge,
             table: filter::table(),
-            readiness: context.readiness.clone(),
             metrics,
         };
         (
@@ -128,23 +120,21 @@ pub(crate) struct Writer {
     control: BridgeControl,
     bridge: String,
     table: ElementTable,
-    readiness: Readiness,
     metrics: Metrics,
 }
 
 impl Writer {
-    pub(crate) async fn run(mut self) {
+    pub(crate) async fn run(mut self, mut check: Check) {
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
         let mut warned = WarnOnce::default();
         self.pending.wake.notified().await;
-        let mut resync_at = Instant::now();
+        let (mut resync, mut compare_all) = (Resync::every(RESYNC), true);
         loop {
             // Read first: the changes that completed the state are then among those taken.
             let prune = self.pending.is_complete.load(Ordering::SeqCst);
             let (old, new) = self.take_changes();
-            let result = if Instant::now() >= resync_at {
-                resync_at = Instant::now() + RESYNC;
-                self.sync_all(prune).await
+            let result = if compare_all {
+                check.during(self.sync_all(prune)).await
             } else {
                 self.update(&old, &new).await
             };
@@ -153,19 +143,20 @@ impl Writer {
                     "cannot write the node ports and external IPs: {}",
                     Chain(&error)
                 );
-                self.readiness.explain(CONDITION, Some(&message));
-                self.readiness.set(CONDITION, false);
+                check.record(Some(&message));
                 warned.warn((), message);
                 self.metrics.failed("host");
-                tokio::time::sleep(backoff.pause()).await;
-                resync_at = Instant::now();
+                check.during(tokio::time::sleep(backoff.pause())).await;
+                compare_all = true;
                 continue;
             }
             backoff.reset();
             warned.clear(&());
-            self.readiness.explain(CONDITION, None);
-            self.readiness.set(CONDITION, true);
-            drop(tokio::time::timeout_at(resync_at, self.pending.wake.notified()).await);
+            check.record(None);
+            compare_all = tokio::select! {
+                () = resync.due() => true,
+                () = self.pending.wake.notified() => false,
+            };
         }
     }
 

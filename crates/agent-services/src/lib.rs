@@ -27,6 +27,7 @@ mod stale;
 use std::path::PathBuf;
 
 use agent_core::Context;
+use agent_core::readiness::Check;
 use host::BridgeControl;
 use model::ovs::INTEGRATION_BRIDGE;
 
@@ -62,13 +63,15 @@ pub fn start(
         .ovs_rundir
         .join(format!("{INTEGRATION_BRIDGE}.mgmt"));
     let control = BridgeControl::new(options.ovs_rundir);
-    let (ingress, writer) = Ingress::new(control, options.bridge, context, metrics.clone());
-    let (problems, publisher) = problems::Problems::new(context);
+    let (ingress, writer) = Ingress::new(control, options.bridge, metrics.clone());
+    let problems = problems::Problems::new(context);
     let north = context.connect_north(north::monitor());
     let (new_vips, flusher) = stale::flusher(north.clone(), socket);
     let controller = Controller::new(context, north, (ingress, problems, new_vips), metrics);
+    let services = Check::new("services", &context.readiness);
+    let node_ports = Check::new("node-ports", &context.readiness);
     let host = async move {
-        tokio::join!(writer.run(), publisher, flusher);
+        tokio::join!(writer.run(node_ports), flusher);
     };
-    Ok((controller.run(), host))
+    Ok((controller.run(services), host))
 }

@@ -3,37 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use agent_core::Context;
+use agent_core::events;
 use k8s_openapi::api::core::v1::Service;
-use kube_edge::events::Publisher;
 use model::ObjectKey;
 use model::intent::Event;
 use model::problem::Problem;
-use tokio::sync::mpsc;
-
-/// The number of events that may wait. Further problems are only logged.
-const QUEUE: usize = 64;
 
 pub(crate) struct Problems {
     reported: BTreeMap<ObjectKey, BTreeSet<Problem>>,
-    events: mpsc::Sender<(ObjectKey, String, Event)>,
+    events: events::Queue,
 }
 
 impl Problems {
-    /// Also returns the task that publishes the events.
-    pub(crate) fn new(context: &Context) -> (Self, impl Future<Output = ()> + Send + use<>) {
-        let publisher = Publisher::new(
-            context.kube.clone(),
-            "noverlay-node-agent",
-            context.node.as_str(),
-        );
-        let (events, mut queue) = mpsc::channel::<(ObjectKey, String, Event)>(QUEUE);
-        let task = async move {
-            while let Some((key, uid, event)) = queue.recv().await {
-                publisher.publish::<Service>(&key, &uid, &event).await;
-            }
-        };
-        let reported = BTreeMap::new();
-        (Self { reported, events }, task)
+    pub(crate) fn new(context: &Context) -> Self {
+        Self {
+            reported: BTreeMap::new(),
+            events: events::queue(&context.kube, &context.node),
+        }
     }
 
     /// The number of Services with problems.
@@ -54,7 +40,7 @@ impl Problems {
                 reason: problem.reason,
                 message: problem.message.clone(),
             };
-            drop(self.events.try_send((key.clone(), uid.to_owned(), event)));
+            self.events.publish::<Service>(key, uid, &event);
         }
         if !problems.is_empty() {
             self.reported.insert(key.clone(), problems);

@@ -108,11 +108,20 @@ impl Publisher {
     /// when the last clone of the queue is gone and what waited is published.
     #[must_use]
     pub fn queued(self, leadership: Leadership) -> (Queue, JoinHandle<()>) {
+        // Whoever leads now tells it.
+        self.queued_while(move || leadership.leads())
+    }
+
+    /// Like [`Self::queued`], but discards the events whose turn comes while `is_allowed` returns false.
+    #[must_use]
+    pub fn queued_while(
+        self,
+        is_allowed: impl Fn() -> bool + Send + 'static,
+    ) -> (Queue, JoinHandle<()>) {
         let (queue, mut waiting) = mpsc::channel(QUEUE);
         let task = tokio::spawn(async move {
             while let Some((about, event)) = waiting.recv().await {
-                // Whoever leads now tells it.
-                if leadership.leads() {
+                if is_allowed() {
                     self.send(&about, &event).await;
                 }
             }

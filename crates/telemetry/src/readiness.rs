@@ -8,15 +8,24 @@ use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{IntGaugeVec, Opts};
 
+use crate::faults::Faults;
+
 /// The conditions of `/readyz`, by name. Cheap to clone.
 #[derive(Debug, Clone, Default)]
 pub struct Readiness(
     Arc<Mutex<BTreeMap<&'static str, bool>>>,
     /// The causes that were given for conditions.
     Arc<Mutex<BTreeMap<&'static str, String>>>,
+    Faults,
 );
 
 impl Readiness {
+    /// The faults that are reported beside the conditions. They do not affect `/readyz`.
+    #[must_use]
+    pub fn faults(&self) -> &Faults {
+        &self.2
+    }
+
     /// Sets one condition; a condition that was never set does not count, so set all to false at start.
     pub fn set(&self, name: &'static str, ready: bool) {
         self.0

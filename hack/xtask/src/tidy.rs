@@ -68,7 +68,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     (
         "agent-core",
-        &["model", "ovsdb", "pod-network", "telemetry"],
+        &["kube-edge", "model", "ovsdb", "pod-network", "telemetry"],
     ),
     ("cni-protocol", &[]),
     ("noverlay-cni", &["cni-protocol"]),

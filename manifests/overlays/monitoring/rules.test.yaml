@@ -782,6 +782,100 @@ tests:
   - {alertname: NoverlayRoutesOverLimit, eval_time: 30m, exp_alerts: []}
   - {alertname: NoverlayBgpSessionsDown, eval_time: 30m, exp_alerts: []}
   - {alertname: NoverlayDaemonDown, eval_time: 30m, exp_alerts: []}
+- name: NoverlayPodAddressesExhausted
+  interval: 30s
+  input_series:
+  - series: 'noverlay_pod_addresses_available{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", network="default"}'
+    values: '1+0x9 0+0x19 1+0x9'
+  alert_rule_test:
+  - {alertname: NoverlayPodAddressesExhausted, eval_time: 570s, exp_alerts: []}
+  - alertname: NoverlayPodAddressesExhausted
+    eval_time: 600s
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        network: default
+        severity: warning
+      exp_annotations:
+        summary: 'Network default has no free pod address on 192.0.2.1:9161'
+        description: 'New pods of this network cannot start on the node. Move or delete pods, and keep maxPods of the kubelet within the size of the node subnet.'
+  - {alertname: NoverlayPodAddressesExhausted, eval_time: 900s, exp_alerts: []}
+- name: NoverlayCniRequestsFailing
+  interval: 30s
+  input_series:
+  - series: 'noverlay_cni_requests_failing{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1"}'
+    values: '0+0x9 1+0x19 0+0x9'
+  alert_rule_test:
+  - {alertname: NoverlayCniRequestsFailing, eval_time: 450s, exp_alerts: []}
+  - alertname: NoverlayCniRequestsFailing
+    eval_time: 480s
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        severity: warning
+      exp_annotations:
+        summary: 'CNI requests keep failing on 192.0.2.1:9161'
+        description: 'New pods cannot start on the node. Run `noverlay status` for the error, and read the events of the pending pods.'
+  - {alertname: NoverlayCniRequestsFailing, eval_time: 900s, exp_alerts: []}
+- name: NoverlayServicesNotProgrammed
+  interval: 30s
+  input_series:
+  - series: 'noverlay_ready{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", condition="services"}'
+    values: '1+0x9 0+0x19 1+0x9'
+  - series: 'noverlay_ready{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", condition="node-ports"}'
+    values: '1+0x9 0+0x19 1+0x9'
+  - series: 'noverlay_ready{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", condition="import"}'
+    values: '0+0x39'
+  alert_rule_test:
+  - {alertname: NoverlayServicesNotProgrammed, eval_time: 570s, exp_alerts: []}
+  - alertname: NoverlayServicesNotProgrammed
+    eval_time: 600s
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        condition: services
+        severity: critical
+      exp_annotations:
+        summary: 'Services are not programmed on 192.0.2.1:9161: services'
+        description: 'Changes to Services and endpoints take no effect on the node. Run `noverlay status` for the error, then check OVN, Open vSwitch, nftables and RBAC.'
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        condition: node-ports
+        severity: critical
+      exp_annotations:
+        summary: 'Services are not programmed on 192.0.2.1:9161: node-ports'
+        description: 'Changes to Services and endpoints take no effect on the node. Run `noverlay status` for the error, then check OVN, Open vSwitch, nftables and RBAC.'
+  - {alertname: NoverlayServicesNotProgrammed, eval_time: 900s, exp_alerts: []}
+- name: NoverlayNetworkPoliciesNotProgrammed
+  interval: 30s
+  input_series:
+  - series: 'noverlay_ready{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", condition="network-policy"}'
+    values: '1+0x9 0+0x19 1+0x9'
+  - series: 'noverlay_ready{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1", condition="import"}'
+    values: '0+0x39'
+  alert_rule_test:
+  - {alertname: NoverlayNetworkPoliciesNotProgrammed, eval_time: 570s, exp_alerts: []}
+  - alertname: NoverlayNetworkPoliciesNotProgrammed
+    eval_time: 600s
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        condition: network-policy
+        severity: critical
+      exp_annotations:
+        summary: 'NetworkPolicies are not programmed on 192.0.2.1:9161'
+        description: 'The node enforces outdated policies, and new pods may not start. Run `noverlay status` for the error, then check the Northbound database and RBAC.'
+  - {alertname: NoverlayNetworkPoliciesNotProgrammed, eval_time: 900s, exp_alerts: []}
 - name: a fault that is younger than NoverlayImportFailing allows
   interval: 30s
   input_series:

@@ -231,3 +231,33 @@ spec:
       annotations:
         summary: '{{ $labels.instance }} has {{ $value }} BGP sessions down'
         description: 'Graceful restart keeps their routes for at most 120 s. Find the peers with `noverlay status` or in BGPSessionStates, then check the peers and TCP port 179.'
+  - name: noverlay-pod-network
+    rules:
+    - alert: NoverlayPodAddressesExhausted
+      expr: 'noverlay_pod_addresses_available == 0'
+      for: 5m
+      labels: {severity: warning}
+      annotations:
+        summary: 'Network {{ $labels.network }} has no free pod address on {{ $labels.instance }}'
+        description: 'New pods of this network cannot start on the node. Move or delete pods, and keep maxPods of the kubelet within the size of the node subnet.'
+    - alert: NoverlayCniRequestsFailing
+      expr: 'noverlay_cni_requests_failing > 0'
+      for: 3m
+      labels: {severity: warning}
+      annotations:
+        summary: 'CNI requests keep failing on {{ $labels.instance }}'
+        description: 'New pods cannot start on the node. Run `noverlay status` for the error, and read the events of the pending pods.'
+    - alert: NoverlayServicesNotProgrammed
+      expr: 'noverlay_ready{condition=~"services|node-ports"} == 0'
+      for: 5m
+      labels: {severity: critical}
+      annotations:
+        summary: 'Services are not programmed on {{ $labels.instance }}: {{ $labels.condition }}'
+        description: 'Changes to Services and endpoints take no effect on the node. Run `noverlay status` for the error, then check OVN, Open vSwitch, nftables and RBAC.'
+    - alert: NoverlayNetworkPoliciesNotProgrammed
+      expr: 'noverlay_ready{condition="network-policy"} == 0'
+      for: 5m
+      labels: {severity: critical}
+      annotations:
+        summary: 'NetworkPolicies are not programmed on {{ $labels.instance }}'
+        description: 'The node enforces outdated policies, and new pods may not start. Run `noverlay status` for the error, then check the Northbound database and RBAC.'

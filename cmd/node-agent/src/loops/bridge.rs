@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use agent_core::readiness::{Failing, Outcome};
 use host::{BridgeControl, FlowError};
 use model::ovs::Flow;
 use plan_node::{FlowTable, bridge};
@@ -15,7 +16,6 @@ use telemetry::{Chain, Readiness, WarnOnce};
 use tokio::sync::watch;
 
 use crate::keys::BridgeKey;
-use crate::loops::failing::{Failing, Outcome};
 use crate::metrics::Metrics;
 use crate::planned::Planned;
 

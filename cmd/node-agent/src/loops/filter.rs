@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use agent_core::readiness::{Failing, Outcome};
 use host::nft::{self, Held, NftError};
 use model::nft::Ruleset;
 use plan_node::adopt::feedback::{Applied, Dropped, HostPart};
@@ -16,7 +17,6 @@ use tokio::sync::watch;
 
 use crate::feedback::Feedback;
 use crate::keys::FilterKey;
-use crate::loops::failing::{Failing, Outcome};
 use crate::planned::Planned;
 
 /// Reconciles it.

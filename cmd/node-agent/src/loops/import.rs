@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_core::readiness::{Failing, Outcome};
 use daemon::Configuration;
 use model::nb::ImportTarget;
 use model::{NetworkName, NodeName};
@@ -28,7 +29,6 @@ use crate::feedback::Feedback;
 use crate::importing::{FrrProbe, Import, ImportConfig, ImportError, Passed, SetImport, Sink};
 use crate::kernel_events::KernelEvents;
 use crate::keys::{ApiKey, Queues};
-use crate::loops::failing::{Failing, Outcome};
 use crate::metrics::{Metrics, NetworkMetrics};
 use crate::planned::Planned;
 

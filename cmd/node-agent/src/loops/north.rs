@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
+use agent_core::readiness::{Failing, Outcome};
 use model::diff::Diff;
 use model::nb::{self, Columns, CtInvMatch, ImportTarget, Owner, Rows, Table, Value};
 use model::{NetworkName, NodeName, Prefix, Problem};
@@ -24,7 +25,6 @@ use tokio::sync::watch;
 
 use crate::feedback::Feedback;
 use crate::keys::{ApiKey, BridgeKey, Queues};
-use crate::loops::failing::{Failing, Outcome};
 use crate::metrics::{Metrics, ProblemGauge};
 use crate::planned::{Blocked, FactsChanged, Planned};
 use crate::transact::{TransactionFailed, transact};

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use agent_core::readiness::{Failing, Outcome};
 use model::NetworkName;
 use model::kernel::KernelKey;
 use netlink::write::{self, WriteError};
@@ -16,7 +17,6 @@ use telemetry::{Chain, Readiness, WarnOnce};
 use tokio::sync::watch;
 
 use crate::keys::PortKey;
-use crate::loops::failing::{Failing, Outcome};
 use crate::planned::Planned;
 use crate::refused_vrfs::RefusedVrfs;
 use crate::transact::{TransactionFailed, transact};

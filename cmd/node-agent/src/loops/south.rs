@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use agent_core::readiness::{Failing, Outcome};
 use model::sb::RemoteChassisByName;
 use ovn::south::Counts;
 use ovsdb::Client;
@@ -15,7 +16,6 @@ use telemetry::{Chain, Readiness, WarnOnce};
 use tokio::sync::watch;
 
 use crate::keys::SouthKey;
-use crate::loops::failing::{Failing, Outcome};
 use crate::planned::Planned;
 use crate::transact::{TransactionFailed, transact};
 

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use agent_core::readiness::{Failing, Outcome};
 use model::steering::Entries;
 use netlink::steering::{self, SteeringError};
 use plan_node::adopt::feedback::{Applied, HostPart};
@@ -16,7 +17,6 @@ use tokio::sync::watch;
 
 use crate::feedback::Feedback;
 use crate::keys::PortKey;
-use crate::loops::failing::{Failing, Outcome};
 use crate::planned::Planned;
 
 /// How many changes one pass logs. A failure can add a route for every peer.

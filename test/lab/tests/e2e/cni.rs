@@ -160,6 +160,11 @@ fn static_pods_need_no_mirror_pod(lab: &Standing) {
     );
 }
 
+fn serves(sample: &str) -> bool {
+    let (_, metrics) = http("n1", 9101, "/metrics");
+    metrics.lines().any(|line| line == sample)
+}
+
 fn errors_name_their_cause_and_leave_nothing(lab: &Standing) {
     let before = inventory(lab);
     let unknown = Sandbox::new(lab, "unknown", &arguments("default", "unknown", "1-2"));
@@ -187,7 +192,11 @@ fn errors_name_their_cause_and_leave_nothing(lab: &Standing) {
         100,
         "subnet 10.128.0.0/24 of network default is exhausted",
     );
+    let exhausted = "noverlay_pod_addresses_available{network=\"default\"} 0";
+    assert!(wait(DEADLINE, || serves(exhausted)));
+    assert!(serves("noverlay_ready{condition=\"pods\"} 1"));
     on_node(lab, "ovn-nbctl lsp-del foreign");
+    assert!(wait(DEADLINE, || !serves(exhausted)));
 
     sandbox.run("ip link add eth0 type veth peer name other");
     sandbox.fails("ADD", 5, "File exists");
@@ -199,9 +208,17 @@ fn errors_name_their_cause_and_leave_nothing(lab: &Standing) {
     lab.daemon("end", "n1", "ovsdb-ovnnb");
     sandbox.fails("ADD", 11, "OVN's Northbound database is not answering");
     sandbox.fails("STATUS", 50, "OVN's Northbound database is not answering");
+    assert!(serves("noverlay_cni_requests_failing 0"));
+    // The kubelet repeats a failed ADD.
+    assert!(wait(DEADLINE, || sandbox.call("ADD").is_err()
+        && serves("noverlay_cni_requests_failing 1")));
+    assert!(serves("noverlay_ready{condition=\"pods\"} 0"));
     lab.daemon("start", "n1", "ovsdb-ovnnb");
     sandbox.wait_ready();
     assert_eq!(inventory(lab), before);
+    sandbox.call("ADD").unwrap();
+    assert!(wait(DEADLINE, || serves("noverlay_cni_requests_failing 0")));
+    sandbox.call("DEL").unwrap();
 }
 
 fn lost_rows_are_restored(lab: &Standing) {

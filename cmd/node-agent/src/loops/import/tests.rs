@@ -154,7 +154,7 @@ async fn an_import_that_never_comes_to_its_end_makes_the_process_not_ready() {
     fixture.reconciler.reconcile(&default).await;
     assert!(fixture.readiness.missing().is_empty());
     tokio::time::pause();
-    tokio::time::advance(crate::loops::failing::UNREADY).await;
+    tokio::time::advance(agent_core::readiness::GRACE).await;
     fixture.reconciler.reconcile(&default).await;
     assert_eq!(fixture.readiness.missing(), ["import"]);
 }

@@ -99,10 +99,11 @@ fn shipped() -> Value {
     serde_saphyr::from_str::<Value>(text).unwrap()["spec"].take()
 }
 
-/// Names of all shipped alerts.
+/// Names of the shipped alerts, except those that need `[pod-network]`, which this lab runs without.
 pub(super) fn alerts() -> BTreeSet<String> {
     let spec = shipped();
     let groups = spec["groups"].as_array().unwrap().iter();
+    let groups = groups.filter(|group| group["name"] != "noverlay-pod-network");
     let rules = groups.flat_map(|group| group["rules"].as_array().unwrap());
     rules
         .filter_map(|rule| rule["alert"].as_str().map(str::to_owned))
