@@ -144,7 +144,7 @@ fn code(page: &str) -> BTreeSet<String> {
 #[test]
 fn reasons_are_documented_and_what_is_documented_exists() {
     let said = literals(&["crates", "cmd"]);
-    let documented = code(&(page("status.md") + &page("frr.md")));
+    let documented = code(&(page("status.md") + &page("frr.md") + &page("cli.md")));
     let is_type = |word: &str| word.ends_with("List") || word.ends_with("Status");
     let missing: Vec<&String> = (said.iter())
         .filter(|word| is_camel(word) && !is_type(word) && !documented.contains(*word))
@@ -152,7 +152,7 @@ fn reasons_are_documented_and_what_is_documented_exists() {
         .collect();
     assert!(
         missing.is_empty(),
-        "neither in docs/reference/status.md nor in docs/reference/frr.md: {missing:?}"
+        "not in status.md, frr.md or cli.md of docs/reference: {missing:?}"
     );
     let mentioned = code(&all_pages());
     let gone: Vec<&String> = (mentioned.iter())
