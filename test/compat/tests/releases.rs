@@ -1,21 +1,25 @@
-//! The commands, flags, configuration keys, metrics and `status -o json` keys of each release still work.
+//! The commands, flags, configuration keys, metrics and JSON keys of each release still work.
 //! In: one list for each release in `releases/`. Out: a failure that names the release and the entry.
 //! Invariant: a list never changes after its release; if an entry fails, add an alias to the code.
-//! Not here: what the commands and settings do.
+//! Not here: what the commands and settings do, and public Rust items (`xtask`).
 #![expect(clippy::unwrap_used, reason = "a test stops at the first surprise")]
+
+mod output;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use api::cluster_user_defined_network::Topology;
 use clap::Parser;
-use noverlay::{AdvertisementLine, FabricLine, NetworkLine, NodeLine, Report};
 use prometheus::proto::{LabelPair, Metric, MetricFamily};
 use settings::Daemon;
 
+/// The commands whose JSON output is recorded. The first releases list only `status`.
+const JSON: [&str; 5] = ["status", "check", "why", "plan", "version"];
+
 /// The entries of one kind in all releases: the release, and the words after the kind.
 fn entries(kind: &str) -> Vec<(String, Vec<String>)> {
+    let known = ["#", "command", "setting", "metric", "status"];
     let mut out = Vec::new();
     for file in fs::read_dir("releases").unwrap() {
         let path = file.unwrap().path();
@@ -24,14 +28,20 @@ fn entries(kind: &str) -> Vec<(String, Vec<String>)> {
         for line in fs::read_to_string(&path).unwrap().lines() {
             let mut words = line.split_whitespace();
             let first = words.next().unwrap_or("#");
-            let known = ["#", "command", "setting", "metric", "status"];
-            assert!(known.contains(&first), "{release}: {line}");
+            assert!(
+                known.contains(&first) || JSON.contains(&first),
+                "{release}: {line}"
+            );
             if first == kind {
                 out.push((release.to_string(), words.map(str::to_owned).collect()));
             }
         }
-        assert!(out.len() > before, "{release} lists no {kind}");
+        assert!(
+            out.len() > before || !known.contains(&kind),
+            "{release} lists no {kind}"
+        );
     }
+    assert!(!out.is_empty(), "no release lists {kind}");
     out
 }
 
@@ -63,6 +73,12 @@ fn complaints(section: &str, key: &str, value: &str) -> Vec<String> {
         (section, key, value),
     ] {
         sections.entry(section).or_default().insert(key, value);
+    }
+    if section == "pod-network" {
+        sections
+            .entry("ovn")
+            .or_default()
+            .insert("topology", "build");
     }
     let mut out = Vec::new();
     for (file, quote) in [("noverlay.conf", ""), ("noverlay.toml", "\"")] {
@@ -118,7 +134,7 @@ fn sources(directory: &Path, out: &mut String) {
 /// names come from the daemons' sources. Types and labels come from the reference, which the lab compares with real scrapes.
 fn exported_metrics() -> BTreeMap<String, (String, BTreeSet<String>)> {
     let mut code = String::new();
-    for directory in ["cmd", "crates/daemon", "crates/telemetry"] {
+    for directory in ["cmd", "crates"] {
         sources(&Path::new("../..").join(directory), &mut code);
     }
     let page = fs::read_to_string("../../docs/reference/metrics.md").unwrap();
@@ -178,71 +194,16 @@ fn released_metrics_are_exported_with_their_type_and_labels() {
     }
 }
 
-/// A report in which every list has an element, so that no key is skipped.
-fn report() -> Report {
-    let text = || "x".to_owned();
-    let list = || vec![text()];
-    Report {
-        nodes: vec![NodeLine {
-            name: text(),
-            node_id: Some(2),
-            subnets: list(),
-            ready: Some(true),
-            sessions_up: 1,
-            sessions: 1,
-            sessions_pending: false,
-            frr: text(),
-            expected: Some(1),
-            in_kernel: Some(1),
-            in_ovn: Some(1),
-            missing: list(),
-            problems: list(),
-            notes: list(),
-        }],
-        fabric: Some(FabricLine {
-            topology: "full-mesh",
-            members: 1,
-            route_reflectors: list(),
-            outside: list(),
-        }),
-        networks: vec![NetworkLine {
-            name: text(),
-            id: Some(1),
-            topology: Topology::Layer3,
-            transport: serde_json::from_str("\"NoOverlay\"").unwrap(),
-            routing: serde_json::from_str("\"Managed\"").unwrap(),
-            nodes_with_subnets: Some(1),
-            namespaces: list(),
-            created: Some(true),
-            accepted: Some(true),
-            message: text(),
-            configuration_refused: list(),
-            third_party: false,
-        }],
-        route_advertisements: vec![AdvertisementLine {
-            name: text(),
-            accepted: true,
-            complete: true,
-            sessions_up: Some(text()),
-            message: text(),
-        }],
-        definitions: list(),
-    }
-}
-
 #[test]
-fn released_status_keys_are_printed_with_their_type() {
-    use serde_json::Value;
-    let json = serde_json::to_value(report()).unwrap();
-    for (release, words) in entries("status") {
-        let kind = match json.pointer(&words[0]) {
-            None | Some(Value::Null) => "absent",
-            Some(Value::Bool(_)) => "boolean",
-            Some(Value::Number(_)) => "number",
-            Some(Value::String(_)) => "string",
-            Some(Value::Array(_)) => "array",
-            Some(Value::Object(_)) => "object",
-        };
-        assert_eq!(kind, words[1], "{release}: {}", words[0]);
+fn released_json_keys_are_printed_with_their_type() {
+    let (printed, mut missing) = (output::keys(), Vec::new());
+    for command in JSON {
+        for (release, words) in entries(command) {
+            let key = format!("{command} {}", words.join(" "));
+            if !printed.contains(&key) {
+                missing.push(format!("{release}: {key}"));
+            }
+        }
     }
+    assert!(missing.is_empty(), "no longer printed: {missing:#?}");
 }
