@@ -6,6 +6,7 @@
 pub(crate) mod archive;
 mod redact;
 mod text;
+mod unpack;
 
 use std::path::PathBuf;
 

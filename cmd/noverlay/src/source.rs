@@ -8,6 +8,8 @@ pub(crate) mod cluster;
 pub(crate) mod configuration;
 pub(crate) mod environment;
 pub(crate) mod fields;
+mod kubeconfig;
+mod login;
 pub(crate) mod store;
 mod world;
 

@@ -18,6 +18,9 @@ use crate::leadership::Leadership;
 
 mod connector;
 mod proxy;
+mod secrets;
+
+pub use secrets::syntax_error;
 
 /// Deadline of an ordinary call; a watch protects itself.
 pub const CALL_DEADLINE: Duration = Duration::from_secs(10);
@@ -91,16 +94,51 @@ async fn connected(
     match kubeconfig {
         Some(path) => following(path, PROBE, gate).await,
         None => {
-            let config = kube::Config::infer().await.map_err(ClientError::Infer)?;
+            let config = kube::Config::infer().await.map_err(not_inferred)?;
             built(config, gate.as_ref())
         }
     }
+}
+
+fn not_inferred(error: kube::config::InferConfigError) -> ClientError {
+    let file = "$KUBECONFIG or ~/.kube/config".to_owned();
+    let cause = std::error::Error::source(&error).and_then(|cause| cause.downcast_ref());
+    match cause.and_then(|cause| secrets::kubeconfig(cause, &file)) {
+        Some(source) => ClientError::Kubeconfig { file, source },
+        None => ClientError::Infer(error),
+    }
+}
+
+/// Trims tokens, and rejects the values on which `kube` would panic.
+fn validate(config: &mut kube::Config) -> Result<(), &'static str> {
+    if !matches!(config.cluster_url.scheme_str(), Some("http" | "https")) {
+        return Err("the kubeconfig's server is not a URL of the form https://HOST:PORT");
+    }
+    let trimmed = |token: &str| {
+        let token = Some(token.trim().to_owned()).filter(|text| !text.contains(char::is_control));
+        token.ok_or("the token contains a line break or another control character")
+    };
+    let user = &mut config.auth_info;
+    // Serializing is the only access that `kube` offers to the token.
+    let fields = serde_json::to_value(&*user).unwrap_or_default();
+    if let Some(token) = fields.get("token").and_then(|token| token.as_str()) {
+        user.token = Some(trimmed(token)?.into());
+    }
+    if let Some(token) = user
+        .auth_provider
+        .as_mut()
+        .and_then(|p| p.config.get_mut("id-token"))
+    {
+        *token = trimmed(token)?;
+    }
+    Ok(())
 }
 
 /// How long a connection may take to be made.
 pub(crate) const CONNECT_DEADLINE: Duration = Duration::from_secs(3);
 
 fn built(mut config: kube::Config, gate: Option<&Leadership>) -> Result<kube::Client, ClientError> {
+    validate(&mut config).map_err(|text| ClientError::Build(kube::Error::Service(text.into())))?;
     config.connect_timeout = Some(CONNECT_DEADLINE);
     // Longer than a watch's own timeout, so that only a dead connection meets it.
     config.read_timeout = Some(Duration::from_secs(75));
@@ -110,13 +148,14 @@ fn built(mut config: kube::Config, gate: Option<&Leadership>) -> Result<kube::Cl
     let proxy = Proxy::select(&config.cluster_url, configured.as_ref(), |name| {
         std::env::var(name).ok()
     })?;
-    connector::client(&config, gate.cloned(), proxy).map_err(ClientError::Build)
+    connector::client(&config, gate.cloned(), proxy)
+        .map_err(|error| ClientError::Build(secrets::client(error)))
 }
 
 async fn from_file(path: &Path, gate: Option<&Leadership>) -> Result<kube::Client, ClientError> {
     let wrong = |source| ClientError::Kubeconfig {
         file: path.display().to_string(),
-        source,
+        source: secrets::kubeconfig(&source, &path.to_string_lossy()).unwrap_or(source),
     };
     let file = Kubeconfig::read_from(path).map_err(wrong)?;
     let options = KubeConfigOptions::default();

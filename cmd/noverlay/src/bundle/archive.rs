@@ -3,18 +3,17 @@
 //! Invariant: reading is bounded and writes nothing to disk; a file appears complete or not at all, readable only by its owner.
 //! Not here: what the lists contain (`bundle`).
 
-use std::collections::BTreeMap;
 use std::io::{BufReader, BufWriter, Read, Write};
 use std::path::Path;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use flate2::Compression;
-use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::unpack::{self, FOREIGN, Files};
 use crate::snapshot::Kind;
 use crate::source::configuration::Configuration;
 use crate::source::environment::Survey;
@@ -90,7 +89,7 @@ mod time {
 /// A bundle in memory.
 pub(crate) struct Archive {
     pub(crate) manifest: Manifest,
-    files: BTreeMap<&'static str, Vec<u8>>,
+    files: Files,
 }
 
 fn file_of(kind: Kind) -> anyhow::Result<&'static str> {
@@ -102,7 +101,7 @@ fn file_of(kind: Kind) -> anyhow::Result<&'static str> {
 
 impl Archive {
     pub(super) fn new(manifest: Manifest) -> Self {
-        let files = BTreeMap::new();
+        let files = Files::new();
         Self { manifest, files }
     }
 
@@ -185,26 +184,28 @@ impl Archive {
         Ok(tar.into_inner()?.finish()?.flush()?)
     }
 
+    /// Reads an archive, or the directory that it was unpacked to.
     pub(crate) fn open(path: &Path) -> anyhow::Result<Self> {
-        let open = || Self::read(BufReader::new(std::fs::File::open(path)?), LARGEST);
+        let open = || {
+            if !path.is_dir() {
+                return Self::read(BufReader::new(std::fs::File::open(path)?), LARGEST);
+            }
+            let inner = path.join(DIRECTORY);
+            let directory = if path.join(MANIFEST).exists() {
+                path
+            } else {
+                &inner
+            };
+            Self::of_files(unpack::directory(directory, &file_names(), LARGEST)?)
+        };
         open().with_context(|| format!("cannot read bundle {}", path.display()))
     }
 
-    fn read(mut from: impl Read, limit: u64) -> anyhow::Result<Self> {
-        const FOREIGN: &str = "it was not written by noverlay bundle";
-        let mut magic = Vec::new();
-        from.by_ref().take(2).read_to_end(&mut magic)?;
-        ensure!(magic == [0x1f, 0x8b], "{FOREIGN} (not a gzip file)");
-        let mut plain = MultiGzDecoder::new(magic.as_slice().chain(from)).take(limit);
-        let files = unpack(&mut plain);
-        ensure!(
-            plain.limit() > 0,
-            "it exceeds {} MiB when decompressed",
-            limit >> 20
-        );
-        // The causes quote bytes of the file.
-        let mut files =
-            files.map_err(|_| anyhow!("it is truncated, damaged or not a tar archive"))?;
+    fn read(from: impl Read, limit: u64) -> anyhow::Result<Self> {
+        Self::of_files(unpack::archive(from, &file_names(), limit)?)
+    }
+
+    fn of_files(mut files: Files) -> anyhow::Result<Self> {
         let Some(manifest) = files.remove(MANIFEST) else {
             bail!("{FOREIGN} (no {MANIFEST})");
         };
@@ -225,24 +226,12 @@ impl Archive {
     }
 }
 
-/// The files with known names, in any directory and order.
-fn unpack(plain: &mut impl Read) -> std::io::Result<BTreeMap<&'static str, Vec<u8>>> {
-    let mut files = BTreeMap::new();
-    let mut tar = tar::Archive::new(plain);
-    for entry in tar.entries()?.raw(true) {
-        let mut entry = entry?;
-        let path = entry.path()?.into_owned();
-        let mut names = KINDS.iter().map(|(_, file)| *file).chain([MANIFEST]);
-        let name = names.find(|name| path.ends_with(name));
-        if let Some(name) = name.filter(|_| entry.header().entry_type().is_file()) {
-            let mut bytes = Vec::new();
-            entry.read_to_end(&mut bytes)?;
-            files.insert(name, bytes);
-        }
-    }
-    // gzip's checksum is at the very end.
-    std::io::copy(tar.into_inner(), &mut std::io::sink())?;
-    Ok(files)
+fn file_names() -> Vec<&'static str> {
+    KINDS
+        .iter()
+        .map(|(_, file)| *file)
+        .chain([MANIFEST])
+        .collect()
 }
 
 #[cfg(test)]
@@ -318,5 +307,46 @@ mod tests {
         assert!(error(b"", LARGEST).contains("not a gzip file"));
         assert!(error(&bytes(FORMAT + 1), LARGEST).contains("use a newer noverlay"));
         assert!(error(&bytes(FORMAT), 1024).contains("exceeds"));
+    }
+
+    #[test]
+    fn a_decompressed_or_unpacked_bundle_has_the_same_files() {
+        let (packed, mut plain) = (bytes(FORMAT), Vec::new());
+        flate2::read::GzDecoder::new(packed.as_slice())
+            .read_to_end(&mut plain)
+            .unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        tar::Archive::new(plain.as_slice())
+            .unpack(&directory)
+            .unwrap();
+        std::fs::write(directory.path().join("plain.tar"), &plain).unwrap();
+        let expected = Archive::read(packed.as_slice(), LARGEST).unwrap().files;
+        for name in ["plain.tar", ".", DIRECTORY] {
+            assert_eq!(
+                Archive::open(&directory.path().join(name)).unwrap().files,
+                expected
+            );
+        }
+        for length in (512..plain.len() - 512).step_by(128) {
+            assert!(
+                error(&plain[..length], LARGEST).contains("truncated"),
+                "{length}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_oversized_file_is_refused_before_it_is_read() {
+        let mut header = tar::Header::new_ustar();
+        header.set_path("pods.json").unwrap();
+        header.set_size(LARGEST);
+        header.set_cksum();
+        assert!(error(header.as_bytes(), LARGEST).contains("exceeds 512 MiB"));
+
+        let directory = tempfile::tempdir().unwrap();
+        let sparse = std::fs::File::create(directory.path().join(MANIFEST)).unwrap();
+        sparse.set_len(LARGEST + 1).unwrap();
+        let error = Archive::open(directory.path()).err().unwrap();
+        assert!(format!("{error:#}").contains("exceeds 512 MiB"));
     }
 }

@@ -68,7 +68,7 @@ fn frr_line(line: &str) -> String {
     if !is_known {
         return format!("! {RETRACTED}");
     }
-    let mut end = 0;
+    let (mut end, mut earlier) = (0, Vec::new());
     for piece in line.split_inclusive(char::is_whitespace) {
         let word = piece.trim().to_ascii_lowercase();
         if end > 0 && word.starts_with(['!', '#']) && word.len() < line.trim().len() {
@@ -76,16 +76,52 @@ fn frr_line(line: &str) -> String {
         }
         end += piece.len();
         let (before, rest) = line.split_at_checked(end).unwrap_or((line, ""));
-        // FRR accepts abbreviated keywords.
-        let is_password = word.len() >= "passw".len() && "password".starts_with(&word);
-        if (is_password || FREE_TEXT_WORDS.contains(&word.as_str())) && !rest.trim().is_empty() {
+        let is_private = precedes_secret(&earlier, &word) || precedes_free_text(&earlier, &word);
+        earlier.extend((!word.is_empty()).then_some(word));
+        if is_private && !rest.trim().is_empty() {
             return format!("{before}{RETRACTED}");
         }
     }
     line.to_owned()
 }
 
-/// The positions after each of [`SECRET_WORDS`] and its separator.
+/// FRR accepts any unambiguous prefix of a keyword.
+fn abbreviates(word: &str, keyword: &str) -> bool {
+    !word.is_empty() && keyword.starts_with(word)
+}
+
+/// Whether the words end in `neighbor NAME`, so that the next one is a keyword and not a name.
+fn ends_in_neighbor(earlier: &[String]) -> bool {
+    let command = earlier.iter().nth_back(1);
+    let command = command.and_then(|word| word.rsplit(|c: char| !c.is_alphabetic()).next());
+    command.is_some_and(|word| word.len() >= "nei".len() && abbreviates(word, "neighbor"))
+}
+
+fn precedes_secret(earlier: &[String], word: &str) -> bool {
+    let is_keyword = word.len() >= "passw".len() || ends_in_neighbor(earlier);
+    let keywords = [
+        "password",
+        "key-string",
+        "authentication-key",
+        "message-digest-key",
+        "md5-auth",
+    ];
+    is_keyword && keywords.iter().any(|keyword| abbreviates(word, keyword))
+}
+
+fn precedes_free_text(earlier: &[String], word: &str) -> bool {
+    let follows = |distance, keyword| {
+        let found = earlier.iter().nth_back(distance);
+        found.is_some_and(|word| abbreviates(word, keyword))
+    };
+    FREE_TEXT_WORDS.contains(&word)
+        || (abbreviates(word, "description")
+            && (ends_in_neighbor(earlier) || follows(1, "prefix-list")))
+        || (abbreviates(word, "remark") && follows(1, "access-list"))
+        || (abbreviates(word, "message") && follows(0, "shutdown"))
+}
+
+/// The positions after each of [`SECRET_WORDS`] and its separator, and after a neighbor's abbreviated `password`.
 fn secret_starts(line: &str) -> impl Iterator<Item = usize> {
     let lower = line.to_ascii_lowercase();
     let mut starts = Vec::new();
@@ -98,6 +134,16 @@ fn secret_starts(line: &str) -> impl Iterator<Item = usize> {
                 starts.push(line.len() - value.len());
             }
         }
+    }
+    let (mut end, mut earlier) = (0, Vec::new());
+    for piece in lower.split_inclusive(char::is_whitespace) {
+        let word = piece.trim();
+        end += piece.len();
+        let is_abbreviated = abbreviates(word, "password") && word != "password";
+        if is_abbreviated && ends_in_neighbor(&earlier) && end < line.len() {
+            starts.push(end);
+        }
+        earlier.extend((!word.is_empty()).then(|| word.to_owned()));
     }
     starts.into_iter()
 }
@@ -161,7 +207,7 @@ mod tests {
     fn routing_commands_are_kept_exactly() {
         let text = "router bgp 1 vrf token\n address-family ipv4 unicast\n  neighbor 10.0.0.1 allowas-in origin\n \
             neighbor 10.0.0.1 passive\n no neighbor 10.0.0.1 password\n exit-address-family\nexit\n !\n\n\
-            ip prefix-list no-password seq 1 permit 10.0.0.0/8\nroute-map a permit 1\n match ip address prefix-list b\n";
+            ip prefix-list no-password seq 1 permit 10.0.0.0/8\nroute-map pass permit 1\n match ip address prefix-list b\n";
         assert_eq!(frr_configuration(text, &mut BTreeSet::new()), text);
     }
 
@@ -218,6 +264,35 @@ mod tests {
             "neighbors[a].password is an inline password in x but unset in y",
         ] {
             assert_eq!(message(prose, &secrets), prose);
+        }
+    }
+
+    #[test]
+    fn every_abbreviation_of_a_keyword_loses_its_argument() {
+        for (command, keyword) in [
+            (" neighbor 192.0.2.7", "password"),
+            ("no  neighbor\tgroup ", "PASSWORD"),
+            ("nei a", "password"),
+            ("neighbor a", "description"),
+            ("neighbor a shut", "message"),
+            ("ip prefix-list a", "description"),
+            ("access-list a", "remark"),
+        ] {
+            for length in 1..=keyword.len() {
+                let line = format!("{command} {}  hush", &keyword[..length]);
+                let mut secrets = BTreeSet::new();
+                assert!(
+                    !frr_configuration(&line, &mut secrets).contains("hush"),
+                    "{line}"
+                );
+                if keyword.eq_ignore_ascii_case("password") {
+                    assert!(secrets.contains("hush"), "{line}");
+                    assert!(
+                        !message(&format!("`{line}` failed"), &BTreeSet::new()).contains("hush"),
+                        "{line}"
+                    );
+                }
+            }
         }
     }
 }

@@ -12,11 +12,11 @@ use anyhow::{Context, anyhow, bail};
 use http::{StatusCode, header};
 use k8s_openapi::jiff::Timestamp;
 use kube::api::ListParams;
-use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::SourceArguments;
+pub(crate) use super::kubeconfig::NotConfigured;
 use super::store::{Answer, Page, Visitor};
 
 /// The limit for one decompressed response.
@@ -26,20 +26,6 @@ const THROTTLED_PAUSE: Duration = Duration::from_millis(250);
 const THROTTLED_RETRIES: u32 = 20;
 /// A collection with more objects than this is read from the watch cache.
 const LARGE_COLLECTION: i64 = 250;
-
-/// No kubeconfig was given or found.
-#[derive(Debug)]
-pub(crate) struct NotConfigured;
-
-impl std::fmt::Display for NotConfigured {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(
-            "cannot find a cluster: set --kubeconfig or $KUBECONFIG, or create ~/.kube/config",
-        )
-    }
-}
-
-impl std::error::Error for NotConfigured {}
 
 /// A connection to an API server.
 pub(crate) struct Cluster {
@@ -62,7 +48,7 @@ impl Cluster {
         kubeconfig: Option<&Path>,
         arguments: &SourceArguments,
     ) -> anyhow::Result<Self> {
-        let config = load(kubeconfig, arguments.context.clone()).await?;
+        let config = super::kubeconfig::load(kubeconfig, arguments.context.clone()).await?;
         let host = config.cluster_url.host().unwrap_or_default();
         let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
         let is_local = host == "localhost" || address.is_ok_and(|ip| ip.is_loopback());
@@ -72,7 +58,7 @@ impl Cluster {
             timeout: Some(arguments.request_timeout).filter(|limit| !limit.is_zero()),
             // Compression only costs time if there is no network in between.
             compress: !config.disable_compression && !is_local,
-            client: kube_edge::client::from_config(config)?,
+            client: super::login::client(config)?,
         })
     }
 
@@ -103,7 +89,8 @@ impl Cluster {
         }
         let error = anyhow::Error::new(error);
         let (server, cause) = (&self.server, error.root_cause());
-        anyhow!("cannot reach the API server at {server}: {cause}")
+        let hint = certificate_hint(&cause.to_string());
+        anyhow!("cannot reach the API server at {server}: {cause}{hint}")
     }
 
     /// Visits the objects of a collection.
@@ -233,50 +220,19 @@ impl Response {
     }
 }
 
+/// kubectl also trusts a server whose own certificate is given as the authority. rustls reports that only in its text.
+fn certificate_hint(cause: &str) -> &'static str {
+    if cause.contains("UnknownIssuer") || cause.contains("CaUsedAsEndEntity") {
+        "; the kubeconfig's certificate-authority must be the CA that signed the server's certificate, \
+         not that certificate itself; see docs/reference/cli.md#kubeconfig"
+    } else {
+        ""
+    }
+}
+
 fn gunzip(compressed: &[u8]) -> std::io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let decoder = flate2::read::GzDecoder::new(compressed);
     decoder.take(LARGEST_RESPONSE).read_to_end(&mut bytes)?;
     Ok(bytes)
-}
-
-/// `--kubeconfig`, `$KUBECONFIG`, `~/.kube/config` or the pod's service account, in this order.
-async fn load(path: Option<&Path>, context: Option<String>) -> anyhow::Result<kube::Config> {
-    let file = path.map_or_else(Kubeconfig::read, Kubeconfig::read_from);
-    let name = path.map_or_else(String::new, |path| format!(" {}", path.display()));
-    let is_explicit = path.is_some() || context.is_some();
-    let options = KubeConfigOptions {
-        context,
-        ..KubeConfigOptions::default()
-    };
-    let config = match file {
-        Ok(file) => kube::Config::from_custom_kubeconfig(file, &options).await,
-        Err(error) => Err(error),
-    };
-    config.or_else(|error| {
-        if !is_explicit && let Ok(config) = kube::Config::incluster() {
-            return Ok(config);
-        }
-        let is_named = std::env::var_os("KUBECONFIG").is_some_and(|names| !names.is_empty());
-        if !is_explicit && !is_named && is_absent(&error) {
-            return Err(NotConfigured.into());
-        }
-        if let KubeconfigError::ReadConfig(cause, file) = &error {
-            bail!("cannot read kubeconfig {}: {cause}", file.display());
-        }
-        if let KubeconfigError::LoadContext(context) = &error {
-            bail!("cannot use kubeconfig{name}: it has no context {context:?}");
-        }
-        // The later lines of a syntax error quote the file, which holds credentials.
-        let text = error.to_string();
-        let reason = text.lines().next().unwrap_or_default();
-        bail!("cannot use kubeconfig{name}: {reason}")
-    })
-}
-
-fn is_absent(error: &KubeconfigError) -> bool {
-    matches!(
-        error,
-        KubeconfigError::FindPath | KubeconfigError::CurrentContextNotSet
-    ) || matches!(error, KubeconfigError::ReadConfig(cause, _) if cause.kind() == std::io::ErrorKind::NotFound)
 }

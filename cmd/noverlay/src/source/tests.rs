@@ -167,3 +167,11 @@ fn an_error_is_one_line_without_repeated_causes() {
         .context("a\n\x1b[2J");
     assert_eq!(one_line(&error), r"a\n\u{1b}[2J: cannot open: no file");
 }
+
+#[test]
+fn an_untrusted_server_certificate_names_the_field() {
+    let (source, _folder) = source(&listener(), "test", Duration::ZERO);
+    let error = kube::Error::Service("invalid peer certificate: UnknownIssuer".into());
+    let error = source.request(async |cluster| Ok(cluster.describe(error)));
+    assert!(one_line(&error.unwrap()).contains("certificate-authority must be the CA"));
+}

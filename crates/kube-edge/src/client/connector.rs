@@ -43,6 +43,7 @@ pub(super) fn client(
     https.set_write_timeout(config.write_timeout);
     https.set_reset_reader_on_write(config.reset_reader_on_write);
     let service = ServiceBuilder::new()
+        .map_err(super::secrets::request)
         .layer(config.base_uri_layer())
         .option_layer(config.auth_layer()?)
         .layer(config.extra_headers_layer()?)

@@ -141,3 +141,21 @@ async fn requests_pass_through_the_proxy_of_the_kubeconfig() {
         assert!(head.contains("Basic bWU6c2VjcmV0"), "{head}");
     }
 }
+
+#[tokio::test]
+async fn errors_quote_no_credentials() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("kubeconfig");
+    for (user, expected) in [
+        ("token: [HUSH", "at line"),
+        ("exec: {command: 'false', args: [HUSH]}", "exit status: 1"),
+        ("exec: {command: echo, args: [HUSH]}", "ExecCredential"),
+    ] {
+        std::fs::write(&path, kubeconfig(1, "t").replace("token: t", user)).unwrap();
+        let error = format!("{:?}", connect(Some(&path)).await.err().unwrap());
+        assert!(
+            error.contains(expected) && !error.contains("HUSH"),
+            "{error}"
+        );
+    }
+}
