@@ -290,6 +290,16 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [list]
+# noverlay why --port and bundle: what decides a connection.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [list]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list]
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [list]
 # noverlay check --pre and bundle: how OVN-Kubernetes and frr-k8s are configured.
 - apiGroups: [apps]
   resources: [daemonsets, deployments]

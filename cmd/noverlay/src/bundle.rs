@@ -4,8 +4,9 @@
 //! Not here: the file format (`archive`).
 
 pub(crate) mod archive;
+mod labels;
 mod redact;
-mod text;
+pub(crate) mod text;
 mod unpack;
 
 use std::path::PathBuf;

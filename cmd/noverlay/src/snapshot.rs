@@ -8,6 +8,7 @@ mod builder;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use agent_services::ServiceObject;
 use api::cluster_user_defined_network::ClusterUserDefinedNetwork;
 use api::frr_configuration::FRRConfiguration;
 use api::frr_state::{BGPSessionState, FRRNodeState};
@@ -16,6 +17,8 @@ use api::node_routes::NodeRoutes;
 use api::route_advertisements::RouteAdvertisements;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Namespace, Node, Pod};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use settings::Settings;
@@ -40,6 +43,8 @@ pub(crate) struct Scope {
     pub(crate) namespaces: bool,
     /// The pods of all namespaces.
     pub(crate) pods: bool,
+    /// NetworkPolicies, Services and EndpointSlices.
+    pub(crate) connections: bool,
     /// What `check --pre` needs.
     pub(crate) environment: bool,
 }
@@ -75,6 +80,9 @@ pub(crate) enum Kind {
     OperatorNetwork,
     /// The ConfigMap in which the cluster-manager stores the settings of that object.
     OperatorSettings,
+    NetworkPolicy,
+    Service,
+    EndpointSlice,
 }
 
 impl Kind {
@@ -98,6 +106,9 @@ impl Kind {
             Self::Deployment => "deployments",
             Self::Webhook => "validatingwebhookconfigurations",
             Self::OperatorNetwork => "networks",
+            Self::NetworkPolicy => "networkpolicies",
+            Self::Service => "services",
+            Self::EndpointSlice => "endpointslices",
         }
     }
 }
@@ -132,11 +143,15 @@ pub(crate) struct Snapshot {
     pub(crate) frr_configurations: Vec<FRRConfiguration>,
     /// Only with [`Scope::namespaces`].
     pub(crate) namespaces: Vec<Namespace>,
-    /// With name, namespace, network annotations, node, `hostNetwork`, phase and addresses. Only with [`Scope::pods`].
+    /// With name, namespace, labels, network annotations, node, ports, phase, conditions and addresses. Only with [`Scope::pods`].
     pub(crate) pods: Vec<Pod>,
+    /// This and the next two only with [`Scope::connections`].
+    pub(crate) policies: Vec<NetworkPolicy>,
+    pub(crate) services: Vec<ServiceObject>,
+    pub(crate) slices: Vec<EndpointSlice>,
     /// Only with [`Scope::environment`].
     pub(crate) environment: Environment,
-    /// Kinds that the API server does not serve.
+    /// Kinds that the API server does not serve, or that an older bundle lacks.
     pub(crate) not_installed: BTreeSet<Kind>,
     /// Optional reads that the user may not make: [`Kind::Lease`] and the kinds after it. Any other denial is an error.
     pub(crate) denied: BTreeSet<Kind>,

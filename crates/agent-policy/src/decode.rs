@@ -1,7 +1,7 @@
 //! Decodes Kubernetes objects into the planner's inputs.
 
-pub(crate) mod pod;
-pub(crate) mod policy;
+pub mod pod;
+pub mod policy;
 
 use plan_policy::Protocol;
 

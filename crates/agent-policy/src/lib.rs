@@ -6,7 +6,7 @@
 
 mod admission;
 mod controller;
-mod decode;
+pub mod decode;
 mod inputs;
 mod north;
 mod report;

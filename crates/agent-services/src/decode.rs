@@ -13,7 +13,7 @@ use plan_services::{
 use crate::object::ServiceObject;
 
 /// The label that ties an EndpointSlice to its Service.
-pub(crate) const SERVICE_NAME: &str = "kubernetes.io/service-name";
+pub const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
 /// Collects messages about invalid values.
 #[derive(Default)]
@@ -73,7 +73,9 @@ impl Decoder {
     }
 }
 
-pub(crate) fn service(object: &ServiceObject) -> Service {
+/// Decodes a Service. The result is empty for headless and ExternalName Services.
+#[must_use]
+pub fn service(object: &ServiceObject) -> Service {
     let is_proxied = |spec: &&core::ServiceSpec| {
         spec.type_.as_deref() != Some("ExternalName")
             && !matches!(spec.cluster_ip.as_deref(), None | Some("" | "None"))
@@ -136,7 +138,9 @@ fn affinity(spec: &core::ServiceSpec) -> Option<u32> {
         .then(|| seconds.unwrap_or(DEFAULT_AFFINITY))
 }
 
-pub(crate) fn slice(object: &discovery::EndpointSlice, node: &str) -> Slice {
+/// Decodes an EndpointSlice. Its endpoints on `node` are local.
+#[must_use]
+pub fn slice(object: &discovery::EndpointSlice, node: &str) -> Slice {
     let labels = object.metadata.labels.as_ref();
     let service = labels.and_then(|labels| labels.get(SERVICE_NAME));
     let service = service.map_or("", String::as_str).into();

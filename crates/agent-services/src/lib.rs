@@ -13,7 +13,7 @@
 
 mod caches;
 mod controller;
-mod decode;
+pub mod decode;
 mod filter;
 mod groups;
 mod health;

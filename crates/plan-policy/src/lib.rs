@@ -13,6 +13,7 @@
 //! ```
 
 pub mod cidr;
+mod decision;
 mod peers;
 mod planner;
 mod pod;
@@ -21,6 +22,7 @@ mod render;
 mod rows;
 mod selector;
 
+pub use decision::{Connection, Decision};
 pub use planner::{Changes, Planner};
 pub use pod::{NamedPort, Pod, PortId, SwitchPort};
 pub use policy::{Peers, PodPeer, Policy, PolicyPort, PortMatch, Protocol, Rule};

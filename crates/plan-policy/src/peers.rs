@@ -10,7 +10,7 @@ use std::sync::Arc;
 use model::{Family, NetworkName, ObjectKey};
 
 use crate::pod::Pod;
-use crate::policy::Protocol;
+use crate::policy::{PodPeer, Protocol};
 use crate::rows::{self, AddressSet};
 use crate::selector::{Labels, Scope, Selector};
 
@@ -103,6 +103,17 @@ pub(crate) fn in_namespace<'a, T>(
 impl PeerIndex {
     pub(crate) fn pod(&self, key: &ObjectKey) -> Option<&Arc<Pod>> {
         self.pods.get(key)
+    }
+
+    pub(crate) fn owner(&self, network: &NetworkName, address: IpAddr) -> Option<&Pod> {
+        self.claims.owner(network, address).map(Arc::as_ref)
+    }
+
+    pub(crate) fn selects(&self, peer: &PodPeer, pod: &Pod) -> bool {
+        let namespace = &pod.key.namespace;
+        peer.scope
+            .contains(namespace, self.namespaces.get(namespace))
+            && peer.selector.matches(&pod.labels)
     }
 
     pub(crate) fn set_pod(&mut self, key: &ObjectKey, new: Option<Arc<Pod>>) {

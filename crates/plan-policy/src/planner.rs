@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use model::{NetworkName, ObjectKey};
 
+use crate::decision::{self, Connection, Decision};
 use crate::peers::{Filter, PeerIndex, in_namespace};
 use crate::pod::{Pod, PortId, SwitchPort};
 use crate::policy::Policy;
@@ -123,6 +124,12 @@ impl Planner {
     #[must_use]
     pub fn isolates(&self, pod: &ObjectKey) -> bool {
         !self.policies_of(pod).is_empty()
+    }
+
+    /// The policies that decide a connection of a pod on any node, or `None` if the pod is unknown. It needs no plan.
+    #[must_use]
+    pub fn decide(&self, connection: &Connection<'_>) -> Option<Decision> {
+        decision::decide(&self.index, &self.policies, connection)
     }
 
     /// Brings the rows up to date with the inputs.

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use model::address::{Family, Prefix};
 use pod_network::NodeNetwork;
 
-use crate::input::{Endpoint, Port, TrafficPolicy};
+use crate::input::{Endpoint, Port, Slice, TrafficPolicy};
 use crate::plan::Inputs;
 
 pub(crate) type Backends = BTreeSet<SocketAddr>;
@@ -25,8 +25,19 @@ impl Selection {
         port: &Port,
         family: Family,
     ) -> Self {
+        Self::among(inputs.slices, port, family, |endpoint| {
+            address(inputs, network, endpoint)
+        })
+    }
+
+    fn among(
+        slices: &[&Slice],
+        port: &Port,
+        family: Family,
+        address: impl Fn(&Endpoint) -> Option<IpAddr>,
+    ) -> Self {
         let mut all = Vec::new();
-        for slice in inputs.slices {
+        for slice in slices {
             let mut ports = slice.ports.iter();
             let Some(target) = ports.find(|p| p.name == port.name && p.protocol == port.protocol)
             else {
@@ -34,7 +45,7 @@ impl Selection {
             };
             let endpoints = slice.endpoints.iter();
             for endpoint in endpoints.filter(|endpoint| Family::of(endpoint.ip) == family) {
-                let ip = address(inputs, network, endpoint);
+                let ip = address(endpoint);
                 all.extend(ip.map(|ip| (SocketAddr::new(ip, target.port), endpoint)));
             }
         }
@@ -50,6 +61,20 @@ impl Selection {
             TrafficPolicy::Local => &self.local,
         }
     }
+}
+
+/// The backends that a plan gives one port. `address` returns an endpoint's address on the Service's network.
+#[must_use]
+pub fn select_backends(
+    slices: &[&Slice],
+    port: &Port,
+    family: Family,
+    policy: TrafficPolicy,
+    address: impl Fn(&Endpoint) -> Option<IpAddr>,
+) -> BTreeSet<SocketAddr> {
+    Selection::among(slices, port, family, address)
+        .of(policy)
+        .clone()
 }
 
 /// The ready endpoints, or the terminating ones if none is ready.

@@ -18,6 +18,7 @@ mod host;
 mod input;
 mod plan;
 
+pub use backends::select_backends;
 pub use balancers::{LoadBalancer, Placement, Role};
 pub use claims::Claims;
 pub use frontends::Frontend;

@@ -29,7 +29,8 @@ const LARGEST: u64 = 512 << 20;
 const OVERHEAD: u64 = 16 << 20;
 
 /// The lists and their files. FRRConfigurations come first, so that their passwords are known when messages are redacted.
-pub(super) const KINDS: [(Kind, &str); 16] = [
+/// Likewise, selectors come before the pods whose labels they use.
+pub(super) const KINDS: [(Kind, &str); 19] = [
     (Kind::FrrConfiguration, "frrconfigurations.json"),
     (Kind::Node, "nodes.json"),
     (Kind::NodeRoutes, "noderoutes.json"),
@@ -49,6 +50,9 @@ pub(super) const KINDS: [(Kind, &str); 16] = [
     (Kind::DaemonPod, "daemon-pods.json"),
     (Kind::Lease, "leases.json"),
     (Kind::LeaderLease, "leader-lease.json"),
+    (Kind::NetworkPolicy, "networkpolicies.json"),
+    (Kind::Service, "services.json"),
+    (Kind::EndpointSlice, "endpointslices.json"),
     (Kind::Pod, "pods.json"),
     (Kind::OperatorNetwork, "operator-network.json"),
     (Kind::OperatorSettings, "operator-settings.json"),
@@ -131,6 +135,13 @@ impl Archive {
             return Ok(Answer::Denied(message.to_owned()));
         }
         let file = file_of(kind)?;
+        let is_newer = matches!(
+            kind,
+            Kind::NetworkPolicy | Kind::Service | Kind::EndpointSlice
+        );
+        if is_newer && !self.files.contains_key(file) {
+            return Ok(Answer::NotInstalled);
+        }
         let damaged = || format!("the bundle is damaged: {file}");
         let bytes = self
             .files
@@ -281,6 +292,11 @@ mod tests {
         assert!(
             answer(Kind::Lease).is_err(),
             "a missing file is not an empty list"
+        );
+        assert_eq!(
+            answer(Kind::NetworkPolicy).unwrap(),
+            Answer::NotInstalled,
+            "older bundles lack this list"
         );
         assert_eq!(count, 2);
     }

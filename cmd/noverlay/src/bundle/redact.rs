@@ -9,6 +9,7 @@ use model::frr::{LONGEST_PASSWORD, RETRACTED};
 use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
+use super::labels::SelectorKeys;
 use super::text;
 use crate::snapshot::Kind;
 use crate::source::configuration::{Configuration, ConfigurationFile};
@@ -33,11 +34,19 @@ pub(super) struct Redactor {
     placeholders: BTreeMap<String, String>,
     /// Everything that was removed so far, because messages may quote it.
     secrets: BTreeSet<String>,
+    selector_keys: SelectorKeys,
 }
 
 impl Redactor {
     pub(super) fn object(&mut self, kind: Kind, object: &RawValue) -> serde_json::Result<Value> {
         let mut object: Value = serde_json::from_str(object.get())?;
+        if matches!(kind, Kind::NetworkPolicy | Kind::Service) {
+            self.selector_keys.collect(&object);
+        }
+        if kind == Kind::Pod {
+            self.selector_keys.reduce(&mut object);
+            return Ok(object);
+        }
         if kind == Kind::FrrConfiguration {
             self.frr_configuration(&mut object);
         }

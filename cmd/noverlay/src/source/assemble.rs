@@ -77,6 +77,24 @@ pub(super) async fn snapshot(store: &Store, scope: &Scope) -> anyhow::Result<Sna
     out.settings = settings;
     out.denied.extend(is_denied.then_some(Kind::Configuration));
     select_frr_namespace(store, scope, &mut out).await?;
+    with_connections(store, scope, out).await
+}
+
+async fn with_connections(
+    store: &Store,
+    scope: &Scope,
+    mut out: Snapshot,
+) -> anyhow::Result<Snapshot> {
+    if scope.connections {
+        let (policies, services, slices) = futures::join!(
+            store.list(Kind::NetworkPolicy, None),
+            store.list(Kind::Service, None),
+            store.list(Kind::EndpointSlice, None),
+        );
+        out.policies = out.record(policies?)?;
+        out.services = out.record(services?)?;
+        out.slices = out.record(slices?)?;
+    }
     Ok(out)
 }
 

@@ -91,10 +91,32 @@ const DAEMON_POD: Fields = fields!("",
     ),
 );
 
+const CONTAINER: Fields = fields!("restartPolicy", "ports": only("name containerPort protocol"));
+
 const POD: Fields = fields!("",
-    "metadata": fields!("name namespace deletionTimestamp", "annotations": only("k8s.ovn.org/pod-networks")),
-    "spec": only("nodeName hostNetwork"),
-    "status": only("phase podIP podIPs"),
+    "metadata": fields!("name namespace labels creationTimestamp deletionTimestamp",
+        "annotations": only("k8s.ovn.org/pod-networks"),
+    ),
+    "spec": fields!("nodeName hostNetwork", "containers": CONTAINER, "initContainers": CONTAINER),
+    "status": fields!("phase podIP podIPs", "conditions": only("type message lastTransitionTime")),
+);
+
+const NETWORK_POLICY: Fields = fields!("spec", "metadata": only("name namespace"));
+
+const SERVICE_METADATA: Fields = fields!("name namespace creationTimestamp",
+    "labels": only("kubernetes.io/service-name service.kubernetes.io/"),
+);
+
+const SERVICE: Fields = fields!("",
+    "metadata": SERVICE_METADATA,
+    "spec": only("type selector ports clusterIP clusterIPs externalIPs externalName internalTrafficPolicy \
+        externalTrafficPolicy loadBalancerSourceRanges"),
+    "status": fields!("", "loadBalancer": fields!("", "ingress": only("ip ipMode"))),
+);
+
+const ENDPOINT_SLICE: Fields = fields!("addressType ports",
+    "metadata": SERVICE_METADATA,
+    "endpoints": fields!("addresses conditions nodeName", "targetRef": only("kind name")),
 );
 
 const LEASE: Fields = fields!("spec",
@@ -135,6 +157,9 @@ const fn of(kind: Kind) -> &'static Fields {
         Kind::Namespace => &NAMESPACE,
         Kind::DaemonPod => &DAEMON_POD,
         Kind::Pod => &POD,
+        Kind::NetworkPolicy => &NETWORK_POLICY,
+        Kind::Service => &SERVICE,
+        Kind::EndpointSlice => &ENDPOINT_SLICE,
         Kind::Lease | Kind::LeaderLease => &LEASE,
         Kind::OperatorNetwork => &OPERATOR_NETWORK,
         Kind::OperatorSettings => &OPERATOR_SETTINGS,
@@ -152,7 +177,7 @@ pub(crate) fn reduce(kind: Kind, object: &RawValue) -> serde_json::Result<String
     let mut out = format!(r#"{{"apiVersion":"{version}","kind":"{name}""#);
     let kept = members(of(kind), object, &mut out)?;
     // The CRDs allow an object without a spec, but the Rust types do not.
-    if version != "v1" && !kept.iter().any(|name| name == "spec") {
+    if version != "v1" && kind != Kind::EndpointSlice && !kept.iter().any(|name| name == "spec") {
         out.push_str(r#","spec":{}"#);
     }
     out.push('}');

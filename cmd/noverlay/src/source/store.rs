@@ -116,6 +116,9 @@ impl Kind {
                 "ValidatingWebhookConfiguration",
             ),
             Self::OperatorNetwork => ("operator.openshift.io/v1", "Network"),
+            Self::NetworkPolicy => ("networking.k8s.io/v1", "NetworkPolicy"),
+            Self::Service => ("v1", "Service"),
+            Self::EndpointSlice => ("discovery.k8s.io/v1", "EndpointSlice"),
         }
     }
 

@@ -175,3 +175,13 @@ fn an_untrusted_server_certificate_names_the_field() {
     let error = source.request(async |cluster| Ok(cluster.describe(error)));
     assert!(one_line(&error.unwrap()).contains("certificate-authority must be the CA"));
 }
+
+#[test]
+fn the_default_scope_reads_no_policies_or_services() {
+    let kinds = [Kind::NetworkPolicy, Kind::Service, Kind::EndpointSlice];
+    let snapshot = snapshot_of(move |request| match request {
+        _ if kinds.iter().any(|kind| request.contains(kind.plural())) => (500, json!({})),
+        _ => page(&[], ""),
+    });
+    assert_eq!(snapshot.unwrap().denied, [].into());
+}

@@ -6,6 +6,7 @@
 use serde::Serialize;
 
 use super::Section;
+use super::flow::Connection;
 use crate::diagnosis::{self, Finding, State};
 
 /// The steps, in the order in which a route travels.
@@ -78,6 +79,9 @@ pub(super) struct Answer {
     pub(super) state: State,
     /// One line that says whether packets pass.
     pub(super) message: String,
+    /// Only with `--port`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) connection: Option<Connection>,
     pub(super) directions: Vec<Direction>,
     /// What the answer assumes or does not cover.
     pub(super) notes: Vec<String>,
@@ -200,6 +204,12 @@ impl Direction {
 }
 
 impl Answer {
+    /// An answer in which every step is skipped.
+    pub(super) fn without_routes([from, to]: [&str; 2], reason: &'static str) -> Self {
+        let direction = |ends| Direction::new(ends, &[], reason, Delivery::Unknown(reason));
+        Self::new([(from, to), (to, from)].map(direction), Vec::new())
+    }
+
     pub(super) fn new(directions: [Direction; 2], notes: Vec<String>) -> Self {
         let [there, back] = &directions;
         let delivery = there.delivery.max(back.delivery);
@@ -239,6 +249,7 @@ impl Answer {
         Self {
             state,
             message,
+            connection: None,
             directions: directions.into(),
             notes,
         }

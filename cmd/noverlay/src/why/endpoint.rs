@@ -10,7 +10,7 @@ use anyhow::{Context, bail};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use model::user_network::attachment::NETWORK_NAME;
-use model::{InterfaceAddr, NetworkName};
+use model::{InterfaceAddr, NetworkName, ObjectKey};
 use serde::Deserialize;
 
 use super::answer::listed;
@@ -18,12 +18,14 @@ use crate::snapshot::{Kind, Snapshot};
 
 const POD_NETWORKS: &str = "k8s.ovn.org/pod-networks";
 const DEFAULT: &str = "default";
-const FORMS: &str = "NAMESPACE/POD, pod/NAME, node/NAME, a node's name or an IP address";
+const FORMS: &str = "NAMESPACE/POD, pod/NAME, svc/NAME, node/NAME, a node's name or an IP address";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Endpoint {
     pub(super) label: String,
     pub(super) place: Place,
+    /// The pod whose primary interface this is.
+    pub(super) pod: Option<ObjectKey>,
     /// Empty if the endpoint stands for all pods of a node.
     pub(super) addresses: Vec<IpAddr>,
     /// What the reader should know about how the argument was understood.
@@ -67,11 +69,12 @@ impl Interface {
 }
 
 impl Endpoint {
-    fn new(label: impl Into<String>, place: Place, addresses: Vec<IpAddr>) -> Self {
+    pub(super) fn new(label: impl Into<String>, place: Place, addresses: Vec<IpAddr>) -> Self {
         Self {
             label: label.into(),
             place,
             addresses,
+            pod: None,
             note: None,
         }
     }
@@ -93,6 +96,14 @@ impl Endpoint {
             | Place::External
             | Place::Nowhere { .. } => None,
         }
+    }
+
+    pub(super) fn service_name(&self) -> Option<&str> {
+        service_name(&self.label).filter(|_| self.place == Place::Service)
+    }
+
+    pub(super) fn is_nowhere(&self) -> bool {
+        matches!(self.place, Place::Nowhere { .. })
     }
 
     pub(super) fn is_host(&self) -> bool {
@@ -123,7 +134,9 @@ pub(super) fn resolve(
         "node" | "nodes" => {
             return of_node(snapshot, name).with_context(|| format!("node {name:?} not found"));
         }
-        "service" | "services" | "svc" => return Ok(Endpoint::new(text, Place::Service, vec![])),
+        _ if service_name(text).is_some() => {
+            return Ok(Endpoint::new(text, Place::Service, vec![]));
+        }
         "pod" | "pods" => namespace,
         _ if name.is_empty() || name.contains('/') || first.parse::<IpAddr>().is_ok() => {
             bail!("{text:?} is not an endpoint; use {FORMS}")
@@ -149,8 +162,14 @@ fn find_pod<'a>(snapshot: &'a Snapshot, namespace: &str, name: &str) -> Option<&
     })
 }
 
-fn key_of(pod: &Pod) -> String {
-    format!("{}/{}", pod.namespace().unwrap_or_default(), pod.name_any())
+pub(super) fn key_of(object: &impl ResourceExt) -> ObjectKey {
+    ObjectKey::new(object.namespace().unwrap_or_default(), object.name_any())
+}
+
+/// What follows `svc/` in an argument.
+pub(super) fn service_name(text: &str) -> Option<&str> {
+    let (kind, name) = text.split_once('/')?;
+    matches!(kind, "service" | "services" | "svc").then_some(name)
 }
 
 fn of_node(snapshot: &Snapshot, name: &str) -> Option<Endpoint> {
@@ -200,18 +219,28 @@ fn interfaces(pod: &Pod) -> BTreeMap<String, Interface> {
     all
 }
 
-fn of_pod(snapshot: &Snapshot, pod: &Pod) -> Endpoint {
+fn primary_interface(pod: &Pod) -> (String, Vec<IpAddr>) {
     let all = interfaces(pod);
     let mut primary = all.iter().filter(|(_, i)| i.role == "primary");
     let primary = primary.next().or_else(|| all.get_key_value(DEFAULT));
-    let (key, addresses) = primary.map_or((DEFAULT, Vec::new()), |(key, interface)| {
-        (key.as_str(), interface.addresses())
-    });
-    attached(snapshot, pod, key, addresses)
+    primary
+        .map(|(key, interface)| (key.clone(), interface.addresses()))
+        .unwrap_or_default()
+}
+
+/// The pod's primary network, and its addresses there.
+pub(super) fn primary_network(snapshot: &Snapshot, pod: &Pod) -> (NetworkName, Vec<IpAddr>) {
+    let (interface, addresses) = primary_interface(pod);
+    (network_of(snapshot, &interface), addresses)
+}
+
+pub(super) fn of_pod(snapshot: &Snapshot, pod: &Pod) -> Endpoint {
+    let (interface, addresses) = primary_interface(pod);
+    attached(snapshot, pod, &interface, addresses)
 }
 
 fn attached(snapshot: &Snapshot, pod: &Pod, interface: &str, addresses: Vec<IpAddr>) -> Endpoint {
-    let label = key_of(pod);
+    let label = key_of(pod).to_string();
     let node = pod.spec.as_ref().and_then(|spec| spec.node_name.clone());
     let nowhere = |problem: &str| Place::Nowhere {
         cause: "PodHasNoAddress",
@@ -235,7 +264,10 @@ fn attached(snapshot: &Snapshot, pod: &Pod, interface: &str, addresses: Vec<IpAd
             network: network_of(snapshot, interface),
         },
     };
-    Endpoint::new(label, place, addresses)
+    Endpoint {
+        pod: (interface == primary_interface(pod).0).then(|| key_of(pod)),
+        ..Endpoint::new(label, place, addresses)
+    }
 }
 
 fn network_of(snapshot: &Snapshot, interface: &str) -> NetworkName {
@@ -253,7 +285,7 @@ fn network_of(snapshot: &Snapshot, interface: &str) -> NetworkName {
     named.unwrap_or_else(|| format!("{namespace}_{name}").into())
 }
 
-fn of_address(snapshot: &Snapshot, address: IpAddr) -> anyhow::Result<Endpoint> {
+pub(super) fn of_address(snapshot: &Snapshot, address: IpAddr) -> anyhow::Result<Endpoint> {
     let running = snapshot.pods.iter();
     let running = running.filter(|pod| !has_finished(pod) && !uses_host_network(pod));
     let mut owners = Vec::new();

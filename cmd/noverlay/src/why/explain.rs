@@ -15,11 +15,9 @@ use super::walk::{Context, End, Walk};
 use crate::diagnosis::Diagnosis;
 use crate::snapshot::Snapshot;
 
-const POLICIES: &str =
-    "NetworkPolicies, AdminNetworkPolicies and EgressFirewalls are not evaluated.";
-
 pub(super) fn explain(
     snapshot: &Snapshot,
+    diagnosis: &Diagnosis<'_>,
     source: &Endpoint,
     destination: &Endpoint,
 ) -> anyhow::Result<Answer> {
@@ -37,13 +35,12 @@ pub(super) fn explain(
     if !malformed.is_empty() {
         notes.push(format!("Malformed objects are left out: {malformed}"));
     }
-    notes.push(POLICIES.to_owned());
     let directions = match decided_by_network(snapshot, ends) {
         Some((step, delivery)) => [(source, destination), (destination, source)].map(|(a, b)| {
             let steps = std::slice::from_ref(&step);
             Direction::new((&a.label, &b.label), steps, "not reached", delivery)
         }),
-        None => walk(snapshot, source, destination)?,
+        None => walk(snapshot, diagnosis, source, destination)?,
     };
     Ok(Answer::new(directions, notes))
 }
@@ -83,8 +80,8 @@ fn decided_by_network(snapshot: &Snapshot, ends: [&Endpoint; 2]) -> Option<(Step
     }
     if let Some(service) = ends.iter().find(|end| end.place == Place::Service) {
         let step = step.unknown(format!("{} is in the Service range", service.label));
-        let fix = "Name one of the Service's pods. To list them: kubectl get endpointslices -A";
-        let delivery = Delivery::Unknown("Services are not evaluated");
+        let fix = "Use the Service as the destination, and add --port.";
+        let delivery = Delivery::Unknown("a Service needs --port");
         return Some((step.fix(fix), delivery));
     }
     if families(ends).is_empty() {
@@ -147,15 +144,15 @@ fn isolated(snapshot: &Snapshot, ends: [&Endpoint; 2]) -> Option<(Step, Delivery
 
 fn walk(
     snapshot: &Snapshot,
+    diagnosis: &Diagnosis<'_>,
     source: &Endpoint,
     destination: &Endpoint,
 ) -> anyhow::Result<[Direction; 2]> {
     let name = network_of(source).or_else(|| network_of(destination));
-    let diagnosis = Diagnosis::of(snapshot);
-    let findings = causes::findings(snapshot, &diagnosis);
+    let findings = causes::findings(snapshot, diagnosis);
     let context = Context {
         snapshot,
-        diagnosis: &diagnosis,
+        diagnosis,
         findings: &findings,
         network: Network::of(snapshot, &name.unwrap_or_else(NetworkName::default_network)),
         families: families([source, destination]),

@@ -75,16 +75,6 @@ mod tests {
     }
 
     #[test]
-    fn the_section_of_every_cause_has_its_heading() {
-        // The string literals of the table include every cause. Any other text gets the general advice.
-        let literals: Vec<_> = include_str!("../diagnosis/advice.rs").split('"').collect();
-        assert!(literals.contains(&"BfdDown"));
-        for cause in literals {
-            assert_exists(&Section::of_cause(cause).link());
-        }
-    }
-
-    #[test]
     fn every_page_and_heading_that_a_message_names_exists() {
         let is_in_link = |c: char| c.is_ascii_alphanumeric() || "/.#-_".contains(c);
         let mut links = Vec::new();

@@ -3,6 +3,7 @@
 pub(crate) mod cluster;
 mod faults;
 mod ovn_kubernetes;
+mod ports;
 
 use serde_json::{Value, json};
 

@@ -54,7 +54,8 @@ fn cluster(api: &ApiServer) {
         &["bgpsessionstate/s1", "-n", "frr-k8s-system"],
         &session,
     );
-    let pod = json!({"phase": "Running", "message": "HUSH-status", "podIP": "10.128.0.5", "podIPs": [{"ip": "10.128.0.5"}]});
+    let pod = json!({"phase": "Running", "message": "HUSH-status", "conditions": [{"type": "Ready", "status": "False", "message": "HUSH-condition"}],
+        "podIP": "10.128.0.5", "podIPs": [{"ip": "10.128.0.5"}]});
     set_status(api, &["pod/web", "-n", "shop"], &pod);
     let manager = crate::manager(api);
     until("the cluster-manager has written everything", 30, || {
@@ -101,6 +102,16 @@ fn assert_same(api: &ApiServer, path: &str, words: &[&str]) {
     );
 }
 
+fn assert_names_policy(api: &ApiServer, path: &str) {
+    let words = ["why", "172.30.0.2", "svc/shop/web", "--port", "443"];
+    assert_same(api, path, &words);
+    let out = run(api, "noverlay-view", &words).out;
+    assert!(
+        out.contains("allowed by NetworkPolicy shop/web (ingress[0])"),
+        "{out}"
+    );
+}
+
 #[test]
 fn a_bundle_has_no_secrets_and_gives_the_same_answers_as_the_cluster() {
     let Some(tools) = tools() else { return };
@@ -123,6 +134,7 @@ fn a_bundle_has_no_secrets_and_gives_the_same_answers_as_the_cluster() {
     ] {
         assert_same(&api, &path, words);
     }
+    assert_names_policy(&api, &path);
     let ran = run(&api, "noverlay-view", &["status", "--frr-namespace=shop"]);
     let expected = "error: --frr-namespace shop: it has no BGPSessionStates, but namespace frr-k8s-system does\n";
     assert_eq!((ran.status, ran.err.as_str()), (Some(2), expected));

@@ -51,13 +51,13 @@ kind: Pod
 metadata:
   name: web
   namespace: shop
-  labels: {key: HUSH-label}
+  labels: {key: HUSH-label, app: web, tier: front}
   annotations:
     example.com/key: HUSH-annotation
     k8s.ovn.org/pod-networks: '{"default":{"ip_addresses":["10.128.0.5/24"],"role":"primary"}}'
 spec:
   nodeName: n1
-  containers: [{name: web, image: web, args: [HUSH-argument], env: [{name: KEY, value: HUSH-variable}]}]
+  containers: [{name: web, image: web, ports: [{name: https, containerPort: 8443}], args: [HUSH-argument], env: [{name: KEY, value: HUSH-variable}]}]
 ---
 apiVersion: apps/v1
 kind: DaemonSet
@@ -102,6 +102,7 @@ spec:
       ! HUSH-raw-comment
       router bgp 64512
        neighbor 192.0.2.2 password HUSH-raw
+       neighbor 192.0.2.2 pass HUSH-abbreviated
        neighbor 192.0.2.2 description HUSH-description
       exit
       key chain k
@@ -121,3 +122,22 @@ spec:
 {apiVersion: frrk8s.metallb.io/v1beta1, kind: FRRNodeState, metadata: {name: n2}}
 ---
 {apiVersion: frrk8s.metallb.io/v1beta1, kind: BGPSessionState, metadata: {name: s1, namespace: frr-k8s-system}}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: web, namespace: shop, labels: {key: HUSH-policy}}
+spec:
+  podSelector: {matchLabels: {app: web}, matchExpressions: [{key: tier, operator: Exists}]}
+  ingress: [{ports: [{port: https}]}]
+---
+apiVersion: v1
+kind: Service
+metadata: {name: web, namespace: shop, labels: {key: HUSH-service}, annotations: {example.com/key: HUSH-balancer}}
+spec: {ports: [{port: 443}]}
+---
+apiVersion: discovery.k8s.io/v1
+kind: EndpointSlice
+metadata: {name: web, namespace: shop, labels: {kubernetes.io/service-name: web, key: HUSH-slice}}
+addressType: IPv4
+ports: [{port: 8443}]
+endpoints: [{addresses: [10.128.0.5]}]

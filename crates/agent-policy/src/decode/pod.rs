@@ -97,6 +97,12 @@ impl k8s_openapi::Metadata for SlimPod {
 /// Decodes a pod that the CNI server passes. A static pod has no UID, and no known labels, until its mirror pod exists.
 pub(crate) fn admitted(pod: &Pod) -> Option<Arc<plan_policy::Pod>> {
     pod.metadata.uid.as_ref()?;
+    from_object(pod)
+}
+
+/// Decodes a complete Pod. `None` if it uses the host's network or has completed.
+#[must_use]
+pub fn from_object(pod: &Pod) -> Option<Arc<plan_policy::Pod>> {
     decode(&serde_json::from_slice(&serde_json::to_vec(pod).ok()?).ok()?)
 }
 

@@ -16,7 +16,9 @@ const MAX_PREFIXES: usize = 65_536;
 /// Errors start with the path of the field, relative to the value that was being decoded.
 type Decoded<T> = Result<T, String>;
 
-pub(crate) fn decode(object: &NetworkPolicy) -> Policy {
+/// The policy with its defaults applied.
+#[must_use]
+pub fn decode(object: &NetworkPolicy) -> Policy {
     let default = NetworkPolicySpec::default();
     let spec = object.spec.as_ref().unwrap_or(&default);
     let mut decoder = Decoder {

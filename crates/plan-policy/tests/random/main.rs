@@ -12,7 +12,7 @@ mod naive;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use plan_policy::Planner;
+use plan_policy::{Connection, Planner};
 use proptest::prelude::*;
 
 use crate::cluster::{Cluster, change};
@@ -59,7 +59,13 @@ proptest! {
         let planner = cluster.planned();
         let acls = acls::Compiled::of(&planner);
         for packet in cluster.packets() {
-            prop_assert_eq!(acls.allows(&packet), naive::allows(&cluster, &packet), "{:?}", packet);
+            let is_allowed = acls.allows(&packet);
+            prop_assert_eq!(is_allowed, naive::allows(&cluster, &packet), "{:?}", packet);
+            let Some((protocol, port)) = packet.destination else { continue };
+            let (network, peer) = (&packet.port.network.into(), model::Prefix::host(packet.peer));
+            let decision = planner.decide(&Connection { pod: packet.pod, network, direction: packet.direction, peer, protocol, port });
+            let expected = cluster.pods.contains_key(packet.pod).then_some(is_allowed);
+            prop_assert_eq!(decision.map(|decision| decision.allows()), expected, "{:?}", packet);
         }
         for key in cluster.ports.keys() {
             let is_member = planner.port_groups().values().any(|group| group.ports.contains(&cluster.ports[key].id));

@@ -1,5 +1,9 @@
 //! NetworkPolicies on the pod network, checked with packets in both gateway modes and both families.
 
+mod generator;
+mod site;
+mod why;
+
 use std::net::IpAddr;
 use std::process::Child;
 use std::time::Duration;

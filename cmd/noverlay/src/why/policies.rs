@@ -1,0 +1,181 @@
+//! Asks the node-agent's planner which NetworkPolicies decide a connection.
+//! In: a snapshot, and one end of a connection. Out: a check that names the policies.
+//! Invariant: the verdict is unknown unless the policies are readable and the pod's node enforces them.
+//! Not here: which addresses and ports a connection has (`connection`).
+
+use std::sync::Arc;
+
+use agent_policy::decode;
+use kube::ResourceExt;
+use model::{ObjectKey, Prefix};
+use plan_policy::{Connection, Decision, Direction, Planner, Protocol};
+
+use super::answer::listed;
+use super::doubts;
+use super::endpoint::{self, Endpoint};
+use super::flow::{Check, Port};
+use crate::diagnosis::Diagnosis;
+use crate::snapshot::{Kind, Snapshot};
+
+pub(super) const EGRESS: &str = "egress-policy";
+pub(super) const INGRESS: &str = "ingress-policy";
+const INPUTS: [Kind; 3] = [Kind::NetworkPolicy, Kind::Pod, Kind::Namespace];
+
+pub(super) struct Policies<'a> {
+    snapshot: &'a Snapshot,
+    diagnosis: &'a Diagnosis<'a>,
+    planner: Planner,
+}
+
+impl<'a> Policies<'a> {
+    pub(super) fn new(snapshot: &'a Snapshot, diagnosis: &'a Diagnosis<'a>) -> Self {
+        let mut planner = Planner::default();
+        for namespace in &snapshot.namespaces {
+            planner.set_namespace(&namespace.name_any(), Some(namespace.labels().into()));
+        }
+        for policy in &snapshot.policies {
+            planner.set_policy(
+                &endpoint::key_of(policy),
+                Some(Arc::new(decode::policy::decode(policy))),
+            );
+        }
+        let is_build_mode = doubts::is_build_mode(snapshot);
+        for object in &snapshot.pods {
+            let mut pod = decode::pod::from_object(object);
+            // OVN-Kubernetes records a pod's primary network only in the annotation.
+            if let Some(pod) = pod.as_mut().filter(|_| !is_build_mode).map(Arc::make_mut) {
+                let (network, addresses) = endpoint::primary_network(snapshot, object);
+                (pod.network, pod.addresses) = (network, addresses.into());
+            }
+            planner.set_pod(&endpoint::key_of(object), pod);
+        }
+        Self {
+            snapshot,
+            diagnosis,
+            planner,
+        }
+    }
+
+    /// Evaluates the policies of `end` for a connection with `peer`.
+    pub(super) fn check(
+        &self,
+        direction: Direction,
+        end: &Endpoint,
+        peer: Prefix,
+        port: Port,
+    ) -> Check {
+        let (name, _) = words(direction);
+        let label = &end.label;
+        let Some((network, node)) = end.network().zip(end.node()) else {
+            return Check::allowed(name, format!("NetworkPolicies do not apply to {label}"));
+        };
+        if let Some(reason) = doubts::unreadable(self.snapshot, &INPUTS) {
+            return Check::unknown(name, reason);
+        }
+        let protocol = match port.protocol {
+            plan_services::Protocol::Tcp => Protocol::Tcp,
+            plan_services::Protocol::Udp => Protocol::Udp,
+            plan_services::Protocol::Sctp => Protocol::Sctp,
+        };
+        let decision = end.pod.as_ref().and_then(|pod| {
+            self.planner.decide(&Connection {
+                pod,
+                network,
+                direction,
+                peer,
+                protocol,
+                port: port.number,
+            })
+        });
+        let Some(decision) = decision else {
+            return Check::unknown(
+                name,
+                format!(
+                    "{} is not the primary address of a pod",
+                    listed(&end.addresses)
+                ),
+            );
+        };
+        describe(&decision, direction, label, port).unless(self.doubt(node, &decision))
+    }
+
+    fn doubt(&self, node: &str, decision: &Decision) -> Option<String> {
+        if !doubts::is_build_mode(self.snapshot) {
+            return Some(
+                "OVN-Kubernetes enforces policies, and its AdminNetworkPolicies are not evaluated"
+                    .to_owned(),
+            );
+        }
+        doubts::disabled(self.snapshot, "network-policy", |on| on.network_policy)
+            .filter(|_| !decision.allows())
+            .or_else(|| doubts::malformed(self.snapshot, &INPUTS))
+            .or_else(|| doubts::outdated(self.diagnosis, node))
+    }
+}
+
+/// The name of the check, and the field of a policy.
+const fn words(direction: Direction) -> (&'static str, &'static str) {
+    match direction {
+        Direction::Egress => (EGRESS, "egress"),
+        Direction::Ingress => (INGRESS, "ingress"),
+    }
+}
+
+fn describe(decision: &Decision, direction: Direction, pod: &str, port: Port) -> Check {
+    let (name, field) = words(direction);
+    let Some(first) = decision.isolating.first() else {
+        return Check::allowed(
+            name,
+            format!("no NetworkPolicy restricts the {field} of {pod}"),
+        );
+    };
+    let rules = |rules: &[(ObjectKey, usize)]| {
+        listed(
+            rules
+                .iter()
+                .map(|(key, index)| format!("{key} ({field}[{index}])")),
+        )
+    };
+    let mut policies = Vec::from_iter(&decision.isolating);
+    let mut check = if decision.allows() {
+        policies.retain(|key| {
+            decision
+                .allowing
+                .iter()
+                .any(|(allowing, _)| allowing == *key)
+        });
+        Check::allowed(
+            name,
+            format!("allowed by NetworkPolicy {}", rules(&decision.allowing)),
+        )
+    } else if !decision.undecided.is_empty() {
+        let rules = rules(&decision.undecided);
+        Check::unknown(
+            name,
+            format!(
+                "NetworkPolicy {rules} has an ipBlock, and the client's address after SNAT is not known"
+            ),
+        )
+    } else {
+        let mut evidence = format!(
+            "{pod} is isolated by NetworkPolicy {}, and no {field} rule allows this connection",
+            listed(&policies)
+        );
+        if !decision.other_ports.is_empty() {
+            evidence += &format!(
+                "; {port} is not among the ports of {}",
+                rules(&decision.other_ports)
+            );
+        }
+        for (key, problem) in &decision.invalid {
+            evidence += &format!("; {key} is invalid and allows nothing: {problem}");
+        }
+        let fix = format!(
+            "To allow it, add an {field} rule for this peer and {port}: kubectl -n {} edit networkpolicy {}",
+            first.namespace, first.name
+        );
+        Check::denied(name, "NetworkPolicyDenied", evidence, fix)
+    };
+    check.policies = policies.iter().map(ToString::to_string).collect();
+    check
+}
