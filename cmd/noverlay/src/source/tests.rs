@@ -167,3 +167,21 @@ fn an_error_is_one_line_without_repeated_causes() {
         .context("a\n\x1b[2J");
     assert_eq!(one_line(&error), r"a\n\u{1b}[2J: cannot open: no file");
 }
+
+#[test]
+fn an_untrusted_server_certificate_names_the_field() {
+    let (source, _folder) = source(&listener(), "test", Duration::ZERO);
+    let error = kube::Error::Service("invalid peer certificate: UnknownIssuer".into());
+    let error = source.request(async |cluster| Ok(cluster.describe(error)));
+    assert!(one_line(&error.unwrap()).contains("certificate-authority must be the CA"));
+}
+
+#[test]
+fn the_default_scope_reads_no_policies_or_services() {
+    let kinds = [Kind::NetworkPolicy, Kind::Service, Kind::EndpointSlice];
+    let snapshot = snapshot_of(move |request| match request {
+        _ if kinds.iter().any(|kind| request.contains(kind.plural())) => (500, json!({})),
+        _ => page(&[], ""),
+    });
+    assert_eq!(snapshot.unwrap().denied, [].into());
+}
