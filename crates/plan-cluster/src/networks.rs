@@ -22,7 +22,7 @@ use model::prefixes::PrefixMap;
 pub const FIRST_NODE_ID: u32 = 2;
 
 /// Reason of the problem that the default network's subnets overlap something else of the cluster.
-const IN_USE: &str = "SubnetsInUse";
+pub const IN_USE: &str = "SubnetsInUse";
 
 /// What is to be written to a Node. Absent parts it has already.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -98,6 +98,7 @@ pub fn plan(world: &World) -> Plan {
         .iter()
         .map(|(network, ranges)| Pool::of(world, network, ranges, originated.get(&network.name)))
         .collect();
+    reserve_node_addresses(world, &mut pools);
     for node in world.nodes.values() {
         let mut allocation = Allocation::default();
         match ids.give(node) {
@@ -130,6 +131,23 @@ pub fn plan(world: &World) -> Plan {
     }
     plan.usage = usage(world, &ranges, &plan.allocations);
     plan
+}
+
+/// Keeps the nodes' addresses out of new subnets. Existing subnets stay, because pods use them.
+fn reserve_node_addresses(world: &World, pools: &mut [Pool<'_>]) {
+    let addresses = world.nodes.values().flat_map(Node::own_addresses);
+    for ip in addresses.chain(world.excluded_addresses.iter().copied()) {
+        for pool in pools.iter_mut() {
+            if pool
+                .ranges
+                .list
+                .iter()
+                .any(|range| range.cidr.contains_ip(ip))
+            {
+                pool.taken.insert(Prefix::host(ip), String::new());
+            }
+        }
+    }
 }
 
 fn usage(

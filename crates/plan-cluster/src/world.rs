@@ -136,6 +136,8 @@ pub struct World {
     pub beside: bool,
     /// Selects the Nodes that run neither OVN nor FRR. Source: `[kubernetes] no-hostsubnet-nodes`.
     pub no_hostsubnet_nodes: Option<LabelSelector>,
+    /// The InternalIPs of those Nodes.
+    pub excluded_addresses: BTreeSet<IpAddr>,
 }
 
 impl World {
@@ -147,7 +149,11 @@ impl World {
         };
         self.nodes.retain(|_, node| {
             let has_subnets = !self.beside && node.subnets != Fact::Absent;
-            has_subnets || !selector.matches(&node.labels)
+            let stays = has_subnets || !selector.matches(&node.labels);
+            if !stays {
+                self.excluded_addresses.extend(&node.internal_ips);
+            }
+            stays
         });
     }
 

@@ -198,8 +198,9 @@ impl ClusterReconciler {
             if let Some(known) = world.nodes.get(&node.name) {
                 node.internal_ips.clone_from(&known.internal_ips);
                 node.bad_addresses.clone_from(&known.bad_addresses);
+                // Any other node waits for the cache, because its subnet must not contain its address.
+                versions.insert(node.name.clone(), (uid, version));
             }
-            versions.insert(node.name.clone(), (uid, version));
             now.nodes.insert(node.name.clone(), node);
         });
         let listed = listed.await;
