@@ -357,8 +357,14 @@ fn finish(ra: &str, draft: Draft<'_>) -> Plan {
             if !list.is_empty() {
                 message.push_str(&format!("; left out: {}", shortened(&list)));
             }
-            let conditions = ["Accepted", "Complete"]
-                .map(|kind| condition(kind, false, refusal.reason, message.clone()));
+            let accepted = condition("Accepted", false, refusal.reason, message.clone());
+            if !draft.remedies.is_empty() {
+                message.push_str(&format!("; {}", shortened(&draft.remedies)));
+            }
+            let conditions = [
+                accepted,
+                condition("Complete", false, refusal.reason, message.clone()),
+            ];
             (
                 conditions.to_vec(),
                 vec![Problem::new(subject, refusal.reason, message)],

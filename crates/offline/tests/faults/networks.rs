@@ -123,3 +123,28 @@ fn in_adopt_mode_a_no_overlay_spec_is_a_request() {
         assert_has(&reported, &[expected]);
     }
 }
+
+#[test]
+fn a_network_with_a_short_name_is_reported_with_its_vrf() {
+    for (vrf, words) in [
+        ("other", "network cluster_udn_iron needs vrf: iron"),
+        (
+            "zinc",
+            "cluster_udn_iron: a selected FRRConfiguration needs a router with vrf: iron",
+        ),
+    ] {
+        let mut ra = advertisement_of("tor", &json!({}));
+        ra["spec"]["targetVRF"] = "auto".into();
+        let networks = [network("iron", 61, None), network("zinc", 62, None)].concat();
+        let tor = source("tor", &[router(vrf, &[TOR])]);
+        let mut objects = objects([node(1), tor, ra].into_iter().chain(networks));
+        assert_has(
+            &condition(
+                &config(&[BUILD]),
+                &mut objects,
+                &ACCEPTED.replace("Accepted", "Complete"),
+            ),
+            &[words],
+        );
+    }
+}

@@ -110,6 +110,8 @@ pub(crate) struct Draft<'a> {
     /// What is wrong with other people's objects and costs nobody anything: reason and sentence.
     pub(crate) notes: BTreeSet<(&'static str, String)>,
     pub(super) refusal: Option<Refusal>,
+    /// How to fix the refusal. Only `Complete` has them, so that `Accepted` keeps OVN-Kubernetes' text.
+    pub(super) remedies: Vec<String>,
 }
 
 impl<'a> Draft<'a> {

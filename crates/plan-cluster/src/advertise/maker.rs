@@ -394,7 +394,7 @@ impl<'a, 'f> Maker<'a, 'f> {
         self.draft
     }
 
-    /// Nodes without a router for a network that others have one for, and VRFs whose name cannot be guessed.
+    /// Nodes without a router for a network that others have one for, and networks that no node has a router for.
     fn name_unrouted(&mut self) {
         for (name, nodes) in &self.unrouted {
             let Some(vrf) = self.selection.networks.get(name).map(Served::own_vrf) else {
@@ -416,6 +416,8 @@ impl<'a, 'f> Maker<'a, 'f> {
                     "its VRF is named {vrf}, because the network's name is longer than 15 characters or reserved; a selected FRRConfiguration needs a router with vrf: {vrf}"
                 );
                 self.draft.left_out.field(&format!("network {name}"), &text);
+            } else {
+                self.draft.remedies.push(format!("network {name}: a selected FRRConfiguration needs a router with vrf: {vrf}, and a neighbor in it"));
             }
         }
     }

@@ -33,7 +33,10 @@ impl<'a> Maker<'a, '_> {
             return Err(match &self.ra.target_vrf {
                 TargetVrf::Default => "has no router for the default VRF".to_owned(),
                 TargetVrf::Named(vrf) => format!("has no router for VRF {vrf}"),
-                TargetVrf::Auto => "has no router for the VRF of a selected network".to_owned(),
+                TargetVrf::Auto => format!(
+                    "has no router for the VRF of a selected network ({})",
+                    self.vrfs(announced)
+                ),
             });
         }
         let (mut routers, mut raws, mut without) = (Vec::new(), Vec::new(), None);
@@ -72,6 +75,15 @@ impl<'a> Maker<'a, '_> {
         }
         let config = raws.concat() + &filters;
         Ok(self.assembled(source, node, routers, config))
+    }
+
+    /// The advertised networks with their VRFs, for a message.
+    fn vrfs(&self, announced: &Announced<'a>) -> String {
+        let networks = self.selection.networks.iter();
+        let networks = networks.filter(|(name, _)| announced.contains_key(**name));
+        let names = networks
+            .map(|(name, served)| format!("network {name} needs vrf: {}", served.own_vrf()));
+        names.collect::<Vec<_>>().join(", ")
     }
 
     /// The object with these routers and this text for FRR.
