@@ -25,7 +25,7 @@ use kube_edge::events::Publisher;
 use kube_edge::lease::Elector;
 use kube_edge::{Leadership, Writer, connect, connect_gated};
 use reconcile::{Timing, WorkQueue};
-use settings::{OvnNetworks, OvnTopology, Settings};
+use settings::{OvnTopology, Settings};
 use tokio::sync::watch;
 
 use crate::caches::Caches;
@@ -72,17 +72,6 @@ pub fn run(arguments: Arguments) -> anyhow::Result<()> {
     )
 }
 
-/// What this manager cannot do is refused before anything is read or written: beside OVN-Kubernetes there would be two
-/// writers of node annotations and of NetworkAttachmentDefinitions.
-fn refuse_two_writers(settings: &Settings) -> anyhow::Result<()> {
-    if (settings.ovn.topology, settings.ovn.networks) == (OvnTopology::Adopt, OvnNetworks::Own) {
-        bail!(
-            "[ovn] networks = own cannot be used with topology = adopt (the default): OVN-Kubernetes' cluster manager writes node ids, node subnets and NetworkAttachmentDefinitions; set networks = observe"
-        );
-    }
-    Ok(())
-}
-
 /// Logs, in the background, the kinds and fields that this mode needs and the cluster lacks.
 fn probe_crds(client: &kube::Client, settings: &Settings) {
     tokio::spawn(crds::probe(client.clone(), crds::needs::CLUSTER_MANAGER));
@@ -102,7 +91,9 @@ pub async fn serve(
 ) -> anyhow::Result<()> {
     let configuration = configuration.into();
     let settings = configuration.now().settings.clone();
-    refuse_two_writers(&settings)?;
+    if let Some(conflict) = settings.ovn.conflict() {
+        bail!(conflict);
+    }
     let client = connect(settings.kubeconfig.as_deref()).await?;
     probe_crds(&client, &settings);
     let mut daemon = Daemon::new(&settings, &["caches", "first pass"]);

@@ -78,8 +78,13 @@ fn key_and_value<'a>(
     let key = key.trim();
     let is_allowed = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
     if key.is_empty() || !key.chars().all(is_allowed) {
+        // The rest of the line can be a password.
+        let start = key
+            .split_inclusive(|c| !is_allowed(c))
+            .next()
+            .unwrap_or_default();
         return Err(format!(
-            "{key:?} is not a key (letters, digits, dash, underscore, dot)"
+            "{start:?} is not a key (letters, digits, dash, underscore, dot); use KEY = VALUE"
         ));
     }
     let value = match rest.strip_prefix('=') {

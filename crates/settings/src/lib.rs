@@ -392,6 +392,16 @@ pub struct Settings {
     pub warnings: Vec<String>,
 }
 
+impl Ovn {
+    /// Why the cluster-manager refuses to start with these keys.
+    #[must_use]
+    pub fn conflict(&self) -> Option<&'static str> {
+        (self.topology == OvnTopology::Adopt && self.networks == OvnNetworks::Own).then_some(
+            "[ovn] networks = own cannot be used with topology = adopt (the default): OVN-Kubernetes' cluster manager writes node ids, node subnets and NetworkAttachmentDefinitions; set networks = observe",
+        )
+    }
+}
+
 impl Settings {
     /// The file whose keys replace this one's for a daemon: the cluster-manager writes it and reads the object itself.
     #[must_use]

@@ -67,7 +67,7 @@ pub fn parse_over(
     let mut table = table(file, text)?;
     let over: toml::Table = over
         .parse()
-        .map_err(|err: toml::de::Error| syntax(name, &err.to_string()))?;
+        .map_err(|err: toml::de::Error| syntax(name, &toml_error(over, &err)))?;
     for (section, keys) in over {
         let toml::Value::Table(keys) = keys else {
             return Err(syntax(name, &format!("{section} is not a section")));
@@ -123,10 +123,26 @@ pub(crate) fn known_keys(
 pub(crate) fn table(file: &str, text: &str) -> Result<toml::Table, SettingsError> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     match Syntax::of(file) {
-        Syntax::Toml => text.parse::<toml::Table>().map_err(|err| err.to_string()),
+        Syntax::Toml => text
+            .parse::<toml::Table>()
+            .map_err(|err| toml_error(text, &err)),
         Syntax::Gcfg => gcfg::parse(text),
     }
     .map_err(|message| syntax(file, &message))
+}
+
+/// The library's own text quotes the line, which can contain a password.
+fn toml_error(text: &str, error: &toml::de::Error) -> String {
+    let before = error
+        .span()
+        .and_then(|span| text.get(..span.start))
+        .unwrap_or(text);
+    let line = before.split('\n').count();
+    let column = before.chars().rev().take_while(|c| *c != '\n').count() + 1;
+    format!(
+        "TOML parse error at line {line}, column {column}: {}",
+        error.message()
+    )
 }
 
 fn syntax(file: &str, message: &str) -> SettingsError {
