@@ -43,12 +43,14 @@ pub(crate) fn write(options: &Options) -> Result<()> {
         .with_context(|| format!("{HOST_PORTS}: invalid range {range:?}"))?;
     let keys = gateway_keys(&settings, &record, host_ports)?;
     system::log(&format!("[gateway] keys for this node: {keys:?}"));
-    let text = format!(
-        "{}\n\n[gateway]\n{}\n",
-        system::read(&options.config)?,
-        keys.join("\n")
-    );
+    let text = with_keys(&options.config, &keys)?;
     system::replace(&options.output, text.as_bytes(), 0o644)
+}
+
+fn with_keys(config: &Path, keys: &[String]) -> Result<String> {
+    let text = input::read_path(config, input::limits::CONFIGURATION_FILE)
+        .with_context(|| format!("cannot read {}", config.display()))?;
+    Ok(format!("{text}\n\n[gateway]\n{}\n", keys.join("\n")))
 }
 
 fn gateway_keys(
@@ -110,6 +112,15 @@ mod tests {
         let text = format!("{SHIPPED}\n[gateway]\n{gateway}\n");
         let settings = settings::parse_for("noverlay.conf", &text, Daemon::NodeAgent)?;
         gateway_keys(&settings, &record(datapath), host_ports)
+    }
+
+    #[test]
+    fn a_utf16_file_is_copied_as_utf8() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let units = "\u{feff}[default]\r\nmtu = 1400".encode_utf16();
+        std::fs::write(&file, units.flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
+        let text = with_keys(file.path(), &["mode = local".to_owned()]).unwrap();
+        assert_eq!(text, "[default]\nmtu = 1400\n\n[gateway]\nmode = local\n");
     }
 
     #[test]

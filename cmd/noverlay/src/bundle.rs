@@ -5,7 +5,7 @@
 
 pub(crate) mod archive;
 mod redact;
-mod text;
+pub(crate) mod text;
 
 use std::path::PathBuf;
 

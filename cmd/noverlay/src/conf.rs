@@ -12,12 +12,15 @@ use model::selector::Labels;
 pub(crate) mod cluster;
 pub(crate) mod documents;
 pub(crate) mod known;
+mod namespace;
 pub(crate) mod render;
 
 use documents::Documents;
 use render::{Asked, forecast};
 
 use crate::output::printable;
+use crate::secrets;
+use crate::snapshot::DEFAULT_FRR_NAMESPACE;
 use crate::source::Source;
 
 /// What `noverlay frr` can do.
@@ -46,8 +49,13 @@ pub struct Objects {
     /// YAML or JSON file with Secrets.
     #[arg(long, value_name = "FILE")]
     pub secrets: Option<PathBuf>,
-    /// Namespace of the FRRConfigurations. Objects in other namespaces are ignored.
-    #[arg(long, default_value = "frr-k8s-system")]
+    /// Namespace of the FRRConfigurations. Objects in other namespaces are ignored. Detected by default.
+    #[arg(
+        long,
+        visible_alias = "frr-namespace",
+        default_value = "",
+        hide_default_value = true
+    )]
     pub namespace: String,
     /// Nodes whose bgpd does not accept connections (started with -p 0); use `*` for all nodes.
     #[arg(long, value_name = "NODE,...", value_delimiter = ',')]
@@ -77,17 +85,31 @@ pub struct DiffArguments {
 }
 
 impl Objects {
-    /// The objects of the files.
-    fn read(&self) -> anyhow::Result<Documents> {
-        let mut documents = Documents::default();
-        for file in &self.files {
-            documents.read(&documents::load(file)?, &self.namespace)?;
-        }
+    /// The objects of the files, and the namespace that counts.
+    fn read(&self) -> anyhow::Result<(Documents, String)> {
+        let mut names = self.files.clone();
         if let Some(file) = &self.secrets {
-            let file = file.to_str().context("--secrets is not UTF-8")?;
-            documents.read(&documents::load(file)?, &self.namespace)?;
+            names.push(file.to_str().context("--secrets is not UTF-8")?.to_owned());
         }
-        Ok(documents)
+        let names = documents::expand(&names)?;
+        let files = names.iter().map(|name| documents::load(name));
+        let files = files.collect::<anyhow::Result<Vec<_>>>()?;
+        let read = |namespace: &str| {
+            let mut documents = Documents::default();
+            for file in &files {
+                documents.read(file, namespace)?;
+            }
+            anyhow::Ok((documents, namespace.to_owned()))
+        };
+        if !self.namespace.is_empty() {
+            return read(&self.namespace);
+        }
+        let (documents, assumed) = read(DEFAULT_FRR_NAMESPACE)?;
+        let namespace = namespace::among(documents.namespaces())?;
+        if namespace == assumed || documents.homeless.is_empty() {
+            return Ok((documents, namespace));
+        }
+        read(&namespace)
     }
 
     fn asked(&self) -> anyhow::Result<Asked> {
@@ -130,13 +152,14 @@ pub(crate) fn render(arguments: &RenderArguments) -> anyhow::Result<Outcome> {
     if arguments.objects.files.is_empty() {
         anyhow::bail!("no objects given; name a file with -f (or - for standard input)");
     }
-    let forecast = forecast(&arguments.objects.read()?, &asked);
+    let (documents, namespace) = arguments.objects.read()?;
+    let forecast = forecast(&documents, &Asked { namespace, ..asked });
     let mut err = forecast.messages();
     let out = match &forecast.text {
         None => String::new(),
         Some(text) if arguments.show_passwords => text.clone(),
         Some(text) => {
-            let hidden = model::frr::without_passwords(text);
+            let hidden = secrets::in_text(text);
             if hidden != *text {
                 err.push_str("note: passwords are hidden; use --show-passwords to print them\n");
             }
@@ -154,8 +177,15 @@ pub(crate) fn render(arguments: &RenderArguments) -> anyhow::Result<Outcome> {
 pub(crate) fn diff(arguments: &DiffArguments, source: &Source) -> anyhow::Result<Outcome> {
     let asked = arguments.objects.asked()?;
     let from_cluster = arguments.objects.files.is_empty();
-    let documents = if from_cluster {
-        cluster::documents(source, &arguments.objects)?
+    let (documents, namespace) = if from_cluster {
+        let namespace = match asked.namespace.as_str() {
+            "" => source.read(async |store| namespace::detect(store).await)?,
+            given => given.to_owned(),
+        };
+        (
+            cluster::documents(source, &namespace, asked.node.as_str())?,
+            namespace,
+        )
     } else {
         arguments.objects.read()?
     };
@@ -163,7 +193,7 @@ pub(crate) fn diff(arguments: &DiffArguments, source: &Source) -> anyhow::Result
         Some(file) => documents::load_within(file, input::limits::FRR_FILE)?.text,
         None => cluster::running(source, asked.node.as_str())?,
     };
-    let forecast = forecast(&documents, &asked);
+    let forecast = forecast(&documents, &Asked { namespace, ..asked });
     let err = printable(&forecast.messages());
     let Some(text) = &forecast.text else {
         return Ok(Outcome {
@@ -175,7 +205,7 @@ pub(crate) fn diff(arguments: &DiffArguments, source: &Source) -> anyhow::Result
     let text = frr::keep_sequence_numbers(text, &running);
     let differences = frr::compare::compare(&running, &text);
     Ok(Outcome {
-        out: printable(&frr::compare::unified(&differences)),
+        out: printable(&secrets::in_text(&frr::compare::unified(&differences))),
         err,
         well: differences.is_empty(),
     })

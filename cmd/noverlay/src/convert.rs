@@ -32,7 +32,7 @@ pub(crate) fn convert(arguments: &ConvertArguments) -> anyhow::Result<Outcome> {
         notes: String::new(),
         well: true,
     };
-    for file in &arguments.files {
+    for file in &documents::expand(&arguments.files)? {
         let documents = documents::load(file)?.documents()?;
         for duplicate in &documents.duplicates {
             run.notes.push_str(&format!("{duplicate}\n"));

@@ -12,6 +12,7 @@ mod examples;
 mod output;
 mod pages;
 mod plan;
+mod secrets;
 mod snapshot;
 mod source;
 mod status;
@@ -20,7 +21,7 @@ mod version;
 mod why;
 
 use std::ffi::OsString;
-use std::io::Write;
+use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -121,7 +122,7 @@ pub fn arguments(words: impl IntoIterator<Item = OsString>) -> Arguments {
 
 /// Runs a command: 0 where all is well, 1 where something is wrong, 2 where the cluster cannot be read.
 pub fn main(arguments: Arguments) -> ExitCode {
-    match run(arguments) {
+    match run(arguments).and_then(|well| output::finish().map(|()| well)) {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::from(1),
         Err(error) => {
@@ -172,7 +173,12 @@ fn run(arguments: Arguments) -> anyhow::Result<bool> {
 
 /// Prints what a command has to say; whether all is well.
 fn shown(outcome: &conf::Outcome) -> bool {
-    output::print(&outcome.out);
-    drop(std::io::stderr().write_all(outcome.err.as_bytes()));
+    // A file or a pipe gets the exact text, because FRR or kubectl may read it.
+    if std::io::stdout().is_terminal() {
+        output::print(&output::printable(&outcome.out));
+    } else {
+        output::print(&outcome.out);
+    }
+    drop(std::io::stderr().write_all(output::printable(&outcome.err).as_bytes()));
     outcome.well
 }

@@ -4,7 +4,8 @@
 //! Not here: the layout of tables.
 
 use std::ffi::OsStr;
-use std::io::{IsTerminal, Write};
+use std::io::{ErrorKind, IsTerminal, Write};
+use std::sync::OnceLock;
 
 use anstyle::{AnsiColor, Style};
 use serde::Serialize;
@@ -60,12 +61,24 @@ pub(crate) fn printable(text: &str) -> String {
     text.split_terminator('\n').map(escape::line).collect()
 }
 
-/// Writes to standard output. Returns false if the reader has closed it, which is not an error.
+/// The first failure of [`print()`].
+static WRITE_ERROR: OnceLock<std::io::Error> = OnceLock::new();
+
+/// Writes to standard output. Returns false if that fails, which [`finish`] reports.
 pub(crate) fn print(text: &str) -> bool {
     let mut out = std::io::stdout().lock();
-    out.write_all(text.as_bytes())
-        .and_then(|()| out.flush())
-        .is_ok()
+    let result = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+    result.map_err(|error| WRITE_ERROR.set(error)).is_ok()
+}
+
+/// Fails if output was lost. A reader that closes its pipe, as `head` does, is not an error.
+pub(crate) fn finish() -> anyhow::Result<()> {
+    match WRITE_ERROR.get() {
+        Some(error) if error.kind() != ErrorKind::BrokenPipe => {
+            anyhow::bail!("cannot write to standard output: {error}")
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Writes one line to standard error.

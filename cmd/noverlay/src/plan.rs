@@ -4,27 +4,29 @@
 //! Invariant: it decides nothing; the passes are the manager's (`offline`), the text is frr-agent's (`frr`). Nothing is written.
 //! Not here: reading and validating files (`files`); admission policies and webhooks, which only a cluster has.
 
+mod configuration;
+mod delete;
 mod files;
+mod nodes;
+mod writes;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::path::PathBuf;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use model::intent::Condition;
-use model::{NodeName, ObjectKey, Problem};
-use offline::{Objects, Plans};
+use offline::{Objects, Plans, Preview};
 use serde_json::Value;
-use settings::{File, InForce, Settings};
-use similar::TextDiff;
+use settings::InForce;
 
+use self::configuration::Configuration;
 use self::files::{Files, Role};
-use crate::conf::documents::Documents;
-use crate::conf::render::{Asked, Forecast, forecast};
-use crate::conf::{Outcome, cluster};
+use self::nodes::{Nodes, State, lint_lines};
+use crate::conf::Outcome;
 use crate::output::{self, printable};
-use crate::source::Source;
+use crate::secrets;
 use crate::source::configuration::ConfigurationFile;
+use crate::source::{Source, world};
 
 /// Arguments of `noverlay plan`.
 #[derive(Debug, Clone, clap::Args)]
@@ -62,201 +64,143 @@ pub enum PlanFormat {
     Json,
 }
 
+impl PlanArguments {
+    fn has_change(&self) -> bool {
+        !self.change.is_empty() || !self.delete.is_empty()
+    }
+}
+
+/// The objects of a cluster, and the settings in effect there.
+#[derive(Clone)]
+struct Cluster {
+    objects: Objects,
+    in_force: InForce,
+}
+
+impl Cluster {
+    fn settle(&mut self) -> anyhow::Result<Preview> {
+        offline::preview(&self.in_force, &mut self.objects).map_err(anyhow::Error::msg)
+    }
+
+    fn state(&self) -> State<'_> {
+        State {
+            objects: &self.objects,
+            namespace: &self.in_force.settings.managed.frr_namespace,
+        }
+    }
+}
+
 /// Runs it; all is well where nothing is refused and every node's configuration loads.
 pub(crate) fn plan(arguments: &PlanArguments, source: &Source) -> anyhow::Result<Outcome> {
-    if !arguments.world.is_empty() && !source.is_live() {
+    let is_from_cluster = arguments.world.is_empty();
+    if !is_from_cluster && !source.is_live() {
         bail!("--world and --from cannot be used together");
     }
-    let configuration = match &arguments.config {
-        Some(path) if arguments.world.is_empty() => source.configuration_file(path)?,
+    let configuration = Configuration::new(match &arguments.config {
+        Some(path) if is_from_cluster => source.configuration_file(path)?,
         Some(path) => ConfigurationFile::load(path)?,
         None => source.configuration()?,
-    };
-    let settings = configuration.settings_with_warnings()?;
-    let file = File {
-        settings: &settings,
-        text: Some((&configuration.name, &configuration.text)),
-    };
-    let mut files = Files::new(&settings);
-    let mut world = Objects::default();
-    if arguments.world.is_empty() {
-        world = source.world(settings.openshift.is_some())?;
+    })?;
+    let mut files = Files::new(&configuration.settings);
+    let mut objects = Objects::default();
+    if is_from_cluster {
+        objects = source.world(configuration.settings.openshift.is_some())?;
     }
-    files.read(&arguments.world, Role::World, &mut world)?;
-    let mut after = world.clone();
-    let mut in_force = offline::in_force(file, &after, None);
-    let changes = !arguments.change.is_empty() || !arguments.delete.is_empty();
-    let before = if changes {
+    files.read(&arguments.world, Role::World, &mut objects)?;
+    let in_force = configuration.in_force(&objects, None);
+    let mut before = Cluster { objects, in_force };
+    let mut after = before.clone();
+    if arguments.has_change() {
         // What is not yet as the manager wants it is not the change's doing.
-        settle(&in_force, &mut after)?;
-        after.clone()
-    } else {
-        world
-    };
-    files.read(&arguments.change, Role::Change, &mut after)?;
-    for object in &arguments.delete {
-        delete(&mut after, object)?;
+        let assumptions = after.settle()?.assumptions;
+        files
+            .warnings
+            .extend(assumptions.into_iter().map(assumption));
+        if is_from_cluster && after.objects != before.objects {
+            let text = "the configuration causes writes even without this change; to see them, omit -f and --delete";
+            files.warnings.insert(text.to_owned());
+        }
+        before = after.clone();
+        files.read(&arguments.change, Role::Change, &mut after.objects)?;
+        for object in &arguments.delete {
+            delete::delete(&mut after.objects, object)?;
+        }
+        after.in_force = match configuration.replacement(&before.objects, &after.objects)? {
+            Some(mut file) => {
+                if is_from_cluster && source.is_live() {
+                    file =
+                        source.request(async |cluster| world::with_ranges(cluster, file).await)?;
+                }
+                Configuration::new(file)?.in_force(&after.objects, None)
+            }
+            None => configuration.in_force(&after.objects, Some(&before.in_force)),
+        };
     }
-    if changes {
-        in_force = offline::in_force(file, &after, Some(&in_force));
-    }
-    let plans = settle(&in_force, &mut after)?;
-    let nodes = Nodes::of(&in_force.settings, &before, &after);
+    let preview = after.settle()?;
+    files
+        .warnings
+        .extend(preview.assumptions.into_iter().map(assumption));
+    report(arguments, files, &before, &after, &preview.plans)
+}
+
+fn assumption(text: &str) -> String {
+    format!("the plan assumes that {text}")
+}
+
+fn report(
+    arguments: &PlanArguments,
+    files: Files,
+    before: &Cluster,
+    after: &Cluster,
+    plans: &Plans,
+) -> anyhow::Result<Outcome> {
+    let nodes = Nodes::of(&before.state(), &after.state());
+    let overlaps = offline::overlaps(&after.in_force.settings, &after.objects.nodes());
     let mut problems = files.problems;
-    problems.extend(wrong(&in_force, &plans, &after));
+    let advice = ", so traffic can be misrouted; allowed: a range that the cluster does not use";
+    problems.extend(overlaps.errors.into_iter().map(|overlap| overlap + advice));
+    problems.extend(wrong(&after.in_force, plans, &after.objects));
     problems.extend(lint_lines(&nodes.blocking));
     // A lint that the cluster already has says nothing about a change.
     let lints = nodes
         .lints
         .iter()
-        .filter(|(lint, _)| !changes || !nodes.earlier.contains(lint));
-    let warnings = files.warnings.into_iter().chain(lint_lines(lints));
+        .filter(|(lint, _)| !arguments.has_change() || !nodes.earlier.contains(lint));
+    let warnings = files
+        .warnings
+        .into_iter()
+        .chain(overlaps.warnings)
+        .chain(lint_lines(lints));
     let mut err: String = warnings.map(|line| format!("warning: {line}\n")).collect();
     let failures = failures(&problems, &nodes);
     let out = match arguments.output {
         PlanFormat::Yaml | PlanFormat::Json => {
             err.push_str(failures.trim_start());
-            structured(arguments.output, &offline::state(&plans, &after))?
+            structured(arguments.output, offline::state(plans, &after.objects))?
         }
-        PlanFormat::Text => printable(&(text(arguments.diff, &before, &after, &nodes) + &failures)),
+        PlanFormat::Text => {
+            let mut out = writes::list(
+                &before.objects,
+                &after.objects,
+                arguments.diff,
+                arguments.world.is_empty(),
+            );
+            for (node, lines) in &nodes.differs {
+                put(&mut out, &format!("\nfrr.conf of node {node}:\n{lines}"));
+            }
+            printable(&(out + &failures))
+        }
     };
     let well = nodes.broken.is_empty() && problems.is_empty();
-    let err = printable(&err);
     Ok(Outcome { out, err, well })
 }
 
-fn structured(format: PlanFormat, state: &Value) -> anyhow::Result<String> {
+fn structured(format: PlanFormat, mut state: Value) -> anyhow::Result<String> {
+    secrets::in_object(&mut state);
     if format == PlanFormat::Json {
-        return output::json(state);
+        return output::json(&state);
     }
-    output::yaml_or_json(input::to_yaml(state)?, state)
-}
-
-fn settle(in_force: &InForce, objects: &mut Objects) -> anyhow::Result<Plans> {
-    offline::settle_refusing(in_force, objects).map_err(anyhow::Error::msg)
-}
-
-/// Deletes an object as a person would: one with a finalizer waits for whoever put that there.
-fn delete(objects: &mut Objects, object: &str) -> anyhow::Result<()> {
-    let (kind, name) = object
-        .split_once('/')
-        .with_context(|| format!("--delete {object:?}: use KIND/NAME or KIND/NAMESPACE/NAME"))?;
-    let Some(found) = objects.get_mut(kind, name) else {
-        bail!("--delete {object:?}: there is no {kind} {name}");
-    };
-    let finalizers = found
-        .pointer("/metadata/finalizers")
-        .and_then(Value::as_array);
-    if finalizers.is_some_and(|list| !list.is_empty()) {
-        if let Some(metadata) = found.get_mut("metadata").and_then(Value::as_object_mut) {
-            metadata.insert(
-                "deletionTimestamp".to_owned(),
-                "1970-01-01T00:00:00Z".into(),
-            );
-        }
-    } else {
-        objects.remove(kind, name);
-    }
-    Ok(())
-}
-
-/// What each node's FRR gets, before and after.
-#[derive(Default)]
-struct Nodes {
-    /// Differences of frr.conf in meaning, by node.
-    differs: BTreeMap<String, String>,
-    /// Why a node loads nothing.
-    broken: BTreeMap<String, Vec<String>>,
-    /// Lints that keep an object or a whole file from loading, with their nodes.
-    blocking: BTreeMap<Problem, Vec<NodeName>>,
-    /// The other lints, with their nodes.
-    lints: BTreeMap<Problem, Vec<NodeName>>,
-    /// The lints before the plan.
-    earlier: BTreeSet<Problem>,
-}
-
-impl Nodes {
-    fn of(settings: &Settings, before: &Objects, after: &Objects) -> Self {
-        let namespace = &settings.managed.frr_namespace;
-        let (old, new) = (documents_of(before), documents_of(after));
-        let mut out = Self::default();
-        let names: BTreeSet<&NodeName> = old.nodes.keys().chain(new.nodes.keys()).collect();
-        for name in names {
-            let of = |documents: &Documents| -> Forecast {
-                let asked = Asked {
-                    node: name.clone(),
-                    labels: BTreeMap::new(),
-                    namespace: namespace.clone(),
-                    not_listening: BTreeSet::new(),
-                };
-                if documents.nodes.contains_key(name) {
-                    forecast(documents, &asked)
-                } else {
-                    Forecast::default()
-                }
-            };
-            let (was, is) = (of(&old), of(&new));
-            let text = |f: &Forecast| f.text.clone().unwrap_or_default();
-            let running = text(&was);
-            let wanted = frr::keep_sequence_numbers(&text(&is), &running);
-            let differences = frr::compare::compare(&running, &wanted);
-            if is.text.is_some() && !differences.is_empty() {
-                out.differs
-                    .insert(name.to_string(), frr::compare::unified(&differences));
-            }
-            if !is.conflicts.is_empty() {
-                let reasons = is.conflicts.iter().map(ToString::to_string).collect();
-                out.broken.insert(name.to_string(), reasons);
-            }
-            out.earlier.extend(was.lints);
-            for lint in is.lints {
-                let group = if is.blocking.contains(&lint) {
-                    &mut out.blocking
-                } else {
-                    &mut out.lints
-                };
-                group.entry(lint).or_default().push(name.clone());
-            }
-        }
-        out
-    }
-}
-
-/// One line for each lint, however many nodes have it.
-fn lint_lines<'a>(
-    lints: impl IntoIterator<Item = (&'a Problem, &'a Vec<NodeName>)>,
-) -> Vec<String> {
-    let line = |(lint, nodes): (&Problem, &Vec<NodeName>)| {
-        let nodes = match nodes.as_slice() {
-            [node] => format!("node {node}"),
-            nodes => format!("{} nodes", nodes.len()),
-        };
-        format!("{}: {lint} (on {nodes})", lint.reason)
-    };
-    lints.into_iter().map(line).collect()
-}
-
-/// Nodes and FRRConfigurations, with a stand-in for every Secret: passwords are not compared.
-fn documents_of(objects: &Objects) -> Documents {
-    let mut out = Documents::default();
-    for node in objects.nodes() {
-        out.nodes.insert(node.name.clone(), node);
-    }
-    for object in objects.all(offline::kind::FRR) {
-        let text = |path: &str| {
-            let text = object.pointer(path).and_then(Value::as_str);
-            text.unwrap_or_default().to_owned()
-        };
-        let key = ObjectKey::new(text("/metadata/namespace"), text("/metadata/name"));
-        out.add_value(key, object);
-    }
-    for name in cluster::secret_names(&out) {
-        for namespace in out.namespaces() {
-            let key = ObjectKey::new(namespace, &name);
-            out.secrets.insert(key, Ok("of-a-secret".to_owned()));
-        }
-    }
-    out
+    output::yaml_or_json(input::to_yaml(&state)?, &state)
 }
 
 /// What of the settings is not in force, conditions that are not True, and what could not be allocated.
@@ -280,54 +224,14 @@ fn wrong(in_force: &InForce, plans: &Plans, objects: &Objects) -> Vec<String> {
         })
     });
     let problems = plans.networks.problems.iter().chain(&plans.fabric.problems);
+    // `offline::overlaps` reports these in full.
+    let problems = problems.filter(|problem| problem.reason != plan_cluster::networks::IN_USE);
     let problems = problems.chain(&plans.hold);
     let refused = in_force.refused.iter().cloned();
     refused
         .chain(conditions)
         .chain(problems.map(ToString::to_string))
         .collect()
-}
-
-fn text(diff: bool, before: &Objects, after: &Objects, nodes: &Nodes) -> String {
-    let mut out = String::new();
-    let keys: BTreeSet<&(String, String)> = before
-        .iter()
-        .chain(after.iter())
-        .map(|(key, _)| key)
-        .collect();
-    let mut count = 0_usize;
-    for (kind, name) in keys {
-        let (was, is) = (before.get(kind, name), after.get(kind, name));
-        let verb = match (was, is) {
-            (None, Some(_)) => "create",
-            (Some(_), None) => "delete",
-            (Some(was), Some(is)) if was != is => "change",
-            _ => continue,
-        };
-        count += 1;
-        put(
-            &mut out,
-            &format!("{verb} {kind} {name}{}\n", of_node(is.or(was))),
-        );
-        if diff {
-            let yaml = |value: Option<&Value>| {
-                value.map_or_else(String::new, |v| input::to_yaml(v).unwrap_or_default())
-            };
-            let (was, is) = (yaml(was), yaml(is));
-            let lines = TextDiff::from_lines(&was, &is);
-            put(
-                &mut out,
-                &lines.unified_diff().context_radius(2).to_string(),
-            );
-        }
-    }
-    if count == 0 {
-        put(&mut out, "nothing would be written\n");
-    }
-    for (node, lines) in &nodes.differs {
-        put(&mut out, &format!("\nfrr.conf of node {node}:\n{lines}"));
-    }
-    out
 }
 
 /// Everything that makes the exit status 1.
@@ -346,15 +250,6 @@ fn failures(wrong: &[String], nodes: &Nodes) -> String {
         put(&mut out, &format!("  {line}\n"));
     }
     out
-}
-
-/// The node that a generated object is for.
-fn of_node(object: Option<&Value>) -> String {
-    let labels = object.and_then(|o| o.pointer("/spec/nodeSelector/matchLabels"));
-    let host = labels
-        .and_then(|l| l.get("kubernetes.io/hostname"))
-        .and_then(Value::as_str);
-    host.map_or_else(String::new, |host| format!(" (node {host})"))
 }
 
 fn put(out: &mut String, text: &str) {

@@ -9,7 +9,7 @@ pub(crate) mod configuration;
 pub(crate) mod environment;
 pub(crate) mod fields;
 pub(crate) mod store;
-mod world;
+pub(crate) mod world;
 
 use std::cell::OnceCell;
 use std::path::{Path, PathBuf};

@@ -32,9 +32,18 @@ pub struct UninstallArguments {
     /// Uninstall from all nodes.
     #[arg(long)]
     pub all: bool,
-    /// How long to wait for the node-agents. They continue the cleanup after the timeout.
-    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    /// How long to wait for the node-agents, such as 90s or 5m. They continue the cleanup after the timeout.
+    #[arg(long, value_name = "DURATION", default_value_t = 300, value_parser = seconds)]
     pub timeout: u32,
+}
+
+/// A number of seconds, or a Go duration that is rounded up to seconds.
+fn seconds(text: &str) -> Result<u32, &'static str> {
+    let duration = || u32::try_from(api::duration::exact(text)?.as_millis().div_ceil(1000)).ok();
+    text.parse()
+        .ok()
+        .or_else(duration)
+        .ok_or("expected a number of seconds or a duration such as 90s or 5m")
 }
 
 /// Prints one line, which may contain text from the cluster.

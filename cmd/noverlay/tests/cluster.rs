@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 
 mod bundle;
+mod previews;
 mod ran;
 
 use kube_tests::{ApiServer, tools, until};
@@ -179,10 +180,17 @@ fn what_convert_makes_of_older_examples_is_taken_and_plan_reads_the_cluster_with
 
 /// Runs the cluster-manager for as long as the runtime is there.
 fn manager(api: &ApiServer) -> tokio::runtime::Runtime {
+    manager_with(
+        api,
+        "[default]\ntransport = no-overlay\ncluster-subnets = 10.128.0.0/16/24\n[no-overlay]\noutbound-snat = enabled\nrouting = managed\n\
+         [bgp-managed]\ntopology = route-reflector\n[ovn]\ntopology = build\n",
+    )
+}
+
+fn manager_with(api: &ApiServer, configuration: &str) -> tokio::runtime::Runtime {
     let kubeconfig = api.kubeconfig("cluster-manager");
     let text = format!(
-        "[default]\ntransport = no-overlay\ncluster-subnets = 10.128.0.0/16/24\n[no-overlay]\noutbound-snat = enabled\nrouting = managed\n\
-         [bgp-managed]\ntopology = route-reflector\n[ovn]\ntopology = build\n[metrics]\nbind-address = 127.0.0.1:0\n[kubernetes]\nkubeconfig = {}\n",
+        "{configuration}[metrics]\nbind-address = 127.0.0.1:0\n[kubernetes]\nkubeconfig = {}\n",
         kubeconfig.display()
     );
     let metrics = "127.0.0.1:0".parse().unwrap();

@@ -81,7 +81,79 @@ fn group(api_version: &str) -> &str {
     api_version.split_once('/').map_or("", |(group, _)| group)
 }
 
+/// The names that kubectl accepts in addition to a kind and its plural.
+const ALIASES: [(&str, &str); 8] = [
+    ("Node", "no"),
+    ("Namespace", "ns"),
+    ("ConfigMap", "cm"),
+    ("RouteAdvertisements", "ra"),
+    ("ClusterUserDefinedNetwork", "cudn"),
+    ("UserDefinedNetwork", "udn"),
+    ("EgressIP", "eip"),
+    ("NetworkAttachmentDefinition", "net-attach-def"),
+];
+
 impl Kind {
+    /// All kinds that have a schema here.
+    #[must_use]
+    pub fn all() -> &'static [Self] {
+        &KINDS
+    }
+
+    /// The kind for an argument of kubectl, such as `nodes`, `ra` or `egressips.v1.k8s.ovn.org`.
+    #[must_use]
+    pub fn of_resource(resource: &str) -> Option<&'static Self> {
+        let resource = resource.to_ascii_lowercase();
+        let (name, api) = resource.split_once('.').unwrap_or((&resource, ""));
+        KINDS.iter().find(|kind| {
+            let (group, version) = kind
+                .api_version
+                .split_once('/')
+                .unwrap_or(("", kind.api_version));
+            kind.is_called(name)
+                && (group.starts_with(api) || format!("{version}.{group}").starts_with(api))
+        })
+    }
+
+    /// `name` is in lower case.
+    fn is_called(&self, name: &str) -> bool {
+        let singular = name.trim_end_matches('s').replace('-', "");
+        self.name
+            .trim_end_matches('s')
+            .eq_ignore_ascii_case(&singular)
+            || ALIASES.contains(&(self.name, name))
+    }
+
+    /// The kind that an object is meant to have, even if its `kind` or `apiVersion` is misspelled.
+    #[must_use]
+    pub fn intended(object: &Value) -> Option<&'static Self> {
+        let text = |key: &str| {
+            object
+                .get(key)
+                .and_then(Value::as_str)
+                .unwrap_or_default()
+                .to_ascii_lowercase()
+        };
+        let (name, version) = (text("kind"), text("apiVersion"));
+        let is_near = |a: &str, b: &str, edits: usize| {
+            a.len().abs_diff(b.len()) <= edits && strsim::osa_distance(a, b) <= edits
+        };
+        let has_group = |kind: &Self| match (group(kind.api_version), group(&version)) {
+            (_, "") => true,
+            ("", given) => given == "core",
+            (ours, given) => is_near(ours, given, 3) || ours.ends_with(given),
+        };
+        // More edits would match real kinds: Pod is 2 from Node, and FRRK8sConfiguration 3 from FRRConfiguration.
+        let is_misspelled = |kind: &Self| {
+            let ours = kind.name.to_ascii_lowercase();
+            is_near(&ours, &name, if ours.len() > 8 { 2 } else { 1 })
+                || (name.len() > 6 && ours.starts_with(&name))
+        };
+        KINDS
+            .iter()
+            .find(|kind| (kind.is_called(&name) || is_misspelled(kind)) && has_group(kind))
+    }
+
     /// The kind with this name, whatever the API group of the object is.
     #[must_use]
     pub fn named(name: &str) -> Option<&'static Self> {
@@ -95,17 +167,11 @@ impl Kind {
     pub fn of(object: &Value) -> Result<Option<&'static Self>, String> {
         let text = |key: &str| object.get(key).and_then(Value::as_str).unwrap_or_default();
         let (name, version) = (text("kind"), text("apiVersion"));
-        let is_similar = |kind: &&Self| {
-            let [ours, given] = [kind.name, name].map(|name| name.trim_end_matches('s'));
-            ours.eq_ignore_ascii_case(given)
-        };
-        let Some(kind) = KINDS.iter().find(is_similar) else {
+        let Some(kind) = Self::intended(object) else {
             return Ok(None);
         };
         let wanted = kind.api_version;
-        if version.contains('/') && group(version) != group(wanted) {
-            Ok(None)
-        } else if name != kind.name {
+        if name != kind.name {
             Err(format!("unknown kind {name:?}; use {}", kind.name))
         } else if version.is_empty() {
             Err(format!("{name} without apiVersion; use {wanted}"))
@@ -151,10 +217,15 @@ impl Kind {
 fn decode<T: DeserializeOwned>(object: &Value) -> Option<Violation> {
     let error = serde_path_to_error::deserialize::<_, T>(object).err()?;
     let field = error.path().to_string();
+    let message = if crate::violation::is_secret(&field) {
+        "the value cannot be decoded; the data of a Secret must be base64".to_owned()
+    } else {
+        error.inner().to_string()
+    };
     Some(Violation::new(
         Cause::Type,
         field.trim_start_matches('.'),
-        error.inner().to_string(),
+        message,
     ))
 }
 

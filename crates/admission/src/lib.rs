@@ -33,8 +33,7 @@ impl Validator {
         object: &mut Value,
         old: Option<&Value>,
     ) -> Vec<Violation> {
-        metadata::apply_defaults(kind, object);
-        schema::apply_defaults(kind.schema(), object);
+        apply_defaults(kind, object);
         let root = schema::Field::root(kind.schema(), object, old);
         let mut out = Vec::new();
         root.visit(&mut |field| schema::check(field, &mut self.patterns, &mut out));
@@ -49,6 +48,12 @@ impl Validator {
         metadata::check(kind, object, &mut out);
         out
     }
+}
+
+/// Applies the API server's defaults without validating.
+pub fn apply_defaults(kind: &Kind, object: &mut Value) {
+    metadata::apply_defaults(kind, object);
+    schema::apply_defaults(kind.schema(), object);
 }
 
 /// What OVN-Kubernetes' CRD rejects in a ClusterUserDefinedNetwork, although noverlay's CRD allows it.

@@ -8,6 +8,7 @@ use std::net::{IpAddr, Ipv6Addr};
 use regex::Regex;
 use serde_json::{Map, Value};
 
+use crate::violation::{before_password, is_secret};
 use crate::{Cause, Violation};
 
 /// Compiled `pattern` keywords.
@@ -100,6 +101,7 @@ impl<'a> Field<'a> {
     }
 
     fn path_of(&self, key: &str) -> String {
+        let key = before_password(key);
         if self.path.is_empty() {
             key.to_owned()
         } else if self.schema.get("additionalProperties").is_some() {
@@ -134,12 +136,7 @@ impl<'a> Field<'a> {
 
     /// The value for a message: shortened, and hidden if it can be a secret.
     pub(crate) fn shown(&self) -> String {
-        let path = self.path.as_str();
-        let is_secret = ["password", "passwordSecret", "rawConfig", "raw"]
-            .iter()
-            .any(|end| path.ends_with(end))
-            || path.starts_with("data")
-            || path.starts_with("stringData");
+        let is_secret = is_secret(&self.path);
         match self.value {
             Value::Array(_) => "a list".to_owned(),
             Value::Object(_) => "a map".to_owned(),
@@ -155,7 +152,7 @@ impl<'a> Field<'a> {
 
 /// A string in quotes, shortened to fit a message.
 pub(crate) fn quoted(text: &str) -> String {
-    let start: String = text.chars().take(80).collect();
+    let start: String = before_password(text).chars().take(80).collect();
     let more = if start.len() < text.len() { "..." } else { "" };
     format!("{start:?}{more}")
 }

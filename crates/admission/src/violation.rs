@@ -24,7 +24,37 @@ pub struct Violation {
     pub message: String,
 }
 
+/// Whether the field at this path can hold a password.
+pub(crate) fn is_secret(path: &str) -> bool {
+    ["password", "passwordSecret", "rawConfig", "raw"]
+        .iter()
+        .any(|end| path.ends_with(end))
+        || path.starts_with("data")
+        || path.starts_with("stringData")
+}
+
+/// Cuts the text where a password may start. A missing space or comma in YAML makes it part of a key or of another value.
+pub(crate) fn before_password(text: &str) -> &str {
+    let lower = text.to_ascii_lowercase();
+    let mut ends = lower
+        .match_indices("password")
+        .map(|(at, word)| at + word.len());
+    let end = ends.find(|end| {
+        lower
+            .as_bytes()
+            .get(*end)
+            .is_some_and(|next| b" \t:=\"'".contains(next))
+    });
+    end.and_then(|end| text.get(..=end)).unwrap_or(text)
+}
+
 impl Violation {
+    /// Whether the rejected value can contain a password.
+    #[must_use]
+    pub fn is_about_secret(&self) -> bool {
+        is_secret(&self.field) || before_password(&self.message) != self.message
+    }
+
     pub(crate) fn new(cause: Cause, field: impl Into<String>, message: impl Into<String>) -> Self {
         Self {
             cause,

@@ -7,10 +7,14 @@
 //!  Objects --world--> World --plan--> Plans --write--> Objects   (until nothing changes)
 //! ```
 
+pub mod apply;
+mod assumed;
 mod discovery;
 mod in_force;
 mod objects;
 mod passes;
+mod preview;
+mod ranges;
 mod state;
 mod worlds;
 
@@ -18,6 +22,8 @@ pub use discovery::discover;
 pub use in_force::in_force;
 pub use objects::Objects;
 pub use passes::{Plans, settle, settle_refusing, write};
+pub use preview::{Preview, preview};
+pub use ranges::{Overlaps, overlaps};
 pub use state::state;
 pub use worlds::{empty_world, world};
 

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use model::node::Node;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Objects by kind, and by name, or namespace and name.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -28,7 +28,7 @@ impl Objects {
         Ok(())
     }
 
-    /// Applies objects as `kubectl apply` does: spec and status are replaced where they are given, labels and annotations are
+    /// Merges objects without regard to field ownership: spec and status are replaced where they are given, labels and annotations are
     /// added, what only a server sets stays.
     ///
     /// # Errors
@@ -139,4 +139,18 @@ pub(crate) fn key_of(object: &Value) -> Option<String> {
         Some(namespace) => format!("{namespace}/{name}"),
         None => name.to_owned(),
     })
+}
+
+/// Sets a value deep in an object; what is in its way is replaced.
+pub(crate) fn set(object: &mut Value, path: &[&str], value: Value) {
+    let Some((first, rest)) = path.split_first() else {
+        *object = value;
+        return;
+    };
+    if !object.is_object() {
+        *object = json!({});
+    }
+    if let Some(map) = object.as_object_mut() {
+        set(map.entry(*first).or_insert(Value::Null), rest, value);
+    }
 }

@@ -21,12 +21,13 @@ use plan_cluster::{
 use serde_json::{Value, json};
 use settings::{InForce, Settings};
 
-use crate::Objects;
+use crate::apply;
 use crate::kind::{CUDN, FRR, NAD, NODE, RA};
+use crate::objects::{Objects, set};
 use crate::worlds::world;
 
 /// Most passes: each writes what the one before led to, and few things lead to more than three.
-const PASSES: usize = 20;
+pub(crate) const PASSES: usize = 20;
 
 /// Everything that is planned of one world.
 #[derive(Debug)]
@@ -141,20 +142,33 @@ fn settled(
 /// # Errors
 /// Where an object has no kind or name, which is a defect of ours.
 pub fn write(plans: &Plans, settings: &Settings, objects: &mut Objects) -> Result<(), String> {
-    nodes(plans, objects);
-    of_fabric(plans, objects)?;
-    for plan in plans.advertisements.values() {
-        for object in plan.desired.values() {
-            put_frr(object, objects)?;
-        }
-        for key in &plan.surplus {
-            objects.remove(FRR, &key.to_string());
-        }
-    }
-    attached(plans, settings, objects)
+    roles(plans, objects);
+    allocations(plans, objects);
+    routing(plans, objects)?;
+    attached(&plans.attachments, objects)?;
+    default_attached(plans, settings, objects)
 }
 
-fn nodes(plans: &Plans, objects: &mut Objects) {
+/// Writes the managed fabric and the generated FRRConfigurations.
+pub(crate) fn routing(plans: &Plans, objects: &mut Objects) -> Result<(), String> {
+    of_fabric(plans, objects)?;
+    plans
+        .advertisements
+        .values()
+        .try_for_each(|plan| advertised(plan, objects))
+}
+
+pub(crate) fn advertised(plan: &advertise::Plan, objects: &mut Objects) -> Result<(), String> {
+    for object in plan.desired.values() {
+        put_frr(object, objects)?;
+    }
+    for key in &plan.surplus {
+        objects.remove(FRR, &key.to_string());
+    }
+    Ok(())
+}
+
+pub(crate) fn roles(plans: &Plans, objects: &mut Objects) {
     let fabric = plans.advertisements.get(&fabric::base_name());
     let names: Vec<String> = objects
         .nodes()
@@ -180,6 +194,9 @@ fn nodes(plans: &Plans, objects: &mut Objects) {
             }
         }
     }
+}
+
+pub(crate) fn allocations(plans: &Plans, objects: &mut Objects) {
     for (name, allocation) in &plans.networks.allocations {
         let Some(node) = objects.get_mut(NODE, name.as_str()) else {
             continue;
@@ -224,10 +241,11 @@ fn put_frr(object: &model::frr::FrrConfiguration, objects: &mut Objects) -> Resu
 }
 
 fn of_fabric(plans: &Plans, objects: &mut Objects) -> Result<(), String> {
-    match &plans.fabric.base {
-        Some(base) => put_frr(base, objects)?,
-        None => remove_ours(objects, FRR, |name| name == fabric::base_name()),
+    let base = plans.fabric.base.as_ref();
+    if let Some(base) = base {
+        put_frr(base, objects)?;
     }
+    remove_bases(objects, base.map(|base| base.key.to_string()));
     let wanted = &plans.fabric.advertisements;
     for ra in wanted.values() {
         if !objects
@@ -279,8 +297,16 @@ pub(crate) fn advertisement(ra: &intent::RouteAdvertisements) -> Value {
     })
 }
 
+/// Deletes the fabric's template in every namespace but that of `wanted`.
+pub(crate) fn remove_bases(objects: &mut Objects, wanted: Option<String>) {
+    let suffix = format!("/{}", fabric::base_name());
+    remove_ours(objects, FRR, |key| {
+        key.ends_with(&suffix) && Some(key) != wanted.as_deref()
+    });
+}
+
 /// Deletes objects that bear our label and that of the fabric.
-fn remove_ours(objects: &mut Objects, kind: &str, is_surplus: impl Fn(&str) -> bool) {
+pub(crate) fn remove_ours(objects: &mut Objects, kind: &str, is_surplus: impl Fn(&str) -> bool) {
     let labelled = |object: &Value, (key, value): (&str, &str)| {
         let labels = object
             .pointer("/metadata/labels")
@@ -291,21 +317,20 @@ fn remove_ours(objects: &mut Objects, kind: &str, is_surplus: impl Fn(&str) -> b
         .all(kind)
         .filter(|o| labelled(o, MANAGED_BY) && labelled(o, FABRIC_LABEL));
     let keys = found.filter_map(crate::objects::key_of);
-    let name = |key: &String| key.rsplit('/').next().is_some_and(&is_surplus);
-    let keys: Vec<String> = keys.filter(name).collect();
+    let keys: Vec<String> = keys.filter(|key| is_surplus(key)).collect();
     for key in keys {
         objects.remove(kind, &key);
     }
 }
 
-fn attached(plans: &Plans, settings: &Settings, objects: &mut Objects) -> Result<(), String> {
-    for (key, wanted) in &plans.attachments.desired {
+pub(crate) fn attached(plan: &attachments::Plan, objects: &mut Objects) -> Result<(), String> {
+    for (key, wanted) in &plan.desired {
         put_attachment(key, wanted, objects)?;
     }
-    for key in plans.attachments.surplus.keys() {
+    for key in plan.surplus.keys() {
         objects.remove(NAD, &key.to_string());
     }
-    for (name, wanted) in &plans.attachments.finalizers {
+    for (name, wanted) in &plan.finalizers {
         let Some(cudn) = objects.get_mut(CUDN, name) else {
             continue;
         };
@@ -323,7 +348,7 @@ fn attached(plans: &Plans, settings: &Settings, objects: &mut Objects) -> Result
             set(cudn, &["metadata", "finalizers"], list.into());
         }
     }
-    default_attached(plans, settings, objects)
+    Ok(())
 }
 
 fn default_attached(
@@ -345,10 +370,11 @@ fn default_attached(
         "namespace": key.namespace, "name": key.name,
         "labels": {MANAGED_BY.0: MANAGED_BY.1}, "annotations": wanted.0,
     });
-    objects.add(json!({
+    let object = json!({
         "apiVersion": "k8s.cni.cncf.io/v1", "kind": NAD, "metadata": metadata,
         "spec": {"config": config},
-    }))
+    });
+    apply_attachment(key, object, objects)
 }
 
 /// Whether two texts say the same in JSON.
@@ -367,7 +393,7 @@ fn put_attachment(key: &ObjectKey, wanted: &Wanted, objects: &mut Objects) -> Re
         return Ok(());
     }
     let uid = existing.and_then(|o| o.pointer("/metadata/uid")).cloned();
-    objects.add(json!({
+    let object = json!({
         "apiVersion": "k8s.cni.cncf.io/v1", "kind": NAD,
         "metadata": {
             "namespace": key.namespace, "name": key.name,
@@ -376,19 +402,16 @@ fn put_attachment(key: &ObjectKey, wanted: &Wanted, objects: &mut Objects) -> Re
             "ownerReferences": [api::nad::owner(&wanted.owner.0, &wanted.owner.1)],
         },
         "spec": {"config": config},
-    }))
+    });
+    apply_attachment(key, object, objects)
 }
 
-/// Sets a value deep in an object; what is in its way is replaced.
-fn set(object: &mut Value, path: &[&str], value: Value) {
-    let Some((first, rest)) = path.split_first() else {
-        *object = value;
-        return;
-    };
-    if !object.is_object() {
-        *object = json!({});
-    }
-    if let Some(map) = object.as_object_mut() {
-        set(map.entry(*first).or_insert(Value::Null), rest, value);
+/// Applies an object as the cluster-manager, which removes the fields that it no longer sets.
+fn apply_attachment(key: &ObjectKey, object: Value, objects: &mut Objects) -> Result<(), String> {
+    let stored = objects.get(NAD, &key.to_string());
+    match stored.and_then(|stored| apply::server_side(stored, &object, "noverlay-cluster-manager"))
+    {
+        Some(merged) => objects.put(merged),
+        None => objects.add(object),
     }
 }

@@ -15,7 +15,7 @@ const COMMANDS: &str = "router address-family neighbor bgp network redistribute 
 const IP_COMMANDS: &str =
     "prefix-list access-list route protocol nht forwarding address import-table";
 /// What follows one of these words is a secret, also if the word has a prefix such as `area-`.
-const SECRET_WORDS: [&str; 8] = [
+pub(crate) const SECRET_WORDS: [&str; 8] = [
     "password",
     "key-string",
     "authentication-key",

@@ -9,7 +9,7 @@ use kube::ResourceExt;
 use model::network::Routing;
 use model::node::Node;
 use model::{Family, Prefix};
-use settings::Topology;
+use settings::{Settings, Topology};
 
 use super::ovn_kubernetes::{self, name_of};
 use super::report::{Check, Outcome, group};
@@ -34,6 +34,15 @@ pub(super) fn checks(snapshot: &Snapshot) -> Vec<Check> {
             ("segments", segments(snapshot, &nodes)),
         ],
     );
+    if let Some(settings) = settings {
+        checks.extend(group(
+            "configuration",
+            [
+                ("ranges", ranges(snapshot, settings)),
+                ("mode", mode(settings)),
+            ],
+        ));
+    }
     checks.extend(ovn_kubernetes::checks(snapshot));
     if adopts {
         checks.extend(group("kubernetes", [("crds", crds(snapshot))]));
@@ -77,6 +86,29 @@ fn addresses(nodes: &[Node]) -> Outcome {
             "Set the kubelet's --node-ip, or exclude the Nodes with [kubernetes] no-hostsubnet-nodes.",
             Section::NEW_NODE,
         ),
+    }
+}
+
+fn ranges(snapshot: &Snapshot, settings: &Settings) -> Outcome {
+    let nodes: Vec<Node> = snapshot.nodes.iter().map(api::decode_node).collect();
+    let found = offline::overlaps(settings, &nodes);
+    let fix = "Choose ranges that overlap neither each other nor the nodes' network.";
+    let failed = |list: &[String]| Outcome::failed(list.join("; "), fix, Section::CONFIGURATION);
+    match (found.errors.as_slice(), found.warnings.as_slice()) {
+        ([], []) => Outcome::passed("no configured range overlaps another or a node's address"),
+        ([], warnings) => failed(warnings).warning(),
+        (errors, _) => failed(errors),
+    }
+}
+
+fn mode(settings: &Settings) -> Outcome {
+    match settings.ovn.conflict() {
+        Some(conflict) => Outcome::failed(
+            conflict,
+            "Remove the key [ovn] networks.",
+            Section::CONFIGURATION,
+        ),
+        None => Outcome::passed("[ovn] topology and networks are compatible"),
     }
 }
 

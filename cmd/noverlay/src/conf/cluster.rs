@@ -14,17 +14,15 @@ use kube::{Api, ResourceExt};
 use model::names::ObjectKey;
 use serde::de::DeserializeOwned;
 
-use super::Objects;
 use super::documents::Documents;
 use crate::source::Source;
 use crate::source::cluster::Cluster;
 
 /// The FRRConfigurations of the namespace, the node, and the Secrets that the objects refer to.
-pub(super) fn documents(source: &Source, asked: &Objects) -> anyhow::Result<Documents> {
+pub(super) fn documents(source: &Source, namespace: &str, node: &str) -> anyhow::Result<Documents> {
     source.request(async |cluster| {
         let client = cluster.client.clone();
         let mut out = Documents::default();
-        let namespace = asked.namespace.as_str();
         let objects = kube_edge::untyped::<FRRConfiguration>(client.clone(), Some(namespace));
         let list = cluster.call(objects.list(&ListParams::default())).await;
         for object in list.context("cannot read frrconfigurations")?.items {
@@ -32,7 +30,7 @@ pub(super) fn documents(source: &Source, asked: &Objects) -> anyhow::Result<Docu
             out.add(key, api::read_source(&object));
         }
         let nodes: Api<KubeNode> = Api::all(client.clone());
-        if let Some(node) = get(cluster, &nodes, "node", &asked.node).await? {
+        if let Some(node) = get(cluster, &nodes, "node", node).await? {
             let node = api::decode_node(&node);
             out.nodes.insert(node.name.clone(), node);
         }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use admission::{Cause, Validator, Violation};
+use admission::{Cause, Kind, Validator, Violation};
 use anyhow::{Context, bail};
 use api::frr_configuration::FRRConfiguration;
 pub(crate) use input::File;
@@ -18,6 +18,31 @@ use model::problem::Problem;
 use serde_json::Value;
 
 use super::known::{Identified, Known};
+
+/// Replaces each directory by its YAML and JSON files, in order of name. Like kubectl, it skips subdirectories.
+pub(crate) fn expand(names: &[String]) -> anyhow::Result<Vec<String>> {
+    let mut out = Vec::new();
+    for name in names {
+        if name == "-" || !Path::new(name).is_dir() {
+            out.push(name.clone());
+            continue;
+        }
+        let failure = || format!("cannot read directory {name}");
+        let mut files = BTreeSet::new();
+        for entry in std::fs::read_dir(name).with_context(failure)? {
+            let path = entry.with_context(failure)?.path();
+            let extension = path.extension().and_then(|text| text.to_str());
+            if matches!(extension, Some("yaml" | "yml" | "json")) && !path.is_dir() {
+                files.insert(path.display().to_string());
+            }
+        }
+        if files.is_empty() {
+            bail!("directory {name} has no .yaml, .yml or .json file");
+        }
+        out.extend(files);
+    }
+    Ok(out)
+}
 
 /// Reads a file of objects; `-` is standard input.
 pub(crate) fn load(name: &str) -> anyhow::Result<File> {
@@ -73,8 +98,8 @@ impl Documents {
         let mut validator = Validator::default();
         for object in documents.objects() {
             let object = object?;
-            let kind = object.kind().to_ascii_lowercase();
-            if !["frrconfiguration", "node", "secret"].contains(&kind.trim_end_matches('s')) {
+            let kind = Kind::intended(&object.value).map_or(object.kind(), |kind| kind.name);
+            if !["FRRConfiguration", "Node", "Secret"].contains(&kind) {
                 continue;
             }
             match Known::identify(object)? {

@@ -15,6 +15,8 @@ pub(crate) struct Known {
     pub(crate) place: String,
     pub(crate) name: String,
     pub(crate) value: Value,
+    /// `metadata.managedFields`, which is not validated.
+    pub(crate) managers: Option<Value>,
 }
 
 /// The result of [`Known::identify`].
@@ -50,18 +52,30 @@ impl Known {
                 )));
             }
         };
+        offline::apply::trim_managed_fields(&mut object.value);
+        let managers = object
+            .value
+            .pointer_mut("/metadata/managedFields")
+            .map(Value::take);
         object.trim();
         Ok(Identified::Known(Self {
             kind,
             place: object.place,
             name,
             value: object.value,
+            managers,
         }))
     }
 
     fn metadata(&self, key: &str) -> Option<&Value> {
         let value = self.value.get("metadata")?.get(key)?;
         (!value.is_null() && value != "").then_some(value)
+    }
+
+    pub(crate) fn set_metadata(&mut self, key: &str, value: Value) {
+        if let Some(Value::Object(metadata)) = self.value.get_mut("metadata") {
+            metadata.insert(key.to_owned(), value);
+        }
     }
 
     /// Whether the object comes from a cluster, which has accepted it.
@@ -74,8 +88,8 @@ impl Known {
     /// Sets the namespace if the object needs one and has none. Returns whether it did.
     pub(crate) fn assume_namespace(&mut self, namespace: &str) -> bool {
         let is_missing = self.kind.namespaced && self.metadata("namespace").is_none();
-        if is_missing && let Some(Value::Object(metadata)) = self.value.get_mut("metadata") {
-            metadata.insert("namespace".to_owned(), namespace.into());
+        if is_missing {
+            self.set_metadata("namespace", namespace.into());
         }
         is_missing
     }

@@ -1,11 +1,13 @@
 //! Reads the objects that the cluster-manager plans from.
 //! In: a store. Out: untyped objects for `plan`.
-//! Invariant: objects of a live cluster are complete except for `managedFields`, so that a change is compared with all of their fields.
+//! Invariant: objects of a live cluster are complete except for unneeded `managedFields`, so that a change is compared with all of their fields.
 
 use anyhow::{Context, bail};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use super::cluster::Cluster;
+use super::configuration::{ConfigurationFile, with_kubeadm_ranges};
 use super::store::{Answer, Store, failure};
 use crate::snapshot::Kind;
 
@@ -28,12 +30,29 @@ pub(super) async fn read(store: &Store, openshift: bool) -> anyhow::Result<offli
     let operator = OPENSHIFT.into_iter().filter(|_| openshift);
     for kind in REQUIRED.into_iter().chain(OPTIONAL).chain(operator) {
         let answer = add(store, kind, &mut out).await?.permitted(kind)?;
-        if answer == Answer::NotInstalled && REQUIRED.contains(&kind) {
-            let failure = failure(kind);
-            bail!("{failure}: its CRD is not installed; see docs/install.md");
+        if answer != Answer::NotInstalled || !REQUIRED.contains(&kind) {
+            continue;
         }
+        let (version, name) = kind.type_meta();
+        if version == "v1" {
+            bail!(
+                "{}: the server answered 404; check its URL in the kubeconfig",
+                failure(kind)
+            );
+        }
+        crate::output::note(&format!(
+            "warning: the CRD of {name} is not installed; the plan assumes that you install it"
+        ));
     }
     Ok(out)
+}
+
+/// A proposed configuration with the ranges that it takes from the cluster.
+pub(crate) async fn with_ranges(
+    cluster: &Cluster,
+    file: ConfigurationFile,
+) -> anyhow::Result<ConfigurationFile> {
+    with_kubeadm_ranges(cluster, file).await?.into_file()
 }
 
 pub(super) async fn add(
@@ -45,12 +64,11 @@ pub(super) async fn add(
     let mut visit = |object: &RawValue| {
         let mut object: serde_json::Map<String, Value> =
             serde_json::from_str(object.get()).with_context(|| format!("cannot read a {name}"))?;
-        if let Some(Value::Object(metadata)) = object.get_mut("metadata") {
-            metadata.remove("managedFields");
-        }
         object.insert("apiVersion".to_owned(), version.into());
         object.insert("kind".to_owned(), name.into());
-        out.put(object.into()).map_err(anyhow::Error::msg)
+        let mut object = Value::from(object);
+        offline::apply::trim_managed_fields(&mut object);
+        out.put(object).map_err(anyhow::Error::msg)
     };
     store.each(kind, None, &mut visit).await
 }

@@ -1,0 +1,75 @@
+//! The configuration that a plan uses.
+//! In: a configuration file, or a change that contains noverlay's ConfigMap. Out: the settings in effect.
+//! Invariant: a file with which the cluster-manager would not start is an error.
+
+use anyhow::{Context, bail};
+use offline::Objects;
+use serde_json::Value;
+use settings::{File, InForce, OvnTopology, Settings};
+
+use crate::snapshot::NAMESPACE;
+use crate::source::configuration::ConfigurationFile;
+
+pub(super) struct Configuration {
+    file: ConfigurationFile,
+    pub(super) settings: Settings,
+}
+
+impl Configuration {
+    /// Parses the file, and prints its warnings.
+    pub(super) fn new(file: ConfigurationFile) -> anyhow::Result<Self> {
+        let settings = file.settings_with_warnings()?;
+        if let Some(conflict) = settings.ovn.conflict() {
+            bail!("{}: {conflict}", file.name);
+        }
+        Ok(Self { file, settings })
+    }
+
+    /// `running` is what a cluster-manager that does not restart has used so far.
+    pub(super) fn in_force(&self, objects: &Objects, running: Option<&InForce>) -> InForce {
+        let file = File {
+            settings: &self.settings,
+            text: Some((&self.file.name, &self.file.text)),
+        };
+        let in_force = offline::in_force(file, objects, running);
+        // Adopt mode can change the transport of a running cluster.
+        if in_force.network_stays && self.settings.ovn.topology == OvnTopology::Adopt {
+            return offline::in_force(file, objects, None);
+        }
+        in_force
+    }
+
+    /// The file in noverlay's ConfigMap, if the change adds or modifies that.
+    pub(super) fn replacement(
+        &self,
+        before: &Objects,
+        after: &Objects,
+    ) -> anyhow::Result<Option<ConfigurationFile>> {
+        let mut maps = after.iter().filter(|((kind, key), map)| {
+            // kustomize appends a hash to the name.
+            kind == offline::kind::CONFIG_MAP
+                && (key.starts_with(&format!("{NAMESPACE}/noverlay-config"))
+                    || self.file.name.starts_with(&format!("{kind} {key} ")))
+                && before.get(kind, key) != Some(*map)
+        });
+        let Some(((_, name), map)) = maps.next() else {
+            return Ok(None);
+        };
+        if let Some(((_, other), _)) = maps.next() {
+            bail!("the change has two configurations, ConfigMaps {name} and {other}; remove one");
+        }
+        let entry = map.get("data").and_then(Value::as_object).and_then(|data| {
+            let current = data.iter().find(|(key, _)| {
+                data.len() == 1 || self.file.name.ends_with(&format!(" key {key}"))
+            });
+            current.or(data.get_key_value("noverlay.conf"))
+        });
+        let (key, text) =
+            entry.with_context(|| format!("ConfigMap {name} has no key noverlay.conf"))?;
+        Ok(Some(ConfigurationFile {
+            name: format!("ConfigMap {name} key {key}"),
+            text: text.as_str().unwrap_or_default().to_owned(),
+            warnings: None,
+        }))
+    }
+}
