@@ -11,7 +11,7 @@ pub(crate) mod fields;
 mod kubeconfig;
 mod login;
 pub(crate) mod store;
-mod world;
+pub(crate) mod world;
 
 use std::cell::OnceCell;
 use std::path::{Path, PathBuf};
