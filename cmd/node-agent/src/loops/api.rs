@@ -19,7 +19,6 @@ use daemon::Configuration;
 use import::decide::Skipped;
 use k8s_openapi::api::core::v1::Node as KubeNode;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube_edge::events::Publisher;
 use kube_edge::heartbeat::Written;
 use kube_edge::{Cache, Entry, WriteError, Writer};
 use model::intent::Event;
@@ -79,7 +78,7 @@ pub(crate) struct ApiReconciler {
     node: NodeName,
     inputs: Inputs,
     writer: Writer,
-    publisher: Publisher,
+    events: agent_core::events::Queue,
     client: kube::Client,
     /// The report as it stands; unknown where nothing was read or written yet.
     reported: Option<Report>,
@@ -101,7 +100,7 @@ impl ApiReconciler {
     pub(crate) fn new(client: kube::Client, node: NodeName, inputs: Inputs) -> Self {
         Self {
             writer: Writer::new(client.clone(), FIELD_MANAGER),
-            publisher: Publisher::new(client.clone(), "node-agent", node.as_str()),
+            events: agent_core::events::queue(&client, &node),
             client,
             node,
             inputs,
@@ -207,14 +206,14 @@ impl ApiReconciler {
             // It is said later that they are within the limit.
             action = Action::Requeue;
         }
-        self.publish(&own.uid, events).await;
+        self.publish(&own.uid, events);
         Ok(action)
     }
 
-    async fn publish(&mut self, uid: &str, events: Vec<Event>) {
+    fn publish(&self, uid: &str, events: Vec<Event>) {
         let key = ObjectKey::new("", self.node.as_str());
         for event in events {
-            self.publisher.publish::<KubeNode>(&key, uid, &event).await;
+            self.events.publish::<KubeNode>(&key, uid, &event);
         }
     }
 
