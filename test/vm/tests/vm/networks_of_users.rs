@@ -13,9 +13,6 @@ use vm_tests::{in_lab, records, tables};
 /// Seconds; emulated and built without optimization it takes ten minutes.
 const LIMIT: u32 = 2000;
 
-/// Of the ways that must be closed, at least one is open.
-const SOME: &str = "some";
-
 /// The second proof runs without the ACLs, the bridge's drop flows and the host's drop rule, and must fail.
 const SCRIPT: &str = "
 LAB up --nodes 2 --no-prove --wait 400 --datapath kernel --gateway-mode local --network red=10.150.0.0/16/24,blue=10.151.0.0/16/24
@@ -61,37 +58,34 @@ fn pods_of_each_network_reach_their_own_network_and_the_outside_and_no_other() {
         ["ok", "failed", "ok", "ok"],
         "line 9: whole, without ACLs and drops, with them again, and loose in shared gateway mode"
     );
-    let tables = tables(&text);
+    let mut tables = tables(&text);
     assert_eq!(tables.len(), 4, "a table of each");
-    let of = |from, to| -> Vec<&str> { tables.iter().map(|cells| cells[&(from, to)]).collect() };
-    // What must not be reached is asked once: on a slow machine some of it is not, also where it can be.
-    let is = |(seen, wanted): (&str, &str)| {
-        seen == wanted || (wanted == SOME && !["none", "-"].contains(&seen))
-    };
-    for (to, expected) in [
-        ("pods of red", ["all", "all", "all", "all"]),
-        ("Service of red", ["all", "all", "all", "all"]),
-        ("Service kube-system/kube-dns", ["all", "all", "all", "all"]),
-        // Without the ACLs, the VRF's unreachable routes still isolate the networks. In loose mode, the underlay connects them.
-        ("pods of default", ["none", "none", "none", "all"]),
-        ("pods of blue", ["none", "none", "none", "all"]),
-        ("Service default/other", ["none", SOME, "none", "none"]),
-        ("Service of blue", ["none", "none", "none", "none"]),
-        // At other nodes than the pod's own; in shared gateway mode its own one leads into another network of users, too.
-        ("node port of red", ["all", "all", "all", "all"]),
-        ("node port of blue", ["2/4", "2/4", "2/4", "all"]),
-        ("node port of default", ["2/4", "2/4", "2/4", "2/4"]),
+    // Each removed protection must open a path. A failing proof tries the other paths only once, so they show nothing.
+    let unprotected = tables.remove(1);
+    for path in [
+        ("red", "pods of default"),
+        ("red", "Service default/other"),
+        ("hosts", "pods of red"),
     ] {
-        assert!(
-            of("red", to).into_iter().zip(expected).all(is),
-            "red to {to}: {:?}, expected {expected:?}",
-            of("red", to)
-        );
+        assert!(!["none", "-"].contains(&unprotected[&path]), "{path:?}");
     }
-    // Without the packet filter's rule a host's packets reach the pods of the other node.
-    let hosts = of("hosts", "pods of red");
-    let expected = ["none", SOME, "none", "none"];
-    assert_eq!(hosts.len(), expected.len());
-    assert!(hosts.iter().copied().zip(expected).all(is), "{hosts:?}");
-    assert_eq!(of("default", "node port of red"), ["all"; 4]);
+    let of = |from, to| -> Vec<&str> { tables.iter().map(|cells| cells[&(from, to)]).collect() };
+    for (to, expected) in [
+        ("pods of red", ["all", "all", "all"]),
+        ("Service of red", ["all", "all", "all"]),
+        ("Service kube-system/kube-dns", ["all", "all", "all"]),
+        // In loose mode, the underlay connects the networks.
+        ("pods of default", ["none", "none", "all"]),
+        ("pods of blue", ["none", "none", "all"]),
+        ("Service default/other", ["none", "none", "none"]),
+        ("Service of blue", ["none", "none", "none"]),
+        // At other nodes than the pod's own; in shared gateway mode its own one leads into another network of users, too.
+        ("node port of red", ["all", "all", "all"]),
+        ("node port of blue", ["2/4", "2/4", "all"]),
+        ("node port of default", ["2/4", "2/4", "2/4"]),
+    ] {
+        assert_eq!(of("red", to), expected, "red to {to}");
+    }
+    assert_eq!(of("hosts", "pods of red"), ["none"; 3]);
+    assert_eq!(of("default", "node port of red"), ["all"; 3]);
 }
