@@ -104,10 +104,10 @@ fn without_findings(snapshot: &Snapshot, nodes: &[&NodeEvidence<'_>]) -> Vec<Che
     let in_kernel: fn(&NodeEvidence<'_>) -> bool = |node| has_routes(node, |n| n.in_kernel);
     let in_ovn: fn(&NodeEvidence<'_>) -> bool = |node| has_routes(node, |n| n.in_ovn);
     let loaded = "every node has loaded its FRR configuration";
-    let summary = "vtysh -c 'show bgp vrf all summary'";
+    let summary = "vtysh -d bgpd -c 'show bgp vrf all summary'";
     let kernel = "every node has a route to every other";
     let probes = "the pods of every node reach those of every other";
-    let running = "vtysh -c 'show running-config'";
+    let running = "vtysh -d bgpd -c 'show running-config'";
     let rows = "ovn-nbctl lr-route-list GR_NODE";
     let routing = [
         ("networks", Outcome::passed(networks)),

@@ -73,7 +73,7 @@ impl Context<'_> {
         let (name, subnets) = (end.name, listed(&end.subnets));
         if !self.snapshot.has(Kind::FrrConfiguration) {
             let step = STEP.unknown("FRRConfigurations cannot be listed");
-            return step.run_on(name, "vtysh -c 'show running-config'");
+            return step.run_on(name, "vtysh -d bgpd -c 'show running-config'");
         }
         if let Some(condition) = end.failing(BUILT).filter(|_| self.is_adopt_mode) {
             let reason = &condition.reason;
@@ -112,7 +112,7 @@ impl Context<'_> {
         let name = end.name;
         let unknown = |evidence: String| {
             let step = STEP.unknown(evidence);
-            Some(step.run_on(name, "vtysh -c 'show running-config'"))
+            Some(step.run_on(name, "vtysh -d bgpd -c 'show running-config'"))
         };
         let Some(status) = end.node.frr.and_then(|state| state.status.as_ref()) else {
             return unknown(format!("no FRRNodeState shows whether {name} loaded it"));
@@ -181,7 +181,7 @@ impl Walk<'_> {
         }
         if has_filters(objects) {
             let step = STEP.unknown(evidence + ", unless its raw configuration does");
-            return step.run_on(name, "vtysh -c 'show route-map'");
+            return step.run_on(name, "vtysh -d bgpd -c 'show route-map'");
         }
         let fix = "Allow the pod subnets in toReceive of the neighbor that sends them, \
                    and check that the FRRConfiguration selects the node.";
@@ -195,7 +195,7 @@ fn not_advertised(node: &str, subnet: &Prefix, may_be_raw: bool) -> Step {
     let evidence = format!("no FRRConfiguration of {node} advertises {subnet}");
     if may_be_raw {
         let step = STEP.unknown(evidence + ", unless its raw configuration does");
-        return step.run_on(node, "vtysh -c 'show route-map'");
+        return step.run_on(node, "vtysh -d bgpd -c 'show route-map'");
     }
     let fix = "Read why the node or its neighbors are left out: \
                kubectl describe routeadvertisements";

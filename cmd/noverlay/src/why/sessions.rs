@@ -14,7 +14,7 @@ use crate::diagnosis::Session;
 use crate::facts::sessions::is_from_frr_agent;
 
 const STEP: StepName = StepName::Session;
-const SUMMARY: &str = "vtysh -c 'show bgp vrf all summary'";
+const SUMMARY: &str = "vtysh -d bgpd -c 'show bgp vrf all summary'";
 
 impl Walk<'_> {
     pub(super) fn session(&self) -> Step {
