@@ -11,7 +11,13 @@ use model::NodeName;
 /// Each component starts its own, so that a tenant's invalid objects cannot displace the Node's events.
 #[must_use]
 pub fn queue(kube: &kube::Client, node: &NodeName) -> Queue {
-    let publisher = Publisher::new(kube.clone(), "node-agent", node.as_str());
+    queue_from(kube, node, "node-agent")
+}
+
+/// A [`queue`] whose events have another source.
+#[must_use]
+pub fn queue_from(kube: &kube::Client, node: &NodeName, source: &str) -> Queue {
+    let publisher = Publisher::new(kube.clone(), source, node.as_str());
     publisher.queued_while(|| true).0
 }
 

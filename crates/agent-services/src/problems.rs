@@ -18,7 +18,8 @@ impl Problems {
     pub(crate) fn new(context: &Context) -> Self {
         Self {
             reported: BTreeMap::new(),
-            events: events::queue(&context.kube, &context.node),
+            // Users may select these events by their released source.
+            events: events::queue_from(&context.kube, &context.node, "noverlay-node-agent"),
         }
     }
 
