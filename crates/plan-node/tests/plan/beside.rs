@@ -181,9 +181,9 @@ fn each_step_has_what_those_before_it_have_and_its_own() {
         (Step::Absent, (0, 0, 0, 0)),
         (Step::Untracked, (3, 0, 0, 0)),
         (Step::Filtered, (3, 0, 3, 0)),
-        (Step::Host, (3, 4, 3, 0)),
-        (Step::Ready, (3, 4, 3, 0)),
-        (Step::Steering, (7, 4, 3, 1)),
+        (Step::Host, (3, 3, 3, 0)),
+        (Step::Ready, (3, 3, 3, 0)),
+        (Step::Steering, (9, 3, 3, 1)),
     ] {
         let plan = beside::plan(
             &snapshot,

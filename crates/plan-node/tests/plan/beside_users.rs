@@ -215,7 +215,7 @@ fn networks_are_led_each_for_itself() {
         plan.north.keys().collect::<Vec<_>>(),
         [&Owner::Network(default.clone())]
     );
-    assert_eq!(plan.steering.rules.len(), 4);
+    assert_eq!(plan.steering.rules.len(), 3);
     // One that has not begun is not known, and only that.
     let plan = plan_of(&red, &[(default.clone(), Step::Steering)].into());
     assert!(plan.unknown.contains(&name) && !plan.unknown.contains(&default));

@@ -235,7 +235,7 @@ fn a_failed_path_is_left_only_for_one_that_works() {
 }
 
 #[test]
-fn node_ports_stay_on_the_tunnel_with_any_path_if_there_is_one() {
+fn node_ports_and_fragments_stay_on_the_tunnel_with_any_path_if_there_is_one() {
     for (has_tunnel, step, expected) in [
         (true, Step::Steering, 1),
         (true, Step::Ready, 0),
@@ -245,9 +245,10 @@ fn node_ports_stay_on_the_tunnel_with_any_path_if_there_is_one() {
         let mut observed = observed(has_tunnel);
         observed.node_ports = NodePorts::Allocated([8080].into());
         let allowed = matches(&plan(step, &observed), "allow");
-        assert_eq!(allowed.len(), expected, "{has_tunnel} {step:?}");
-        for matched in allowed {
-            assert!(matched.contains("udp.dst == {8080}"), "{matched}");
+        assert_eq!(allowed.len(), 2 * expected, "{has_tunnel} {step:?}");
+        for part in ["udp.dst == {8080}", "ip.is_frag"] {
+            let found = allowed.iter().filter(|matched| matched.contains(part));
+            assert_eq!(found.count(), expected, "{part} in {allowed:?}");
         }
     }
 }
