@@ -8,7 +8,10 @@ use serde_json::Value;
 use crate::bundle::text::SECRET_WORDS;
 
 /// The word after one of these is a name, even if it looks like a keyword.
-const BEFORE_NAMES: [&str; 8] = [
+const BEFORE_NAMES: [&str; 11] = [
+    "standard",
+    "expanded",
+    "community",
     "route-map",
     "prefix-list",
     "access-list",
@@ -148,7 +151,7 @@ mod tests {
     #[test]
     fn names_and_other_commands_are_kept() {
         let text = "route-map token permit 1\nip prefix-list no-password seq 1 deny any\n neighbor a passive\n \
-            neighbor a port 1\n no neighbor a password\nkey chain a\n key 1\npassword-secret = a\n";
+            neighbor a port 1\nbgp community-list standard pass permit 1:1\n no neighbor a password\nkey chain a\n key 1\npassword-secret = a\n";
         assert_eq!(in_text(text), text);
     }
 }

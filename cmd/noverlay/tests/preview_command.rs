@@ -218,3 +218,11 @@ fn a_new_subnet_contains_no_node_address_and_an_existing_one_stays() {
     let ran = plan(&config, &[&allocated("192.0.2.0/26").to_string()], "", 1);
     assert_has(&ran.out, &["network 192.0.2.0/26"]);
 }
+
+#[test]
+fn the_content_of_an_unrelated_kind_is_not_shown() {
+    let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app", "namespace": "shop"}, "data": {"dsn": "hush"}});
+    let ran = plan(FABRIC, &[&node(1).to_string()], &map.to_string(), 0);
+    assert_has(&ran.out, &["ConfigMap shop/app"]);
+    assert!(!ran.out.contains("hush"), "{}", ran.out);
+}

@@ -149,7 +149,7 @@ fn secret_starts(line: &str) -> impl Iterator<Item = usize> {
 }
 
 /// A message without the known secrets, URL credentials, and the rest of each line that quotes a password or key.
-pub(super) fn message(message: &str, secrets: &BTreeSet<String>) -> String {
+pub(crate) fn message(message: &str, secrets: &BTreeSet<String>) -> String {
     let mut known: Vec<String> = secrets
         .iter()
         .flat_map(|secret| [secret.clone(), secret.escape_debug().to_string()])

@@ -45,7 +45,8 @@ pub(super) fn list(before: &Objects, after: &Objects, diff: bool, is_from_cluste
             "{verb} {kind} {name}{}{note}\n",
             of_node(is.or(was))
         ));
-        if diff {
+        // Other kinds can hold credentials in any field.
+        if diff && (READ.contains(&kind.as_str()) || kind == "Secret") {
             let [was, is] = [was, is].map(|object| object.map(yaml).unwrap_or_default());
             if was == is {
                 out.push_str("  (only hidden values differ)\n");

@@ -2,11 +2,11 @@
 //! In: a store and a scope. Out: a snapshot, or the first error in a fixed order.
 //! Invariant: a denied read is an error unless the kind is optional.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
 use api::frr_configuration::FRRConfiguration;
-use api::frr_state::BGPSessionState;
+use api::frr_state::{BGPSessionState, FRRNodeState};
 use futures::future::{OptionFuture, join4, join5};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::jiff::Timestamp;
@@ -57,6 +57,7 @@ pub(super) async fn snapshot(store: &Store, scope: &Scope) -> anyhow::Result<Sna
     out.nodes = out.record(nodes)?;
     out.node_routes = out.record(node_routes?)?;
     out.frr_states = out.record(frr_states?)?;
+    out.frr_states.iter_mut().for_each(hide_secrets);
     out.sessions = out.record(sessions?)?;
     out.advertisements = out.record(advertisements?)?;
     out.networks = out.record(networks?)?;
@@ -78,6 +79,14 @@ pub(super) async fn snapshot(store: &Store, scope: &Scope) -> anyhow::Result<Sna
     out.denied.extend(is_denied.then_some(Kind::Configuration));
     select_frr_namespace(store, scope, &mut out).await?;
     with_connections(store, scope, out).await
+}
+
+/// FRR quotes the lines that it rejects.
+fn hide_secrets(state: &mut FRRNodeState) {
+    let status = state.status.as_mut();
+    if let Some(result) = status.and_then(|status| status.last_reload_result.as_mut()) {
+        *result = crate::bundle::text::message(result, &BTreeSet::new());
+    }
 }
 
 async fn with_connections(

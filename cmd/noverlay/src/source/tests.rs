@@ -185,3 +185,20 @@ fn the_default_scope_reads_no_policies_or_services() {
     });
     assert_eq!(snapshot.unwrap().denied, [].into());
 }
+
+#[test]
+fn a_line_that_frr_rejected_loses_its_password() {
+    let state = json!({"metadata": {"name": "n1"}, "spec": {}, "status": {"lastReloadResult": "line 3: neighbor a pass hush"}});
+    let snapshot = snapshot_of(move |request| match request {
+        _ if request.contains("/nodes?") => page(&["n1"], ""),
+        _ if request.contains("/frrnodestates?") => {
+            (200, json!({"metadata": {}, "items": [state]}))
+        }
+        _ => (404, json!({})),
+    });
+    let status = snapshot.unwrap().frr_states.remove(0).status.unwrap();
+    assert_eq!(
+        status.last_reload_result.unwrap(),
+        "line 3: neighbor a pass <retracted>"
+    );
+}
