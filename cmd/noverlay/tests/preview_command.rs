@@ -222,7 +222,16 @@ fn a_new_subnet_contains_no_node_address_and_an_existing_one_stays() {
 #[test]
 fn the_content_of_an_unrelated_kind_is_not_shown() {
     let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app", "namespace": "shop"}, "data": {"dsn": "hush"}});
-    let ran = plan(FABRIC, &[&node(1).to_string()], &map.to_string(), 0);
+    let folder = Folder::new();
+    let config = folder.write("noverlay.conf", FABRIC);
+    let world = folder.write("world.json", &node(1).to_string());
+    let file = folder.write("change.json", &map.to_string());
+    let ran = ran::noverlay(
+        &[
+            "plan", "--diff", "--config", &config, "--world", &world, "-f", &file,
+        ],
+        "",
+    );
     assert_has(&ran.out, &["ConfigMap shop/app"]);
     assert!(!ran.out.contains("hush"), "{}", ran.out);
 }
