@@ -224,8 +224,8 @@ fn the_content_of_an_unrelated_kind_is_not_shown() {
     let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app", "namespace": "shop"}, "data": {"dsn": "hush"}});
     let folder = Folder::new();
     let config = folder.write("noverlay.conf", FABRIC);
-    let world = folder.write("world.json", &node(1).to_string());
-    let file = folder.write("change.json", &map.to_string());
+    let world = folder.write("world.json", node(1).to_string());
+    let file = folder.write("change.json", map.to_string());
     let ran = ran::noverlay(
         &[
             "plan", "--diff", "--config", &config, "--world", &world, "-f", &file,

@@ -56,8 +56,7 @@ pub(super) async fn snapshot(store: &Store, scope: &Scope) -> anyhow::Result<Sna
     out.now = time.unwrap_or_else(Timestamp::now);
     out.nodes = out.record(nodes)?;
     out.node_routes = out.record(node_routes?)?;
-    out.frr_states = out.record(frr_states?)?;
-    out.frr_states.iter_mut().for_each(hide_secrets);
+    out.frr_states = without_secrets(out.record(frr_states?)?);
     out.sessions = out.record(sessions?)?;
     out.advertisements = out.record(advertisements?)?;
     out.networks = out.record(networks?)?;
@@ -82,11 +81,12 @@ pub(super) async fn snapshot(store: &Store, scope: &Scope) -> anyhow::Result<Sna
 }
 
 /// FRR quotes the lines that it rejects.
-fn hide_secrets(state: &mut FRRNodeState) {
-    let status = state.status.as_mut();
-    if let Some(result) = status.and_then(|status| status.last_reload_result.as_mut()) {
+fn without_secrets(mut states: Vec<FRRNodeState>) -> Vec<FRRNodeState> {
+    let statuses = states.iter_mut().filter_map(|state| state.status.as_mut());
+    for result in statuses.filter_map(|status| status.last_reload_result.as_mut()) {
         *result = crate::bundle::text::message(result, &BTreeSet::new());
     }
+    states
 }
 
 async fn with_connections(
