@@ -315,8 +315,15 @@ fn pods_see_each_others_addresses_and_outsiders_reach_none() {
         put(&entries(view.get()), &ruleset(view.get(), &[])).await;
         expect("pod to pod", |f| (to_remote(f), Some(f.pod)));
         expect("the other way", |f| (to_own(f), Some(f.remote_pod)));
-        expect("host to pod of another node", |f| {
-            (host(f), Some(f.management))
+        expect("host to pod, over the underlay", |f| (host(f), None));
+        expect("host to pod, through OVN", |f| {
+            let (remote, nodad) = if f.pod.contains(':') {
+                ("fd01:0:0:2::6", "nodad")
+            } else {
+                ("10.128.2.6", "")
+            };
+            ip(&format!("-n {pods} addr add {remote} dev eth0 {nodad}"));
+            (seen((None, f.node), (pods, remote)), Some(f.management))
         });
         expect("outside to pod", |f| (intruder(f), None));
         expect("pod to outside", |f| (out(f), Some(f.node)));
