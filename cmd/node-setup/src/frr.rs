@@ -18,6 +18,8 @@ use crate::system::{self, command, log};
 use crate::vswitch::Directories;
 
 const PROGRAMS: &str = "/usr/lib/frr";
+/// The image has this library if its bgpd would otherwise wait for BFD (crate `bgpd-preload`).
+const BGPD_PRELOAD: &str = "/usr/lib/frr/bfd-optional.so";
 const CONFIGURATION: &str = "/etc/frr/frr.conf";
 /// Well below the 120 s for which peers keep the routes.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -87,9 +89,11 @@ fn start(children: &mut Children) -> Result<()> {
             continue;
         }
         let common = "--user root --group root --vty_port 0 --log stdout --log-level informational";
-        children.start(&mut command(&format!(
-            "{PROGRAMS}/{name} {common} {arguments}"
-        )))?;
+        let mut daemon = command(&format!("{PROGRAMS}/{name} {common} {arguments}"));
+        if name == "bgpd" && Path::new(BGPD_PRELOAD).exists() {
+            daemon.env("LD_PRELOAD", BGPD_PRELOAD);
+        }
+        children.start(&mut daemon)?;
         let socket = format!("{RUN_DIRECTORY}/{name}.vty");
         system::retry(Duration::from_secs(60), || {
             Ok(UnixStream::connect(&socket)?)

@@ -140,6 +140,9 @@ fn root_of(image: &Image, programs: &Path, to: &Path) -> Result<Root> {
     for (place, text) in image.texts {
         root.text(place, text)?;
     }
+    if image.name == "frr" && bgpd_preload::is_needed() {
+        root.text("usr/lib/frr/bfd-optional.so", bgpd_preload::BYTES)?;
+    }
     for (place, target) in image.links {
         std::os::unix::fs::symlink(target, root.folder().join(place))
             .with_context(|| format!("cannot make {place}"))?;

@@ -70,6 +70,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         "agent-core",
         &["kube-edge", "model", "ovsdb", "pod-network", "telemetry"],
     ),
+    ("bgpd-preload", &[]),
     ("cni-protocol", &[]),
     ("noverlay-cni", &["cni-protocol"]),
     (
@@ -88,9 +89,9 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     // Development only.
     ("testkit", &["model", "offline", "plan-node"]),
-    ("xtask", &["api"]),
+    ("xtask", &["api", "bgpd-preload"]),
     // They test us, so they share nothing with us.
-    ("lab", &[]),
+    ("lab", &["bgpd-preload"]),
     ("journal", &[]),
 ];
 

@@ -163,7 +163,8 @@ impl Root {
     }
 
     /// Writes a file of our own.
-    pub(crate) fn text(&mut self, place: &str, text: &str) -> Result<()> {
+    pub(crate) fn text(&mut self, place: &str, text: impl AsRef<[u8]>) -> Result<()> {
+        let text = text.as_ref();
         let to = self.folder.join(place);
         make_parent(&to)?;
         std::fs::write(&to, text).with_context(|| format!("cannot write {}", to.display()))?;

@@ -70,6 +70,12 @@ fn daemon(lab: &Lab, node: &Node, name: &str) -> Start {
     if has_mgmtd() {
         argv.extend(["sh", "-c", PRIVATE_STATE, &text(&dir)].map(str::to_owned));
     }
+    if name == "bgpd" && bgpd_preload::is_needed() {
+        argv.extend([
+            "env".to_owned(),
+            format!("LD_PRELOAD={}", bgpd_preload::PATH),
+        ]);
+    }
     argv.push(format!("{PROGRAMS}/{name}"));
     argv.extend(["-d", "-u", "frr", "-g", "frr", "-P", "0"].map(str::to_owned));
     argv.extend(["--vty_socket".to_owned(), text(&dir)]);
