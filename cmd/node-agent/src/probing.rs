@@ -148,7 +148,7 @@ impl Task {
             };
             let new = || Network::new(Arc::clone(probes), Arc::clone(routes));
             let network = self.networks.entry(name.clone()).or_insert_with(new);
-            network.update(probes, routes);
+            network.update(probes, routes, !plan.without_tunnel.contains(name));
         }
     }
 
@@ -234,8 +234,12 @@ impl Task {
                     self.prober
                         .set_targets(&name, &targets, self.start.elapsed());
                 }
-                let results =
-                    NetworkResults::new(network, verdicts, &self.prober.pod_verdicts(&name));
+                let results = NetworkResults::new(
+                    network,
+                    verdicts,
+                    &self.prober.pod_verdicts(&name),
+                    self.prober.failed_tunnels(&name),
+                );
                 results.log_changes(&name, &previous);
                 after.insert(name, results);
             }

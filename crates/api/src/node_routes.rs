@@ -241,7 +241,7 @@ pub struct PathFailure {
     pub node: String,
     /// Pod subnet of the other node.
     pub subnet: String,
-    /// The path, direct or host.
+    /// The path, direct, host or tunnel.
     pub path: String,
     /// The most likely cause.
     pub cause: String,

@@ -15,6 +15,8 @@ pub const TTL: u8 = 64;
 /// The TTL of a probe that follows the pods' route, which the router policy for the host path's probes does not match. ECN and
 /// DSCP cannot serve as the mark, because OVN 23.03 silently omits both from the flows of a match.
 pub const PODS_TTL: u8 = 128;
+/// The TTL of a probe that must take the tunnel.
+pub const TUNNEL_TTL: u8 = 192;
 
 const IPV4: u16 = 0x0800;
 const IPV6: u16 = 0x86dd;

@@ -26,6 +26,8 @@ pub enum Kind {
     Path(PodPath),
     /// The route that pods' packets take now, which may be the tunnel or a path that OVN has failed to remove.
     Pods,
+    /// The tunnel, while pods use another path. Hosts still depend on it.
+    Tunnel,
 }
 
 /// A peer's pod subnet and one kind of probe.

@@ -22,6 +22,8 @@ const RETENTION: Duration = Duration::from_secs(2);
 const RETRY: Duration = Duration::from_millis(500);
 /// How often the caller should look for replies while probes are in flight.
 const POLL: Duration = Duration::from_millis(50);
+/// A working tunnel is probed once in this many rounds, because no failover waits for its result.
+const TUNNEL_ROUNDS: u32 = 10;
 
 /// The size of a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -255,10 +257,9 @@ impl Prober {
         self.records
             .retain(|_, record| now < record.sent.at + RETENTION);
         for (probe, sent_at, on_host) in &lost {
-            let is_path = probe.target.1 != Kind::Pods;
             let hysteresis = Hysteresis {
-                has_grace: is_path,
-                is_damped: is_path && self.is_damped,
+                has_grace: probe.target.1 != Kind::Pods,
+                is_damped: matches!(probe.target.1, Kind::Path(_)) && self.is_damped,
             };
             self.conclude(probe, *sent_at, |health, in_flight| {
                 if in_flight {
@@ -293,6 +294,10 @@ impl Prober {
                 (Priority::Suspect, sent_at)
             } else if entry.verdict() == Verdict::Silent {
                 (Priority::Routine, sent_at + self.interval.min(RETRY))
+            } else if probe.target.1 == Kind::Tunnel && entry.verdict() == Verdict::Working {
+                let windows = u32::try_from(self.queue.len() / BURST).unwrap_or(u32::MAX);
+                let round = self.interval.max(WINDOW * windows);
+                (Priority::Routine, sent_at + round * TUNNEL_ROUNDS)
             } else {
                 (Priority::Routine, sent_at + self.interval)
             };
@@ -340,7 +345,7 @@ impl Prober {
         let entries = self.networks.get(network).into_iter().flatten();
         let verdicts = entries.filter_map(|((subnet, kind), entry)| match kind {
             Kind::Path(path) => Some(((*subnet, *path), entry.verdict())),
-            Kind::Pods => None,
+            Kind::Pods | Kind::Tunnel => None,
         });
         verdicts.collect()
     }
@@ -352,6 +357,15 @@ impl Prober {
         let entries = entries.filter(|((_, kind), _)| *kind == Kind::Pods);
         let verdicts = entries.map(|((subnet, _), entry)| (*subnet, entry.verdict()));
         verdicts.collect()
+    }
+
+    /// The subnets that do not answer through the tunnel. Lost large packets are left to the path MTU probes.
+    pub fn failed_tunnels(&self, network: &NetworkName) -> impl Iterator<Item = Prefix> {
+        let entries = self.networks.get(network).into_iter().flatten();
+        entries.filter_map(|((subnet, kind), entry)| {
+            let has_failed = entry.verdict() == Verdict::Failed(Cause::NoReply);
+            (*kind == Kind::Tunnel && has_failed).then_some(*subnet)
+        })
     }
 
     /// The networks whose verdicts may have changed since the last call.

@@ -279,7 +279,7 @@ spec:
                                 description: Name of the other node.
                                 type: string
                               path:
-                                description: The path, direct or host.
+                                description: The path, direct, host or tunnel.
                                 type: string
                               subnet:
                                 description: Pod subnet of the other node.

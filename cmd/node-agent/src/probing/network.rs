@@ -34,6 +34,7 @@ pub(super) struct Network {
     pub(super) routes: Arc<PeerRoutes>,
     /// The subnets that are probed along the pods' route.
     unverified: BTreeSet<Prefix>,
+    has_tunnel: bool,
     /// The socket, or why there is none.
     socket: Result<PacketSocket, String>,
     /// When to try to open the socket.
@@ -51,6 +52,7 @@ impl Network {
             plan,
             routes,
             unverified: BTreeSet::new(),
+            has_tunnel: false,
             socket: Err(String::new()),
             open_at: Some(Instant::now()),
             source_is_broadcast: false,
@@ -60,7 +62,13 @@ impl Network {
         }
     }
 
-    pub(super) fn update(&mut self, plan: &Arc<NetworkProbes>, routes: &Arc<PeerRoutes>) {
+    pub(super) fn update(
+        &mut self,
+        plan: &Arc<NetworkProbes>,
+        routes: &Arc<PeerRoutes>,
+        has_tunnel: bool,
+    ) {
+        self.is_dirty |= std::mem::replace(&mut self.has_tunnel, has_tunnel) != has_tunnel;
         if plan.port != self.plan.port {
             self.open_at = Some(Instant::now());
         }
@@ -115,7 +123,9 @@ impl Network {
     fn targets(&self) -> BTreeMap<Key, Option<Cause>> {
         let targets = targets::all(&self.plan, &self.routes, &self.unverified);
         let blocked = |key| self.obstacle(key).map(|_| Cause::CannotProbe);
+        let tunnels = targets::tunnels(&self.plan, &self.unverified).filter(|_| self.has_tunnel);
         targets
+            .chain(tunnels.map(|key| (key, None)))
             .map(|(key, cause)| (key, cause.or_else(|| blocked(key))))
             .collect()
     }
@@ -126,6 +136,7 @@ impl Network {
         let by_host = match kind {
             Kind::Path(path) => path == PodPath::Host,
             Kind::Pods => self.plan.routing == Routing::Single(PodPath::Host),
+            Kind::Tunnel => true,
         };
         let needs_first_address = by_host && subnet.family() == Family::V4;
         match &self.socket {
@@ -195,6 +206,7 @@ impl Network {
         let (path, ttl) = match (kind, self.plan.routing) {
             (Kind::Path(path), _) | (Kind::Pods, Routing::Single(path)) => (path, frame::TTL),
             (Kind::Pods, routing) => (routing.pod_source(), frame::PODS_TTL),
+            (Kind::Tunnel, _) => (PodPath::Host, frame::TUNNEL_TTL),
         };
         Some(Request {
             source: (port.mac, self.source(path, subnet.family())?),

@@ -51,6 +51,8 @@ pub(crate) struct NetworkResults {
     /// What else is known about the first failure: the overriding route, the sysctls, or why probes cannot be sent.
     pub(crate) detail: Option<String>,
     pub(crate) reach: Reach,
+    /// The subnets that answer on their paths, but not through the tunnel.
+    pub(crate) failed_tunnels: Arc<BTreeSet<(NodeName, Prefix)>>,
     /// The nodes for which any kind of probe fails, each with whether only large packets are lost.
     pub(crate) failing: Arc<BTreeSet<(NodeName, bool)>>,
 }
@@ -61,6 +63,7 @@ impl NetworkResults {
         network: &Network,
         verdicts: Verdicts,
         pods: &BTreeMap<Prefix, Verdict>,
+        failed_tunnels: impl Iterator<Item = Prefix>,
     ) -> Self {
         let plan = &network.plan;
         let mut summary = Summary::of(&verdicts, &plan.peers, plan.preference);
@@ -93,7 +96,9 @@ impl NetworkResults {
                 *cause == Cause::LargePacketsLost,
             ))
         });
+        let with_node = |subnet| Some((plan.owners.get(&subnet)?.clone(), subnet));
         Self {
+            failed_tunnels: Arc::new(failed_tunnels.filter_map(with_node).collect()),
             failing: Arc::new(failing.collect()),
             verdicts: Arc::new(verdicts),
             summary: Arc::new(summary),

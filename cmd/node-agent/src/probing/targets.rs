@@ -66,6 +66,17 @@ pub(super) fn all<'a>(
     }))
 }
 
+/// The tunnels to subnets whose paths all work. The reply takes such a path, so only the tunnel can lose the probe.
+pub(super) fn tunnels<'a>(
+    plan: &'a NetworkProbes,
+    unverified: &'a BTreeSet<Prefix>,
+) -> impl Iterator<Item = Key> + 'a {
+    let subnets = plan.owners.keys();
+    subnets
+        .filter(|subnet| plan.routing == Routing::Steered && !unverified.contains(subnet))
+        .map(|subnet| (*subnet, Kind::Tunnel))
+}
+
 #[cfg(test)]
 mod tests {
     use model::NodeName;

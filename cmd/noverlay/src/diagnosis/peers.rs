@@ -178,6 +178,10 @@ fn message(
             },
             format!("probes between the pod subnets of {between} get no reply"),
         ),
+        Kind::Tunnel => (
+            Cause::TunnelDown,
+            format!("Geneve is down between {between}, so hosts do not reach remote pods"),
+        ),
         Kind::Unreachable => (
             Cause::PeersUnreachable,
             format!("pod traffic is lost between {between}"),

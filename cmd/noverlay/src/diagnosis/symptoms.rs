@@ -36,6 +36,8 @@ pub(super) enum Kind {
     /// Adopt mode: a subnet with a kernel route is not steered, which follows from failed probes.
     Steering,
     Unreachable,
+    /// Adopt mode: only the tunnel fails.
+    Tunnel,
 }
 
 /// One node's report about one peer.
@@ -212,6 +214,7 @@ pub(super) fn probe_kind(cause: &str) -> Option<Kind> {
         (Cause::DroppedOnHost, Kind::Dropped),
         (Cause::NoReply, Kind::Probe),
         (Cause::NoPeerReplies, Kind::Probe),
+        (Cause::TunnelDown, Kind::Tunnel),
     ];
     kinds
         .into_iter()

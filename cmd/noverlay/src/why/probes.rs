@@ -180,6 +180,9 @@ impl<'a> Walk<'a> {
         {
             let failed = |f: &PathFailure| format!("{} path to {}: {}", f.path, f.subnet, f.cause);
             let tunnel = match reaches {
+                _ if first.cause == Cause::TunnelDown.name() => {
+                    "; hosts' traffic and fragments are lost"
+                }
                 Some(true) => "; another path carries the traffic",
                 Some(false) | None => "",
             };

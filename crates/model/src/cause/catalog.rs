@@ -204,7 +204,7 @@ catalog! {
     FrrAgentNotReporting = "FrrAgentNotReporting", Node, Session, Reports, NODE_DOWN,
         "Check the node's frr-agent or frr-k8s pod and its log, and restart it if it hangs.";
     BgpSessionsDown = "BgpSessionsDown", Pair, Session, Routing, SESSIONS,
-        "Allow TCP port 179 between the peers, and check that bgpd runs and listens.";
+        "Allow TCP port 179 between the peers, and check that bgpd runs and listens. If sessions stay Idle, also allow BFD (UDP port 3784).";
     NoPeerReplies = "NoPeerReplies", Pair, Probe, Routing, LOST,
         FILTER;
     NoReply = "NoReply", Pair, Probe, Routing, LOST,
@@ -219,6 +219,8 @@ catalog! {
         "Run noverlay why for the two nodes, and check the BGP filters between them.";
     PeersUnreachable = "PeersUnreachable", Pair, Probe, Routing, LOST,
         "Run noverlay why for the two nodes. In adopt mode, also allow Geneve (UDP port 6081).";
+    TunnelDown = "TunnelDown", Pair, Probe, Routing, LOST,
+        "Allow Geneve (UDP port 6081) between the nodes. Adopt mode needs it even while pods use the underlay.";
     BfdDown = "BfdDown", Pair, Session, Routing, SESSIONS,
         "Allow UDP port 3784 between the peers, and check that bfdd runs. If zebra was restarted, restart bgpd too.";
     NetworkNotReady = "NetworkNotReady", Node, Network, Routing, START,

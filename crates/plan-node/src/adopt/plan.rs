@@ -178,7 +178,11 @@ fn rows(
     } else if step >= Step::Steering && view.no_overlay().is_some() {
         rows.extend(node_ports::rows(view, &observed.node_ports));
         let sets = direct.map(|direct| direct.egress_ip_sets.clone());
-        rows.extend(tunneled::rows(view, &sets.unwrap_or_default()));
+        rows.extend(tunneled::rows(
+            view,
+            &sets.unwrap_or_default(),
+            observed.probes.is_some(),
+        ));
     }
     rows
 }

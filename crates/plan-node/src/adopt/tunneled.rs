@@ -7,15 +7,20 @@ use std::collections::BTreeSet;
 use model::address::Family;
 use model::nb::{BESIDE, Owner, Rows, priority};
 use model::path::PodPath;
+use probes::frame::TUNNEL_TTL;
 
-use super::direct::{cluster_subnets, constants, policy};
+use super::direct::{cluster_subnets, constants, own_subnets, policy};
 use super::north::families;
 use crate::north::rows_builder::RowsBuilder;
 use crate::snapshot::NetworkView;
 
 /// The policies. They precede those that steer, and leave the packet to OVN-Kubernetes' routes.
 #[must_use]
-pub fn rows(view: NetworkView<'_>, egress_ip_sets: &BTreeSet<(Family, String)>) -> Rows {
+pub fn rows(
+    view: NetworkView<'_>,
+    egress_ip_sets: &BTreeSet<(Family, String)>,
+    has_probes: bool,
+) -> Rows {
     let mut builder = RowsBuilder::marked(Owner::Network(view.name().clone()), [BESIDE]);
     let (router, inport) = (view.cluster_router(), view.switch_router_port());
     for family in families(view) {
@@ -28,6 +33,12 @@ pub fn rows(view: NetworkView<'_>, egress_ip_sets: &BTreeSet<(Family, String)>) 
         // The egress node's gateway router applies these pods' SNAT rows to incoming packets too.
         let sets = egress_ip_sets.iter().filter(|(of, _)| *of == family);
         conditions.extend(sets.map(|(_, set)| format!("{to_pods} && {ip}.src == ${set}")));
+        // The tunnel's own probes. The routing stage has already decremented the TTL.
+        let sources = own_subnets(view, family)
+            .into_iter()
+            .filter_map(|own| PodPath::Host.probe_source(own));
+        let (sources, ttl) = (constants(sources), TUNNEL_TTL - 1);
+        conditions.extend(has_probes.then(|| format!("{ip}.src == {sources} && ip.ttl == {ttl}")));
         for condition in conditions {
             let matches = format!("inport == \"{inport}\" && {condition}");
             let (key, columns) = policy(router.as_str(), priority::PROBES, matches, "allow");

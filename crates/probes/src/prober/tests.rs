@@ -325,3 +325,20 @@ fn one_odd_probe_blames_neither_the_mtu_nor_the_host() {
         }
     }
 }
+
+#[test]
+fn a_working_tunnel_is_probed_every_tenth_round() {
+    let mut simulation = Simulation::new(1, 0);
+    let (network, tunnel) = (NetworkName::from("n0"), (target(0).0, Kind::Tunnel));
+    let targets = [(tunnel, None)].into();
+    simulation
+        .prober
+        .set_targets(&network, &targets, Duration::ZERO);
+    simulation.run(seconds(12.0), &healthy);
+    assert_eq!(simulation.requests[..3], [0.0, 5.0, 10.0].map(seconds));
+    assert_eq!(simulation.prober.failed_tunnels(&network).count(), 0);
+    simulation.run(seconds(7.0), &filtered);
+    assert!(simulation.prober.failed_tunnels(&network).eq([tunnel.0]));
+    simulation.run(seconds(2.0), &healthy);
+    assert_eq!(simulation.prober.failed_tunnels(&network).count(), 0);
+}

@@ -117,7 +117,7 @@ const FRR_AND_AGENTS: &[&str] = &[
 ];
 
 #[rustfmt::skip]
-pub(super) static FAULTS: [Fault; 27] = [
+pub(super) static FAULTS: [Fault; 28] = [
     Fault { name: "pod-sources-dropped", description: "the underlay drops the node's packets from pod addresses",
         actions: &[Path(PathFault::PodSources)],
         outage_in: BUILD, causes: &["NoPeerReplies"], step: "probe", ..DEFAULTS },
@@ -130,6 +130,9 @@ pub(super) static FAULTS: [Fault; 27] = [
     Fault { name: "bfd-blocked", description: "the underlay drops the node's BFD packets",
         actions: &[BlockBfd],
         causes: &["BfdDown"], step: "session", ..DEFAULTS },
+    Fault { name: "geneve-blocked", description: "the underlay drops the node's Geneve packets",
+        actions: &[Action::BlockGeneve],
+        harmless_in: BUILD, causes: &["TunnelDown"], step: "probe", ..DEFAULTS },
     Fault { name: "zebra-hangs", description: "zebra hangs",
         actions: &[Freeze("zebra")],
         causes: &["FrrDaemonUnresponsive"], mentions: "zebra", step: "kernel-route", ..DEFAULTS },

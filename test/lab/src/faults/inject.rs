@@ -39,6 +39,8 @@ pub(super) enum Action {
     BlockBfd,
     /// The underlay drops both between the node and one peer.
     BlockPeer,
+    /// The underlay drops Geneve between the node and all peers.
+    BlockGeneve,
     /// The node's switch port leaves the underlay.
     CutLink,
     /// A daemon of the node gets SIGSTOP.
@@ -95,6 +97,7 @@ impl Target<'_> {
             (Action::ShortMtu, false) => self.set_port_mtu(lab.outward.underlay_mtu),
             (Action::BlockBgp, _) => self.block(&all_peers, &BGP, is_active),
             (Action::BlockBfd, _) => self.block(&all_peers, &BFD, is_active),
+            (Action::BlockGeneve, _) => self.block(&all_peers, &["udp dport 6081"], is_active),
             (Action::BlockPeer, _) => self.block(&[peer], &[&BGP[..], &BFD].concat(), is_active),
             (Action::CutLink, true) => detach_port(lab, node),
             (Action::CutLink, false) => attach_port(lab, node),

@@ -6,7 +6,7 @@
 use crate::harness::{Standing, able, call};
 
 /// The number of faults that `hack/lab faults` injects by default.
-const ALL: usize = 27;
+const ALL: usize = 28;
 
 /// Starts a lab with these options, and injects the named faults, or all if none is named.
 fn assert_diagnosed(options: &[&str], only: &[&str]) {

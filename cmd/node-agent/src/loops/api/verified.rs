@@ -22,6 +22,7 @@ use crate::probing::NetworkResults;
 const LISTED: usize = 10;
 const NAMED: usize = 3;
 const FAILING: &str = "PathsFailing";
+const TUNNEL_DOWN: &str = model::Cause::TunnelDown.name();
 
 impl ApiReconciler {
     /// Updates the gauges. They do not depend on the API server, which may be unreachable for the same cause.
@@ -40,11 +41,9 @@ impl ApiReconciler {
             for (path, count) in ["direct", "host", "tunnel"].into_iter().zip(counts) {
                 subnets.insert(vec![name.to_string(), path.to_owned()], count.into());
             }
-            for failure in &results.summary.failures {
-                let labels = [name.as_str(), failure.path.as_str(), failure.cause.as_str()];
-                *failures
-                    .entry(labels.map(str::to_owned).into())
-                    .or_default() += 1;
+            for failure in all_failures(results) {
+                let labels = vec![name.to_string(), failure.path, failure.cause];
+                *failures.entry(labels).or_default() += 1;
             }
         }
         self.inputs.probe_metrics.subnets.replace(subnets);
@@ -125,26 +124,42 @@ impl ApiReconciler {
 fn is_conclusive(results: &NetworkResults) -> bool {
     let (summary, reach) = (&results.summary, &results.reach);
     !(summary.is_pending || reach.is_pending)
-        || !summary.failures.is_empty()
+        || all_failures(results).next().is_some()
         || reach.unreachable > 0
 }
 
-fn paths(results: &NetworkResults, expected: i32, has_tunnel: bool) -> Paths {
-    let (summary, reach) = (&results.summary, &results.reach);
-    let number = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
-    let rest = expected.saturating_sub(number(summary.direct + summary.host));
+/// The failed paths and tunnels. Readers expect filtered direct paths last.
+fn all_failures(results: &NetworkResults) -> impl Iterator<Item = PathFailure> {
     let failure = |failure: &Failure| PathFailure {
         node: failure.node.to_string(),
         subnet: failure.subnet.to_string(),
         path: failure.path.to_string(),
         cause: failure.cause.as_str().to_owned(),
     };
+    let tunnels = results.failed_tunnels.iter();
+    let tunnels = tunnels.map(|(node, subnet)| PathFailure {
+        node: node.to_string(),
+        subnet: subnet.to_string(),
+        path: "tunnel".to_owned(),
+        cause: TUNNEL_DOWN.to_owned(),
+    });
+    let all = &results.summary.failures;
+    let (failed, filtered) =
+        all.split_at(all.partition_point(|f| f.cause < Cause::DirectPathFiltered));
+    let failed = failed.iter().map(failure).chain(tunnels);
+    failed.chain(filtered.iter().map(failure))
+}
+
+fn paths(results: &NetworkResults, expected: i32, has_tunnel: bool) -> Paths {
+    let (summary, reach) = (&results.summary, &results.reach);
+    let number = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
+    let rest = expected.saturating_sub(number(summary.direct + summary.host));
     Paths {
         direct: number(summary.direct),
         host: number(summary.host),
         tunnel: if has_tunnel { rest.max(0) } else { 0 },
-        failed: number(summary.failures.len()),
-        failures: summary.failures.iter().take(LISTED).map(failure).collect(),
+        failed: number(summary.failures.len() + results.failed_tunnels.len()),
+        failures: all_failures(results).take(LISTED).collect(),
         unreachable: number(reach.unreachable),
         unreachable_nodes: reach.nodes.iter().map(ToString::to_string).collect(),
     }
@@ -156,6 +171,16 @@ fn status(
     results: &NetworkResults,
     has_tunnel: bool,
 ) -> Option<(&'static str, &'static str, String)> {
+    if let Some(first) = all_failures(results)
+        .next()
+        .filter(|f| f.cause == TUNNEL_DOWN)
+    {
+        let message = format!(
+            "network {network}, tunnel to {}: no reply, so hosts' traffic to pods is lost; allow UDP port 6081",
+            first.node
+        );
+        return Some(("False", TUNNEL_DOWN, message));
+    }
     let summary = &results.summary;
     let Some(first) = summary.failures.first() else {
         let message = format!("all probed paths of network {network} answer at the pod MTU");
