@@ -18,7 +18,7 @@ use crate::apiserver::{get, kubectl};
 use crate::look::{Row, entry, router_rows, rows, word};
 use crate::networks::{self, UserNetwork, Way};
 use crate::node::link::BRIDGE;
-use crate::node::ovs::nbctl;
+use crate::node::ovs::{nbctl, wait_for_datapath};
 use crate::proof::Capture;
 use crate::run::{each, tool};
 use crate::state::{Lab, Node};
@@ -329,7 +329,7 @@ fn takes_direct_path(lab: &Lab, network: &UserNetwork) -> Result<()> {
             },
         )?;
         // The flows follow the address sets.
-        nbctl(lab, &node.name).words("--wait=hv sync").run()?;
+        wait_for_datapath(lab, &node.name)?;
     }
     if path == PodPath::Host {
         return Ok(());

@@ -212,6 +212,21 @@ pub(crate) fn appctl(lab: &Lab, node: &str) -> Result<Tool> {
     Ok(tool("ovs-appctl").args(["-t", &text(&control)]))
 }
 
+/// Waits until packets follow the node's Northbound database.
+///
+/// `--wait=hv` covers only the OpenFlow tables. Cached datapath flows keep their old actions until a revalidation that started
+/// afterwards has ended, which is the second one at the latest.
+pub(crate) fn wait_for_datapath(lab: &Lab, node: &str) -> Result<()> {
+    // ovn-northd 25.03.0 can acknowledge a sync one transaction before the changes that preceded it.
+    for _ in 0..2 {
+        nbctl(lab, node).words("--wait=hv sync").run()?;
+    }
+    for _ in 0..2 {
+        appctl(lab, node)?.words("-T 60 revalidator/wait").run()?;
+    }
+    Ok(())
+}
+
 /// `ovn-nbctl` of a node.
 pub(crate) fn nbctl(lab: &Lab, node: &str) -> Tool {
     let socket = text(&lab.ovs_dir(node).join("ovnnb_db.sock"));

@@ -14,7 +14,7 @@ use crate::apiserver::{get, kubectl};
 use crate::beside::{steered, unsteered, wait};
 use crate::look::{kernel_routes, sessions};
 use crate::node::link::BRIDGE;
-use crate::node::ovs::nbctl;
+use crate::node::ovs::wait_for_datapath;
 use crate::run::{each, now, tool, until};
 use crate::state::{Lab, Node, Pod, PodAddress};
 use crate::up::Steps;
@@ -163,7 +163,7 @@ pub(super) fn withdraw(lab: &Lab, node: &Node, pod: &PodAddress) -> Result<Verdi
 fn carried(lab: &Lab, node: &Node, pod: &PodAddress, by_tunnel: bool) -> Result<Option<Failure>> {
     let others: Vec<&Node> = lab.nodes.iter().filter(|other| *other != node).collect();
     for other in &others {
-        nbctl(lab, &other.name).words("--wait=hv sync").run()?;
+        wait_for_datapath(lab, &other.name)?;
     }
     let filter = format!("icmp or icmp6 or udp port {GENEVE}");
     let capture = Capture::start(&lab.namespace("underlay"), BRIDGE, &[], &filter)?;
@@ -188,7 +188,7 @@ fn carried(lab: &Lab, node: &Node, pod: &PodAddress, by_tunnel: bool) -> Result<
         };
         let expected = format!("pings to {} are answered and travel {way}", pod.address);
         let seen = format!(
-            "answered: {answered:?}; {} took the expected path, {} did not",
+            "answered: {answered:?}; {} took the expected path, {} did not:\n{said}",
             right.len(),
             wrong.len()
         );
