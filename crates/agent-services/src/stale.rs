@@ -4,7 +4,8 @@
 //! removed backends (`options:ct_flush`).
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use agent_core::conntrack::{self, Filter, Tuple};
 use ovn::in_force::{self, Configured};
@@ -12,6 +13,11 @@ use ovsdb::Client;
 use plan_services::Frontend;
 use telemetry::Chain;
 use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+/// Cached datapath flows outlive the OpenFlow rules until Open vSwitch revalidates them, and can recreate an entry. It sizes its
+/// cache so that this takes less than two seconds.
+const REVALIDATION: Duration = Duration::from_secs(2);
 
 /// Receives VIPs once their transaction, which must increment `nb_cfg`, is committed.
 pub(crate) type NewVips = mpsc::UnboundedSender<BTreeSet<Frontend>>;
@@ -20,22 +26,38 @@ pub(crate) type NewVips = mpsc::UnboundedSender<BTreeSet<Frontend>>;
 pub(crate) fn flusher(north: Client, socket: PathBuf) -> (NewVips, impl Future<Output = ()>) {
     let (sender, mut queue) = mpsc::unbounded_channel::<BTreeSet<Frontend>>();
     let task = async move {
-        while let Some(mut vips) = queue.recv().await {
-            while let Ok(mut more) = queue.try_recv() {
-                vips.append(&mut more);
+        let (repeat, mut repeats) = mpsc::unbounded_channel::<(Instant, Vec<Filter>)>();
+        let socket = &socket;
+        let first = async move {
+            while let Some(mut vips) = queue.recv().await {
+                while let Ok(mut more) = queue.try_recv() {
+                    vips.append(&mut more);
+                }
+                // Before the flows are installed, the next packet would recreate the entry.
+                wait_for_flows(&north).await;
+                flush(socket, &Vec::from_iter(vips.iter().map(filter))).await;
+                let filters = vips.iter().map(untranslated).collect();
+                drop(repeat.send((Instant::now() + REVALIDATION, filters)));
             }
-            // Before the flows are installed, the next packet would recreate the entry.
-            wait_for_flows(&north).await;
-            let filters: Vec<Filter> = vips.iter().map(filter).collect();
-            if let Err(error) = conntrack::flush(&socket, &filters).await {
-                tracing::warn!(
-                    "UDP clients of new Services may not reach them: {}",
-                    Chain(&error)
-                );
+        };
+        let second = async {
+            while let Some((due, filters)) = repeats.recv().await {
+                tokio::time::sleep_until(due).await;
+                flush(socket, &filters).await;
             }
-        }
+        };
+        tokio::join!(first, second);
     };
     (sender, task)
+}
+
+async fn flush(socket: &Path, filters: &[Filter]) {
+    if let Err(error) = conntrack::flush(socket, filters).await {
+        tracing::warn!(
+            "UDP clients of new Services may not reach them: {}",
+            Chain(&error)
+        );
+    }
 }
 
 async fn wait_for_flows(north: &Client) {
@@ -59,5 +81,17 @@ fn filter(vip: &Frontend) -> Filter {
             ..Tuple::default()
         },
         reply: Tuple::default(),
+    }
+}
+
+/// Spares the entries that have chosen a backend.
+fn untranslated(vip: &Frontend) -> Filter {
+    Filter {
+        reply: Tuple {
+            source: Some(vip.ip),
+            source_port: Some(vip.port),
+            ..Tuple::default()
+        },
+        ..filter(vip)
     }
 }
