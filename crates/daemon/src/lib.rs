@@ -143,7 +143,7 @@ impl Daemon {
         Ok(())
     }
 
-    /// Tells how many watches of the API server are broken, as `noverlay_api_watches_broken`.
+    /// Tells how many watches of the API server are broken, and how many objects they cannot decode.
     ///
     /// # Errors
     /// When there is such a series already.
@@ -153,6 +153,14 @@ impl Daemon {
             "noverlay_api_watches_broken",
             "Broken API server watches; changes to their objects are not seen",
             Box::new(broken),
+        )?;
+        self.registry.register(Box::new(gauge))?;
+        let unreadable =
+            || f64::from(u32::try_from(kube_edge::unreadable_objects()).unwrap_or(u32::MAX));
+        let gauge = prometheus::PullingGauge::new(
+            "noverlay_api_objects_unreadable",
+            "Watched objects that cannot be decoded; the log names them",
+            Box::new(unreadable),
         )?;
         self.registry.register(Box::new(gauge))
     }

@@ -3,26 +3,32 @@
 //! Invariant: a restart of the watch replaces the map in one step; between, the old one is served.
 //! Not here: raw objects; they are dropped once decoded.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use futures::Stream;
-use kube::runtime::watcher as watch_objects;
+use futures::{Stream, StreamExt};
+use kube::api::ListParams;
 use kube::runtime::watcher::{self, Event};
-use kube::{Api, Resource, ResourceExt};
+use kube::{Api, Resource};
 use model::ObjectKey;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch as channel;
 use tokio::task::AbortHandle;
 
 use crate::installed::Unserved;
-use crate::list::PAGE;
 
 mod health;
+mod item;
+mod source;
+mod store;
 
 pub use health::broken_watches;
 use health::{Health, refusal};
+use item::Item;
+use source::{Collection, Text};
+use store::Store;
+pub use store::unreadable_objects;
 
 /// A decoded object with what writes need to know of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -138,6 +144,8 @@ impl<T: Clone> Cache<T> {
 
 /// Watches objects and keeps them decoded. `changed` is called after the map has the new state: with the key of a changed
 /// object, or with `None` when a first or repeated listing is complete, or is refused.
+///
+/// An object that does not fit `K` is logged and keeps its last value. If it has none, only its metadata is decoded.
 pub fn watch<K, T>(
     api: Api<K>,
     fields: Option<&str>,
@@ -148,18 +156,36 @@ where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
     T: Clone + PartialEq + Send + Sync + 'static,
 {
-    let what = api.resource_url().to_owned();
-    let stream = watch_objects(api, config(fields));
-    follow(what, stream, decode, changed)
+    start(
+        api,
+        selecting(fields),
+        Unserved::new(None),
+        decode,
+        None,
+        changed,
+    )
 }
 
-/// How objects are watched; `fields` selects among them.
-pub(crate) fn config(fields: Option<&str>) -> watcher::Config {
-    let config = watcher::Config::default().timeout(60).page_size(PAGE);
-    match fields {
-        Some(fields) => config.fields(fields),
-        None => config,
-    }
+/// Like [`watch`], if an outdated value would be unsafe: `unreadable` gets the reason and returns the object's value.
+pub fn watch_or<K, T>(
+    api: Api<K>,
+    fields: Option<&str>,
+    decode: impl Fn(&K) -> T + Send + 'static,
+    unreadable: fn(&str) -> T,
+    changed: impl Fn(Option<&ObjectKey>) + Send + 'static,
+) -> Cache<T>
+where
+    K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
+    T: Clone + PartialEq + Send + Sync + 'static,
+{
+    let (selectors, unserved) = (selecting(fields), Unserved::new(None));
+    start(api, selectors, unserved, decode, Some(unreadable), changed)
+}
+
+pub(crate) fn selecting(fields: Option<&str>) -> ListParams {
+    fields
+        .into_iter()
+        .fold(ListParams::default(), ListParams::fields)
 }
 
 /// The same for the objects that a label selector chooses.
@@ -173,9 +199,8 @@ where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
     T: Clone + PartialEq + Send + Sync + 'static,
 {
-    let config = config(None).labels(labels);
-    let what = api.resource_url().to_owned();
-    follow(what, watch_objects(api, config), decode, changed)
+    let selectors = ListParams::default().labels(labels);
+    start(api, selectors, Unserved::new(None), decode, None, changed)
 }
 
 /// The same over any stream of watch events; `what` names it in the log.
@@ -204,45 +229,150 @@ where
     K: Resource + Send + 'static,
     T: Clone + PartialEq + Send + Sync + 'static,
 {
-    let shared = Arc::new(RwLock::new(Inner {
-        map: BTreeMap::new(),
-        ready: false,
-        revision: 0,
-        refused: None,
-    }));
-    let inner = Arc::clone(&shared);
-    let (failing, failures) = channel::channel(false);
-    let mut health = Health::new(what, unserved, failing);
-    let task = tokio::spawn(async move {
-        let mut stream = std::pin::pin!(stream);
-        let mut fresh: BTreeMap<ObjectKey, Entry<T>> = BTreeMap::new();
-        while let Some(event) = health.next(&mut stream).await {
-            let event = match event {
-                Ok(event) => event,
-                Err(error) => {
-                    health.fails(&error);
-                    if refusal(&error).is_some_and(|code| is_news(&inner, code)) {
-                        health.tells_refusal(&error);
-                        changed(None);
-                    }
-                    health.pauses.after(&error).await;
-                    continue;
+    Follower::spawn(
+        what,
+        unserved,
+        Box::new(changed),
+        |mut follower| async move {
+            let events =
+                stream.map(move |event| Ok(map_event(event?, |object| Item::of(&object, &decode))));
+            follower.run(&mut events.boxed()).await;
+        },
+    )
+}
+
+pub(crate) fn start<K, T>(
+    api: Api<K>,
+    selectors: ListParams,
+    unserved: Unserved,
+    decode: impl Fn(&K) -> T + Send + 'static,
+    unreadable: Option<fn(&str) -> T>,
+    changed: impl Fn(Option<&ObjectKey>) + Send + 'static,
+) -> Cache<T>
+where
+    K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
+    T: Clone + PartialEq + Send + Sync + 'static,
+{
+    let what = api.resource_url().to_owned();
+    let collection = Collection {
+        url: what.clone(),
+        client: api.into_client(),
+        is_metadata: K::metadata_api(),
+        selectors,
+    };
+    let mut deletions = unserved.deletions();
+    let mut read = move |event: Result<Event<Text>, watcher::Error>| {
+        Ok(map_event(event?, |text| {
+            Item::read(text.get(), &decode, unreadable)
+        }))
+    };
+    Follower::spawn(
+        what,
+        unserved,
+        Box::new(changed),
+        |mut follower| async move {
+            loop {
+                let mut events = collection.events().map(&mut read);
+                // The API server leaves the watches of a deleted CRD open, even if the CRD is created again.
+                tokio::select! {
+                    () = follower.run(&mut events) => {}
+                    () = deletions.next() => {}
                 }
-            };
-            let says = !matches!(event, Event::Init | Event::InitApply(_));
-            let keys = step(&inner, &mut fresh, event, &decode);
-            if says {
-                health.works();
+                drop(events);
+                tracing::warn!(what = collection.url, "the kind's CRD was deleted");
+                let status = kube::core::Status::failure("the CRD was deleted", "NotFound");
+                let error = kube::Error::Api(status.with_code(404).boxed());
+                follower
+                    .fail(&watcher::Error::InitialListFailed(error))
+                    .await;
             }
-            for key in keys {
-                changed(key.as_ref());
+        },
+    )
+}
+
+fn map_event<A, B>(event: Event<A>, convert: impl FnOnce(A) -> B) -> Event<B> {
+    match event {
+        Event::Init => Event::Init,
+        Event::InitApply(object) => Event::InitApply(convert(object)),
+        Event::InitDone => Event::InitDone,
+        Event::Apply(object) => Event::Apply(convert(object)),
+        Event::Delete(object) => Event::Delete(convert(object)),
+    }
+}
+
+/// The `changed` callback of [`watch`].
+pub(crate) type Changed = Box<dyn Fn(Option<&ObjectKey>) + Send>;
+
+/// The state of the task that fills a cache.
+struct Follower<T> {
+    inner: Arc<RwLock<Inner<T>>>,
+    store: Store<T>,
+    health: Health,
+    changed: Changed,
+}
+
+impl<T: Clone + PartialEq> Follower<T> {
+    fn spawn<F>(
+        what: String,
+        unserved: Unserved,
+        changed: Changed,
+        task: impl FnOnce(Self) -> F,
+    ) -> Cache<T>
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let inner = Arc::new(RwLock::new(Inner {
+            map: BTreeMap::new(),
+            ready: false,
+            revision: 0,
+            refused: None,
+        }));
+        let (failing, failures) = channel::channel(false);
+        let task = tokio::spawn(task(Self {
+            inner: Arc::clone(&inner),
+            store: Store::new(what.clone()),
+            health: Health::new(what, unserved, failing),
+            changed,
+        }));
+        Cache {
+            inner,
+            failing: failures,
+            watch: Arc::new(Watch(task.abort_handle())),
+        }
+    }
+
+    async fn run(
+        &mut self,
+        events: &mut (impl Stream<Item = Result<Event<Item<T>>, watcher::Error>> + Unpin),
+    ) {
+        while let Some(event) = self.health.next(events).await {
+            match event {
+                Ok(event) => self.apply(event),
+                Err(error) => self.fail(&error).await,
             }
         }
-    });
-    Cache {
-        inner: shared,
-        failing: failures,
-        watch: Arc::new(Watch(task.abort_handle())),
+    }
+
+    fn apply(&mut self, event: Event<Item<T>>) {
+        let is_current = !matches!(event, Event::Init | Event::InitApply(_));
+        let mut inner = self.inner.write().unwrap_or_else(PoisonError::into_inner);
+        let keys = self.store.step(&mut inner, event);
+        drop(inner);
+        if is_current {
+            self.health.works();
+        }
+        for key in keys {
+            (self.changed)(key.as_ref());
+        }
+    }
+
+    async fn fail(&mut self, error: &watcher::Error) {
+        self.health.fails(error);
+        if refusal(error).is_some_and(|code| is_news(&self.inner, code)) {
+            self.health.tells_refusal(error);
+            (self.changed)(None);
+        }
+        self.health.pauses.after(error).await;
     }
 }
 
@@ -265,81 +395,6 @@ pub(crate) fn telling(error: &dyn std::error::Error) -> String {
 fn is_news<T>(inner: &RwLock<Inner<T>>, code: u16) -> bool {
     let mut inner = inner.write().unwrap_or_else(PoisonError::into_inner);
     inner.refused.replace(code) != Some(code)
-}
-
-/// Applies one event; returns what to tell.
-fn step<K: Resource, T: Clone + PartialEq>(
-    inner: &RwLock<Inner<T>>,
-    fresh: &mut BTreeMap<ObjectKey, Entry<T>>,
-    event: Event<K>,
-    decode: impl Fn(&K) -> T,
-) -> Vec<Option<ObjectKey>> {
-    let entry = |object: &K| {
-        let key = ObjectKey::new(object.namespace().unwrap_or_default(), object.name_any());
-        let uid = object.uid().unwrap_or_default();
-        (
-            key,
-            Entry {
-                uid,
-                version: object.resource_version().unwrap_or_default(),
-                value: decode(object),
-            },
-        )
-    };
-    match event {
-        Event::Init => {
-            fresh.clear();
-            Vec::new()
-        }
-        Event::InitApply(object) => {
-            fresh.extend([entry(&object)]);
-            Vec::new()
-        }
-        Event::InitDone => replace(inner, std::mem::take(fresh)),
-        Event::Apply(object) => {
-            let (key, entry) = entry(&object);
-            let mut inner = inner.write().unwrap_or_else(PoisonError::into_inner);
-            let same = inner.map.get(&key).is_some_and(|old| old.says(&entry));
-            inner.map.insert(key.clone(), entry);
-            inner.revision += u64::from(!same);
-            if same { Vec::new() } else { vec![Some(key)] }
-        }
-        Event::Delete(object) => {
-            let (key, _) = entry(&object);
-            let mut inner = inner.write().unwrap_or_else(PoisonError::into_inner);
-            let there = inner.map.remove(&key).is_some();
-            inner.revision += u64::from(there);
-            if there { vec![Some(key)] } else { Vec::new() }
-        }
-    }
-}
-
-/// Replaces the map by what was listed; returns what to tell.
-fn replace<T: PartialEq>(
-    inner: &RwLock<Inner<T>>,
-    fresh: BTreeMap<ObjectKey, Entry<T>>,
-) -> Vec<Option<ObjectKey>> {
-    let mut inner = inner.write().unwrap_or_else(PoisonError::into_inner);
-    let keys: BTreeSet<&ObjectKey> = inner.map.keys().chain(fresh.keys()).collect();
-    let reported: Vec<Option<ObjectKey>> = keys
-        .into_iter()
-        .filter(|key| match (inner.map.get(*key), fresh.get(*key)) {
-            (Some(old), Some(new)) => !old.says(new),
-            _ => true,
-        })
-        .map(|key| Some(key.clone()))
-        .collect();
-    let first = !inner.ready;
-    let answers_again = inner.refused.take().is_some();
-    inner.map = fresh;
-    inner.ready = true;
-    inner.revision += u64::from(first || !reported.is_empty());
-    if first {
-        vec![None]
-    } else {
-        let all = reported.into_iter();
-        all.chain(answers_again.then_some(None)).collect()
-    }
 }
 
 #[cfg(test)]

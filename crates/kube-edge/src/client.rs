@@ -149,6 +149,7 @@ fn built(mut config: kube::Config, gate: Option<&Leadership>) -> Result<kube::Cl
         std::env::var(name).ok()
     })?;
     connector::client(&config, gate.cloned(), proxy)
+        .map(crate::repair::client)
         .map_err(|error| ClientError::Build(secrets::client(error)))
 }
 

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::core::PartialObjectMeta;
-use kube::runtime::watcher;
 use kube::{Api, Resource, ResourceExt};
 use model::ObjectKey;
 use reconcile::Backoff;
@@ -17,7 +16,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::cache::{self, Cache};
+use crate::cache::{self, Cache, Changed};
 
 /// Between attempts while nothing is known of definitions; grows to the second.
 const UNKNOWN: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(30));
@@ -28,8 +27,8 @@ const ABSENT: Duration = Duration::from_secs(1200);
 /// While there is one: the kind is served soon after, or something is wrong; that it is not served is nobody's normal state.
 const PRESENT: (Duration, Duration) = LISTED;
 
-/// Called after a change of the definitions.
-type Changed = Box<dyn Fn(Option<&ObjectKey>) + Send>;
+/// Lets a watch deliver the deletions of a deleted CRD's objects.
+const DRAIN: Duration = Duration::from_secs(1);
 
 /// The definitions that the API server has; cheap to clone.
 #[derive(Debug, Clone)]
@@ -73,8 +72,14 @@ impl Installed {
     {
         let what = api.resource_url().to_owned();
         let unserved = Unserved::new(name(&what).map(|name| (self.clone(), name)));
-        let stream = watcher(api, cache::config(fields));
-        cache::follow_kind(what, stream, unserved, decode, changed)
+        cache::start(
+            api,
+            cache::selecting(fields),
+            unserved,
+            decode,
+            None,
+            changed,
+        )
     }
 
     /// Whether the API server is known to have no definition of a kind: then there are no objects of it.
@@ -112,6 +117,29 @@ enum Definition {
     Present(String),
 }
 
+/// The deletions of one kind's CRD.
+pub(crate) struct Deletions(Option<(Installed, String)>);
+
+impl Deletions {
+    /// Returns shortly after the current or next CRD is deleted or replaced.
+    pub(crate) async fn next(&mut self) {
+        if let Some((all, name)) = &mut self.0 {
+            let (key, mut known) = (ObjectKey::new("", name.as_str()), None);
+            loop {
+                let uid = all.definitions.get(&key).map(|entry| entry.uid);
+                if known.is_some() && known != uid {
+                    return tokio::time::sleep(DRAIN).await;
+                }
+                known = uid;
+                if all.changes.changed().await.is_err() {
+                    break;
+                }
+            }
+        }
+        std::future::pending().await
+    }
+}
+
 /// Waiting for a kind that the API server answers 404 for.
 #[derive(Debug)]
 pub(crate) struct Unserved {
@@ -136,6 +164,10 @@ impl Unserved {
             absent: Backoff::new(ABSENT, ABSENT).with_jitter(),
             present: Backoff::new(PRESENT.0, PRESENT.1).with_jitter(),
         }
+    }
+
+    pub(crate) fn deletions(&self) -> Deletions {
+        Deletions(self.kind.clone())
     }
 
     /// The kind is served.

@@ -13,9 +13,10 @@ pub mod leadership;
 pub mod lease;
 pub mod list;
 pub mod outcome;
+pub mod repair;
 pub mod write;
 
-pub use cache::{Cache, Entry, broken_watches, watch};
+pub use cache::{Cache, Entry, broken_watches, unreadable_objects, watch};
 pub use client::{ClientError, connect, connect_gated, untyped};
 pub use installed::Installed;
 pub use leadership::Leadership;

@@ -3,6 +3,7 @@
 //! Invariant: at most one page is held, and each page has its own deadline. Not here: watches (`cache`).
 
 use std::fmt::Debug;
+use std::time::Duration;
 
 use kube::Api;
 use kube::api::ListParams;
@@ -11,7 +12,10 @@ use serde::de::DeserializeOwned;
 use crate::client::CALL_DEADLINE;
 
 /// Objects per page. A decoded Node or FRRConfiguration takes tens of kilobytes.
-pub(crate) const PAGE: u32 = 100;
+const PAGE: u32 = 100;
+/// How often a page after the first is repeated after a 429.
+const THROTTLED_RETRIES: u32 = 3;
+const THROTTLED_PAUSE: Duration = Duration::from_secs(1);
 
 /// Why a list is incomplete.
 #[derive(Debug, thiserror::Error)]
@@ -45,9 +49,16 @@ where
     K: Clone + DeserializeOwned + Debug,
 {
     let mut params = params.limit(PAGE);
+    let mut retries = 0;
     loop {
         let page = tokio::time::timeout(CALL_DEADLINE, api.list(&params)).await;
         let page = page.map_err(|_| ListError::Deadline)?;
+        if retries > 0 && matches!(&page, Err(kube::Error::Api(status)) if status.code == 429) {
+            retries -= 1;
+            tokio::time::sleep(THROTTLED_PAUSE).await;
+            continue;
+        }
+        retries = THROTTLED_RETRIES;
         let page = page.map_err(|error| ListError::Api(Box::new(error)))?;
         page.items.into_iter().for_each(&mut visit);
         match page.metadata.continue_.filter(|token| !token.is_empty()) {
@@ -74,13 +85,14 @@ mod tests {
         let serve = async {
             for (name, query, next, code) in [
                 ("n1", "limit=100", "t", 200),
+                ("n2", "continue=t", "", 429),
                 ("n2", "continue=t", "", second),
             ] {
                 let (request, send) = server.next_request().await.unwrap();
                 assert!(request.uri().query().unwrap().contains(query));
                 let accept = request.headers().get("accept").unwrap().to_str().unwrap();
                 assert!(accept.contains("as=PartialObjectMetadataList"), "{accept}");
-                let page = json!({"metadata": {"continue": next}, "items": [{"metadata": {"name": name}}]});
+                let page = json!({"code": code, "metadata": {"continue": next}, "items": [{"metadata": {"name": name}}]});
                 let body = Body::from(page.to_string().into_bytes());
                 send.send_response(Response::builder().status(code).body(body).unwrap());
             }
@@ -93,14 +105,14 @@ mod tests {
         (names, result)
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn all_pages_are_read() {
         let (names, result) = two_pages(200).await;
         result.unwrap();
         assert_eq!(names, ["n1", "n2"]);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn an_expired_page_is_an_error_and_not_the_end_of_the_list() {
         let (_, result) = two_pages(410).await;
         assert!(!result.unwrap_err().is_not_found());

@@ -194,7 +194,7 @@ impl Cluster {
         Ok(Response {
             status: head.status,
             date: date.and_then(|date| Timestamp::try_from(date).ok()),
-            body,
+            body: kube_edge::repair::json(body).into_bytes(),
         })
     }
 }

@@ -1,5 +1,7 @@
 //! What a cache tells, event by event.
 
+mod requests;
+
 use std::time::Duration;
 
 use super::health::*;
@@ -31,12 +33,14 @@ fn a_cache_tells_changes_of_the_decoded_value_only_and_replaces_itself_in_one_st
         revision: 0,
         refused: None,
     });
-    let mut fresh = BTreeMap::new();
+    let mut store = Store::new(String::new());
     // What was made of the map is asked for by its revision: it moves with what is reported, and never without.
     let revision = || inner.read().unwrap().revision;
     let mut go = |event| {
         let before = revision();
-        let reported = step(&inner, &mut fresh, event, decode);
+        let event = map_event(event, |object| Item::of(&object, decode));
+        let reported = store.step(&mut inner.write().unwrap(), event);
+        assert!(store.staged.len() <= 1, "unchanged objects are not copied");
         assert_eq!(revision() > before, !reported.is_empty());
         reported
     };

@@ -1,7 +1,7 @@
 //! When it is worth asking again for a kind that is not served, by a clock that the tests turn.
 
 use futures::channel::mpsc::{UnboundedSender, unbounded};
-use kube::runtime::watcher::Event;
+use kube::runtime::watcher::{self, Event};
 use tokio::time::Instant;
 
 use super::*;

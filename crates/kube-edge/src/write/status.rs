@@ -73,6 +73,8 @@ impl Writer {
         let mut request = request.map_err(kube::Error::BuildRequest)?;
         let json_patch = HeaderValue::from_static("application/json-patch+json");
         request.headers_mut().insert(CONTENT_TYPE, json_patch);
+        // The client repairs only the responses to named calls.
+        request.extensions_mut().insert("patch_status");
         self.client.request(request).await
     }
 }
