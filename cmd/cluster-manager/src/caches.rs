@@ -221,11 +221,24 @@ impl Caches {
         left_behind && (self.frr).with(|map| map.values().any(|e| of_vrf(&e.value)))
     }
 
-    /// Kinds that count as empty, with the API server's answer.
+    /// Kinds that count as empty or are no longer served, with the API server's answer.
     pub(crate) fn missing(&self) -> BTreeMap<&'static str, u16> {
-        let kinds = self.kinds().into_iter();
+        let (advertisements, frr) = (&self.advertisements, &self.frr);
+        // Before their first list, these count as waiting.
+        let required = [
+            (
+                "routeadvertisements",
+                advertisements.ready(),
+                advertisements.refused(),
+            ),
+            ("frrconfigurations", frr.ready(), frr.refused()),
+        ];
+        let required = required.into_iter().filter(|(_, ready, _)| *ready);
+        let kinds = self.kinds().into_iter().chain(required);
         kinds
-            .filter_map(|(name, ready, code)| Some((name, code.filter(|_| !ready)?)))
+            .filter_map(|(name, ready, code)| {
+                Some((name, code.filter(|code| !ready || *code == 404)?))
+            })
             .collect()
     }
 }

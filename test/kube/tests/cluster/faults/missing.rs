@@ -45,6 +45,11 @@ fn without_the_kind_egressip_all_else_is_served_and_it_is_named() {
     // It is asked for again.
     api.kubectl(&["create", "-f", crd.to_str().unwrap()]);
     is(&daemon, 0.0);
+    // A deletion is noticed while the kind is watched.
+    api.delete_crd(name);
+    is(&daemon, 1.0);
+    api.kubectl(&["create", "-f", crd.to_str().unwrap()]);
+    is(&daemon, 0.0);
 }
 
 #[test]
