@@ -22,6 +22,10 @@ pub const SELECTOR: &str = "app.kubernetes.io/name in (node-agent,frr-agent)";
 const SHORTEST_INTERVAL: Duration = Duration::from_secs(3);
 /// With two daemons on each node, this many nodes cause 100 writes.
 const NODES_PER_SECOND: usize = 50;
+/// The interval of a kubelet's Lease. Only small clusters renew more often.
+const KUBELET_SECONDS: usize = 10;
+/// Such clusters cause at most 20 writes a second.
+const SMALL_NODES_PER_SECOND: usize = 10;
 
 /// The name of a daemon's Lease on a node.
 #[must_use]
@@ -42,7 +46,8 @@ pub fn holder(lease: &Lease) -> Option<(&str, &str)> {
 /// The time between renewals in a cluster with this many nodes.
 #[must_use]
 pub fn interval(nodes: usize) -> Duration {
-    let seconds = u64::try_from(nodes.div_ceil(NODES_PER_SECOND)).unwrap_or(u64::MAX);
+    let small = nodes.div_ceil(SMALL_NODES_PER_SECOND).min(KUBELET_SECONDS);
+    let seconds = u64::try_from(nodes.div_ceil(NODES_PER_SECOND).max(small)).unwrap_or(u64::MAX);
     Duration::from_secs(seconds).max(SHORTEST_INTERVAL)
 }
 
@@ -134,7 +139,8 @@ mod tests {
     #[test]
     fn all_agents_together_write_at_most_100_times_a_second() {
         assert_eq!(interval(0), SHORTEST_INTERVAL);
-        assert_eq!(interval(150), SHORTEST_INTERVAL);
+        assert_eq!(interval(30), SHORTEST_INTERVAL);
+        assert_eq!([100, 500].map(|nodes| interval(nodes).as_secs()), [10, 10]);
         for nodes in [151, 1000, 5000] {
             let seconds = usize::try_from(interval(nodes).as_secs()).unwrap();
             assert!(2 * nodes <= 100 * seconds, "{nodes}");
