@@ -170,11 +170,25 @@ fn toggled(old: Datum, difference: Datum) -> Datum {
 ///
 /// Nothing is copied: of thousands of references in a row a few change at a time.
 fn merge<T>(
-    left: Vec<T>,
-    right: Vec<T>,
+    mut left: Vec<T>,
+    mut right: Vec<T>,
     order: impl Fn(&T, &T) -> Ordering,
     both: impl Fn(T, T) -> Option<T>,
 ) -> Vec<T> {
+    // One change to a large set needs no second buffer.
+    if right.len() == 1
+        && let Some(new) = right.pop()
+    {
+        let (at, item) = match left.binary_search_by(|old| order(old, &new)) {
+            Ok(at) => (at, both(left.remove(at), new)),
+            Err(at) => (at, Some(new)),
+        };
+        if let Some(item) = item {
+            left.reserve_exact(1);
+            left.insert(at, item);
+        }
+        return left;
+    }
     let mut merged = Vec::with_capacity(left.len() + right.len());
     let mut left = left.into_iter();
     for new in right {
