@@ -67,12 +67,19 @@ impl Request {
     }
 }
 
+pub(crate) fn may_exist_in(cache: &Cache<Arc<plan_policy::Policy>>, namespace: &str) -> bool {
+    !cache.ready()
+        || cache.with(|all| {
+            let first = all.range(ObjectKey::new(namespace, "")..).next();
+            first.is_some_and(|(key, _)| key.namespace == namespace)
+        })
+}
+
 impl Policies {
     /// Whether a namespace has a policy, or the policies have not been listed yet.
     #[must_use]
     pub fn may_exist_in(&self, namespace: &str) -> bool {
-        let is_in = |key: &ObjectKey| key.namespace == namespace;
-        !self.cache.ready() || self.cache.with(|all| all.keys().any(is_in))
+        may_exist_in(&self.cache, namespace)
     }
 
     /// Returns when the policies that select `pod` apply to its switch `ports`, which must be committed.
@@ -84,6 +91,10 @@ impl Policies {
     /// After 20 s. The caller must not connect the pod.
     pub async fn admit(&self, pod: &Pod, ports: &[Uuid]) -> Result<(), AdmitError> {
         let key = ObjectKey::new(pod.namespace().unwrap_or_default(), pod.name_any());
+        // Other namespaces' policies may keep the loop busy.
+        if !self.may_exist_in(&key.namespace) {
+            return Ok(());
+        }
         let initial = Progress::Waiting(ANSWER.to_owned());
         let (progress, mut state) = watch::channel(initial);
         // If the loop has ended, the request is dropped, and that ends the wait below.

@@ -4,7 +4,8 @@
 //! therefore never unprotected, and concurrent admissions share a transaction without a delay.
 //!
 //! ovn-controller reports a port as installed without knowing that ACLs for it are still on their way through ovn-northd.
-//! An admission therefore increments `nb_cfg`, and completes when `sb_cfg` has caught up.
+//! An admission therefore increments `nb_cfg`, and completes when `sb_cfg` has caught up. After a failed Southbound
+//! transaction, ovn-northd 25.03.0 can advance `sb_cfg` before its retry commits, so the Southbound copy of `nb_cfg` must agree.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,19 +14,28 @@ use agent_core::Context;
 use agent_core::readiness::Check;
 use agent_core::resync::Resync;
 use agent_core::transact::TransactionFailed;
-use ovsdb::{AccessError, Client, Mutation, Mutator, OpResult, Replica, Transaction};
+use ovsdb::{
+    AccessError, Client, ClientConfig, MonitorTable, Mutation, Mutator, OpResult, Replica,
+    Transaction,
+};
 use plan_policy::Planner;
 use reconcile::Backoff;
 use telemetry::Chain;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
-use crate::admission::{ANSWER, Request};
+use crate::admission::{ANSWER, Request, may_exist_in};
 use crate::inputs::Inputs;
 use crate::north::{self, GLOBAL, Tracker};
 use crate::report::Reporter;
 
 const CONNECTION: &str = "a connection to the Northbound database";
+const REMOTE_PODS: &str = "the API server to list the pods of other nodes";
+const SOUTH_GLOBAL: &str = "SB_Global";
+
+/// How long writes wait for the pods of other nodes when a node gets its first address set. After that, policies take effect
+/// without them, and drop their traffic until they are listed.
+const PEER_WAIT: Duration = Duration::from_secs(5);
 
 /// Why a pass failed.
 #[derive(Debug, thiserror::Error)]
@@ -45,11 +55,13 @@ struct Failure {
 pub(crate) struct Controller {
     context: Context,
     client: Client,
+    south: Option<Client>,
     wake: Arc<Notify>,
     requests: mpsc::UnboundedReceiver<Request>,
     pub(crate) inputs: Inputs,
     planner: Planner,
     has_probe_sources: bool,
+    has_planned: bool,
     tracker: Tracker,
     reporter: Reporter,
     /// Admissions that wait for their ports or for a transaction.
@@ -63,18 +75,22 @@ pub(crate) struct Controller {
 impl Controller {
     pub(crate) fn new(
         context: &Context,
+        south: Option<ClientConfig>,
         requests: mpsc::UnboundedReceiver<Request>,
     ) -> Result<Self, prometheus::Error> {
         let wake = Arc::default();
+        let tables = vec![MonitorTable::new(SOUTH_GLOBAL, &["nb_cfg"])];
         Ok(Self {
+            south: south.map(|base| Client::connect(ClientConfig { tables, ..base })),
             reporter: Reporter::new(context)?,
             context: context.clone(),
             client: context.connect_north(north::monitor()),
-            inputs: Inputs::watch(&context.kube, &wake),
+            inputs: Inputs::watch(&context.kube, &context.node, &wake),
             wake,
             requests,
             planner: Planner::default(),
             has_probe_sources: false,
+            has_planned: false,
             tracker: Tracker::default(),
             pending: Vec::new(),
             committed: Vec::new(),
@@ -86,13 +102,10 @@ impl Controller {
     pub(crate) async fn run(mut self, mut check: Check) {
         let mut resync = Resync::default();
         let mut status = self.client.watch();
+        let mut south = self.south.as_ref().unwrap_or(&self.client).watch();
         loop {
-            while let Ok(request) = self.requests.try_recv() {
-                self.pending.push(request);
-            }
-            self.pending.retain(|request| !request.is_abandoned());
-            self.committed
-                .retain(|(_, request)| !request.is_abandoned());
+            let started = Instant::now();
+            self.collect_requests();
             let is_synced = status.borrow_and_update().connection.is_synced();
             let missing = self
                 .load_missing()
@@ -104,17 +117,28 @@ impl Controller {
             }
             let failure = self.failure.as_ref().filter(|_| missing.is_none());
             let awaited = missing.as_deref().or(failure.map(|f| f.awaited.as_str()));
+            let awaited = awaited.or(self.inputs.incomplete_since().map(|_| REMOTE_PODS));
             check.record(awaited.map(|what| format!("waiting for {what}")).as_deref());
             for request in &self.pending {
                 request.waits_for(
                     awaited.unwrap_or("the pod's ports to appear in the Northbound database"),
                 );
             }
-            let retry_at = failure.map(|failure| failure.retry_at);
+            let timers = [
+                failure.map(|failure| failure.retry_at),
+                self.deferred_until(),
+                self.inputs.stop_at(),
+            ];
+            let retry_at = timers
+                .into_iter()
+                .flatten()
+                .filter(|at| *at > started)
+                .min();
             let event = async {
                 tokio::select! {
                     () = self.wake.notified() => {}
                     Ok(()) = status.changed() => {}
+                    Ok(()) = south.changed() => {}
                     Ok(()) = self.context.networks.changed() => {}
                     Some(request) = self.requests.recv() => self.pending.push(request),
                     () = tokio::time::sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => {}
@@ -140,6 +164,26 @@ impl Controller {
         self.inputs.missing()
     }
 
+    /// Takes the new admissions, and ends those that need no plan.
+    fn collect_requests(&mut self) {
+        while let Ok(request) = self.requests.try_recv() {
+            self.pending.push(request);
+        }
+        self.pending.retain(|request| !request.is_abandoned());
+        self.committed
+            .retain(|(_, request)| !request.is_abandoned());
+        let policies = self.inputs.policies();
+        let is_exempt = |request: &mut Request| !may_exist_in(&policies, &request.key.namespace);
+        self.pending
+            .extract_if(.., is_exempt)
+            .for_each(Request::admit);
+    }
+
+    fn deferred_until(&self) -> Option<Instant> {
+        let since = self.inputs.incomplete_since()?;
+        (!self.tracker.has_sets()).then_some(since + PEER_WAIT)
+    }
+
     fn fail(&mut self, error: &PassError) {
         let cause = Chain(error).to_string();
         let awaited = format!("the Northbound database to accept a write: {cause}");
@@ -156,24 +200,22 @@ impl Controller {
 
     async fn pass(&mut self) -> Result<(), PassError> {
         self.inputs.update(&mut self.planner);
+        self.reporter.inputs(&self.inputs);
         let client = self.client.clone();
         let Some(transaction) = client.with_replica(|replica| self.plan(replica)) else {
             return Ok(());
         };
         let mut transaction = transaction?;
-        if self
-            .failure
-            .as_ref()
-            .is_some_and(|f| f.retry_at > Instant::now())
-        {
+        let retry_at = self.failure.as_ref().map(|failure| failure.retry_at);
+        if retry_at.max(self.deferred_until()) > Some(Instant::now()) {
             return Ok(());
         }
-        let tracker = &self.tracker;
-        let is_admitting = self
-            .pending
-            .iter()
-            .any(|request| tracker.has_ports(&request.ports));
-        if is_admitting {
+        let is_complete = self.inputs.incomplete_since().is_none();
+        let is_planned = |request: &Request| {
+            self.tracker.has_ports(&request.ports)
+                && (is_complete || !self.planner.needs_remote_pods_for(&request.key))
+        };
+        if self.pending.iter().any(is_planned) {
             for request in &self.pending {
                 request.waits_for(ANSWER);
             }
@@ -184,11 +226,7 @@ impl Controller {
         if !transaction.is_empty()
             && let Some(sequence) = self.write(transaction).await?
         {
-            let tracker = &self.tracker;
-            for request in self
-                .pending
-                .extract_if(.., |request| tracker.has_ports(&request.ports))
-            {
+            for request in self.pending.extract_if(.., |request| is_planned(request)) {
                 request.waits_for("ovn-northd to update the Southbound database");
                 self.committed.push((sequence, request));
             }
@@ -201,7 +239,16 @@ impl Controller {
 
     /// Completes the admissions that need no further write, and returns the changes to write.
     fn plan(&mut self, replica: &Replica) -> Result<Transaction, AccessError> {
-        let reached = north::southbound_sequence(replica);
+        if !self.has_planned {
+            self.planner.rebuild_sets(north::set_descriptions(replica)?);
+            self.has_planned = true;
+        }
+        let mut reached = north::sequence(replica, GLOBAL, "sb_cfg");
+        if let Some(south) = &self.south {
+            let committed =
+                south.with_replica(|south| north::sequence(south, SOUTH_GLOBAL, "nb_cfg"));
+            reached = reached.min(committed.flatten());
+        }
         for (_, request) in self
             .committed
             .extract_if(.., |(sequence, _)| Some(*sequence) <= reached)
@@ -229,7 +276,9 @@ impl Controller {
         self.tracker.invalidate(&changes);
         self.reporter
             .planned(&changes.policies, &self.planner, &self.inputs);
-        self.tracker.diff(replica, &self.planner)
+        self.inputs.adjust_remote(&mut self.planner);
+        let is_complete = self.inputs.incomplete_since().is_none();
+        self.tracker.diff(replica, &self.planner, is_complete)
     }
 
     /// Returns the new `nb_cfg` if the transaction selects it. The server sends its monitor updates before its reply, so the

@@ -3,7 +3,29 @@
 pub mod pod;
 pub mod policy;
 
-use plan_policy::Protocol;
+use std::collections::BTreeMap;
+
+use plan_policy::{Labels, Protocol};
+
+/// Nodes store the labels of all pods and namespaces, and search them for each selector.
+const MAX_LABEL_BYTES: usize = 32_768;
+
+/// The labels of a pod or namespace.
+///
+/// # Errors
+/// If they exceed the size limit.
+pub fn labels(labels: &BTreeMap<String, String>) -> Result<Labels, String> {
+    let bytes: usize = labels
+        .iter()
+        .map(|(key, value)| key.len() + value.len())
+        .sum();
+    if bytes > MAX_LABEL_BYTES {
+        return Err(format!(
+            "metadata.labels: {bytes} bytes exceed the limit of {MAX_LABEL_BYTES}"
+        ));
+    }
+    Ok(labels.into())
+}
 
 /// A `resourceVersion` as a number. Versions of one resource type can be compared.
 pub(crate) fn version(text: Option<&str>) -> u64 {

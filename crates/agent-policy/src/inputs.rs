@@ -1,23 +1,33 @@
 //! Watches NetworkPolicies, Pods and Namespaces, and passes their changes to the planner.
 //!
+//! The pods of other nodes are watched only while the plan depends on them. That watch covers all namespaces, because a pod
+//! in any of them can take over a peer's address.
+//!
 //! Invariant: the planner never sees an older version of a pod than the one that was admitted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::{Api, ResourceExt};
 use kube_edge::Cache;
-use model::ObjectKey;
+use model::{NodeName, ObjectKey};
 use plan_policy::{Labels, Planner, Pod, Policy};
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::admission::Request;
 use crate::decode;
 
 /// Completed pods can outnumber running ones, and no longer own their addresses.
 const NOT_COMPLETED: &str = "status.phase!=Succeeded,status.phase!=Failed";
+
+/// An unused watch stays open this long for each of its pods, so that short-lived pods do not cause one large list after another.
+const LINGER_PER_POD: Duration = Duration::from_millis(4);
+/// An unfinished list continues this long without a user. Otherwise each ADD that times out would start it again.
+const LINGER_UNLISTED: Duration = Duration::from_secs(300);
 
 /// A cache, and the keys that changed since they were last taken.
 struct Source<T> {
@@ -32,13 +42,14 @@ impl<T: Clone + PartialEq + Send + Sync + 'static> Source<T> {
         fields: Option<&str>,
         wake: &Arc<Notify>,
         decode: impl Fn(&K) -> T + Send + 'static,
+        unreadable: fn(&str) -> T,
     ) -> Self
     where
         K: kube::Resource + Clone + serde::de::DeserializeOwned + std::fmt::Debug + Send + 'static,
     {
         let changed: Arc<Mutex<BTreeSet<ObjectKey>>> = Arc::default();
         let (keys, wake) = (Arc::clone(&changed), Arc::clone(wake));
-        let cache = kube_edge::watch(api, fields, decode, move |key| {
+        let cache = kube_edge::cache::watch_or(api, fields, decode, unreadable, move |key| {
             (keys.lock().unwrap_or_else(PoisonError::into_inner)).extend(key.cloned());
             wake.notify_one();
         });
@@ -66,28 +77,66 @@ impl<T: Clone + PartialEq + Send + Sync + 'static> Source<T> {
     }
 }
 
+impl<T: Clone> Source<Result<T, Box<str>>> {
+    /// The UID of an object that policies cannot use, and the reason.
+    fn problem(&self, key: &ObjectKey) -> Option<(String, String)> {
+        let entry = self.cache.get(key)?;
+        Some((entry.uid, entry.value.err()?.into()))
+    }
+}
+
+type Pods = Source<decode::pod::Decoded>;
+
+fn watch_pods(kube: &kube::Client, node_selector: &str, wake: &Arc<Notify>) -> Pods {
+    let (api, fields) = (
+        Api::all(kube.clone()),
+        format!("{node_selector},{NOT_COMPLETED}"),
+    );
+    Source::watch(
+        api,
+        Some(&fields),
+        wake,
+        decode::pod::decoder(),
+        |problem| Err(problem.into()),
+    )
+}
+
+/// The pods of other nodes.
+struct Remote {
+    pods: Pods,
+    started: Instant,
+    /// Set while no policy needs them.
+    stop_at: Option<Instant>,
+}
+
 /// The Kubernetes objects that policies depend on.
 pub(crate) struct Inputs {
+    kube: kube::Client,
+    node: NodeName,
+    wake: Arc<Notify>,
     policies: Source<Arc<Policy>>,
-    pods: Source<Option<Arc<Pod>>>,
-    namespaces: Source<Labels>,
+    local: Pods,
+    remote: Option<Remote>,
+    namespaces: Source<Result<Labels, Box<str>>>,
     /// The versions of admitted pods that are newer than the cache's.
     ahead: BTreeMap<ObjectKey, u64>,
 }
 
 impl Inputs {
-    pub(crate) fn watch(kube: &kube::Client, wake: &Arc<Notify>) -> Self {
+    pub(crate) fn watch(kube: &kube::Client, node: &NodeName, wake: &Arc<Notify>) -> Self {
         let policy = |object: &NetworkPolicy| Arc::new(decode::policy::decode(object));
-        let labels = |object: &Namespace| Labels::from(object.labels());
+        let unreadable = |problem: &str| Arc::new(decode::policy::unreadable(problem));
+        let labels = |object: &Namespace| decode::labels(object.labels()).map_err(Box::from);
         Self {
-            policies: Source::watch(Api::all(kube.clone()), None, wake, policy),
-            pods: Source::watch(
-                Api::all(kube.clone()),
-                Some(NOT_COMPLETED),
-                wake,
-                decode::pod::decode,
-            ),
-            namespaces: Source::watch(Api::all(kube.clone()), None, wake, labels),
+            kube: kube.clone(),
+            node: node.clone(),
+            wake: Arc::clone(wake),
+            policies: Source::watch(Api::all(kube.clone()), None, wake, policy, unreadable),
+            local: watch_pods(kube, &format!("spec.nodeName={node}"), wake),
+            remote: None,
+            namespaces: Source::watch(Api::all(kube.clone()), None, wake, labels, |problem| {
+                Err(problem.into())
+            }),
             ahead: BTreeMap::new(),
         }
     }
@@ -95,8 +144,82 @@ impl Inputs {
     /// What the first plan is still waiting for.
     pub(crate) fn missing(&self) -> Option<String> {
         (self.policies.missing("networkpolicies"))
-            .or_else(|| self.pods.missing("pods"))
+            .or_else(|| self.local.missing("pods"))
             .or_else(|| self.namespaces.missing("namespaces"))
+    }
+
+    /// Since when the plan has lacked the pods of other nodes, if it needs them.
+    pub(crate) fn incomplete_since(&self) -> Option<Instant> {
+        let remote = self.remote.as_ref()?;
+        (!remote.pods.is_loaded && remote.stop_at.is_none()).then_some(remote.started)
+    }
+
+    pub(crate) fn remote_pods(&self) -> usize {
+        self.remote
+            .as_ref()
+            .map_or(0, |remote| remote.pods.cache.with(BTreeMap::len))
+    }
+
+    /// When [`Self::adjust_remote`] will stop the watch.
+    pub(crate) fn stop_at(&self) -> Option<Instant> {
+        self.remote.as_ref()?.stop_at
+    }
+
+    /// Starts or stops watching the pods of other nodes, as the last plan requires.
+    pub(crate) fn adjust_remote(&mut self, planner: &mut Planner) {
+        let now = Instant::now();
+        if planner.needs_remote_pods() {
+            let remote = self.remote.get_or_insert_with(|| Remote {
+                pods: watch_pods(
+                    &self.kube,
+                    &format!("spec.nodeName!={}", self.node),
+                    &self.wake,
+                ),
+                started: now,
+                stop_at: None,
+            });
+            remote.stop_at = None;
+            return;
+        }
+        let expired = self.remote.take_if(|remote| {
+            let count = u32::try_from(remote.pods.cache.with(BTreeMap::len)).unwrap_or(u32::MAX);
+            let linger = if remote.pods.is_loaded {
+                LINGER_PER_POD * count
+            } else {
+                LINGER_UNLISTED
+            };
+            *remote.stop_at.get_or_insert(now + linger) <= now
+        });
+        if expired.is_some() {
+            for pod in planner.pods() {
+                self.update_pod(&pod.key, planner);
+            }
+            self.wake.notify_one();
+        }
+    }
+
+    /// The UID and problem of each unusable local pod, and of each unusable namespace that has a local pod.
+    pub(crate) fn problems(&self) -> BTreeMap<ObjectKey, (String, String)> {
+        let mut problems = BTreeMap::new();
+        for pod in self
+            .local
+            .cache
+            .with(|all| Vec::from_iter(all.keys().cloned()))
+        {
+            let namespace = ObjectKey::new("", pod.namespace.as_str());
+            problems.extend(
+                self.namespaces
+                    .problem(&namespace)
+                    .map(|found| (namespace, found)),
+            );
+            problems.extend(self.local.problem(&pod).map(|found| (pod, found)));
+        }
+        problems
+    }
+
+    /// Changes whenever [`Self::problems`] may have.
+    pub(crate) fn problems_revision(&self) -> u64 {
+        self.local.cache.revision() + self.namespaces.cache.revision()
     }
 
     pub(crate) fn policies(&self) -> Cache<Arc<Policy>> {
@@ -110,31 +233,69 @@ impl Inputs {
     /// Passes on the changes since the previous call.
     pub(crate) fn update(&mut self, planner: &mut Planner) {
         for key in self.namespaces.take_changed() {
-            let labels = self.namespaces.cache.get(&key).map(|entry| entry.value);
+            let labels = self
+                .namespaces
+                .cache
+                .get(&key)
+                .and_then(|entry| entry.value.ok());
             planner.set_namespace(&key.name, labels);
         }
-        for key in self.pods.take_changed() {
-            let (version, pod) = self.cached_pod(&key);
-            if self
-                .ahead
-                .get(&key)
-                .is_none_or(|admitted| version >= *admitted)
-            {
-                self.ahead.remove(&key);
-                planner.set_pod(&key, pod);
+        let mut pods = self.local.take_changed();
+        if let Some(remote) = self
+            .remote
+            .as_mut()
+            .filter(|remote| remote.pods.cache.ready())
+        {
+            if !std::mem::replace(&mut remote.pods.is_loaded, true) {
+                remote.stop_at = None;
+                planner.rebuild_sets(BTreeSet::new());
+                remote.pods.cache.with(|all| {
+                    for (key, entry) in all {
+                        if self.ahead.contains_key(key) || self.local.cache.get(key).is_some() {
+                            pods.insert(key.clone());
+                        } else {
+                            planner.set_pod(key, entry.value.clone().unwrap_or_default());
+                        }
+                    }
+                });
             }
+            pods.append(&mut remote.pods.take_changed());
+        }
+        for key in pods {
+            self.update_pod(&key, planner);
         }
         for key in self.policies.take_changed() {
             planner.set_policy(&key, self.policies.cache.get(&key).map(|entry| entry.value));
         }
     }
 
-    /// The version is 0 if the cache does not have the pod.
+    fn update_pod(&mut self, key: &ObjectKey, planner: &mut Planner) {
+        let (version, pod) = self.cached_pod(key);
+        if self
+            .ahead
+            .get(key)
+            .is_none_or(|admitted| version >= *admitted)
+        {
+            self.ahead.remove(key);
+            planner.set_pod(key, pod);
+        }
+    }
+
+    /// The version is 0 if no cache has the pod. Both have it for a moment after it is scheduled, or recreated on another node.
     fn cached_pod(&self, key: &ObjectKey) -> (u64, Option<Arc<Pod>>) {
-        let entry = self.pods.cache.get(key);
-        entry.map_or((0, None), |entry| {
-            (decode::version(Some(&entry.version)), entry.value)
-        })
+        let sources = self
+            .remote
+            .iter()
+            .map(|remote| &remote.pods)
+            .chain([&self.local]);
+        let entries = sources.filter_map(|source| source.cache.get(key));
+        let pods = entries.map(|entry| {
+            (
+                decode::version(Some(&entry.version)),
+                entry.value.unwrap_or_default(),
+            )
+        });
+        pods.max_by_key(|(version, _)| *version).unwrap_or_default()
     }
 
     /// Passes on the newest known version of a pod that is being admitted.

@@ -1,7 +1,7 @@
 //! The node-agent's NetworkPolicy component.
 //!
 //! In: NetworkPolicies, Pods, Namespaces and the pods' switch ports. Out: port groups, ACLs and address sets; events.
-//! Invariant: nothing is written before all inputs have been read, and each pass is one transaction.
+//! Invariant: nothing is written before the policies, namespaces and local pods are listed, and each pass is one transaction.
 //! Not here: what the rows contain (`plan-policy`).
 
 mod admission;
@@ -9,12 +9,15 @@ mod controller;
 pub mod decode;
 mod inputs;
 mod north;
+mod removal;
 mod report;
 
 use agent_core::Context;
 use agent_core::readiness::Check;
+use ovsdb::ClientConfig;
 
 pub use admission::{AdmitError, Policies};
+pub use removal::remove_rows;
 
 /// Starts the watches. Returns the handle for admitting pods, and the loop, which the caller must run and which never ends.
 ///
@@ -23,8 +26,19 @@ pub use admission::{AdmitError, Policies};
 pub fn start(
     context: &Context,
 ) -> Result<(Policies, impl Future<Output = ()> + Send + use<>), prometheus::Error> {
+    start_with_southbound(context, None)
+}
+
+/// Like [`start`], but admissions also verify ovn-northd's acknowledgment in the Southbound database.
+///
+/// # Errors
+/// If the metrics are already registered.
+pub fn start_with_southbound(
+    context: &Context,
+    south: Option<ClientConfig>,
+) -> Result<(Policies, impl Future<Output = ()> + Send + use<>), prometheus::Error> {
     let (requests, receiver) = tokio::sync::mpsc::unbounded_channel();
-    let controller = controller::Controller::new(context, receiver)?;
+    let controller = controller::Controller::new(context, south, receiver)?;
     let cache = controller.inputs.policies();
     let check = Check::new("network-policy", &context.readiness);
     Ok((Policies { requests, cache }, controller.run(check)))

@@ -13,10 +13,12 @@ use ovsdb::{
 };
 use plan_policy::{NAME_PREFIX, Planner, SwitchPort};
 
+use self::diff::Extent;
+
 pub(crate) const GLOBAL: &str = "NB_Global";
 const PORT: &str = "Logical_Switch_Port";
-const PORT_GROUP: &str = "Port_Group";
-const ADDRESS_SET: &str = "Address_Set";
+pub(crate) const PORT_GROUP: &str = "Port_Group";
+pub(crate) const ADDRESS_SET: &str = "Address_Set";
 const ACL: &str = "ACL";
 
 type Ids<'a> = BTreeMap<&'a str, &'a str>;
@@ -40,15 +42,19 @@ pub(crate) fn monitor() -> Vec<MonitorTable> {
     ]
 }
 
-/// The `nb_cfg` up to which ovn-northd has updated the Southbound database.
-pub(crate) fn southbound_sequence(replica: &Replica) -> Option<i64> {
-    replica
-        .table(GLOBAL)
-        .ok()?
-        .values()
-        .next()?
-        .get("sb_cfg")
-        .ok()
+/// A sequence number in the only row of a table.
+pub(crate) fn sequence(replica: &Replica, table: &str, column: &str) -> Option<i64> {
+    replica.table(table).ok()?.values().next()?.get(column).ok()
+}
+
+/// The descriptions of the existing address sets.
+pub(crate) fn set_descriptions(replica: &Replica) -> Result<BTreeSet<String>, AccessError> {
+    let mut descriptions = BTreeSet::new();
+    for row in replica.table(ADDRESS_SET)?.values() {
+        let ids: Ids<'_> = row.get("external_ids")?;
+        descriptions.extend(ids.get(diff::PEERS).map(|text| (*text).to_owned()));
+    }
+    Ok(descriptions)
 }
 
 /// The rows of one table that have the component's name prefix.
@@ -96,6 +102,10 @@ pub(crate) struct Tracker {
     ports: BTreeMap<Uuid, Option<ObjectKey>>,
     groups: Named,
     sets: Named,
+    /// The addresses to compare in sets that are not dirty, so that a pod change does not cost more in a large set.
+    addresses: BTreeMap<String, BTreeSet<IpAddr>>,
+    /// The addresses of the last write, whose update from the server needs no full comparison either.
+    echo: BTreeMap<String, BTreeSet<IpAddr>>,
 }
 
 impl Tracker {
@@ -116,12 +126,21 @@ impl Tracker {
         for uuid in changed(PORT, &mut self.ports.keys())? {
             self.update_port(uuid, replica.table(PORT)?.get(&uuid), planner)?;
         }
+        let mut echo = std::mem::take(&mut self.echo);
+        echo.retain(|name, _| {
+            matches!(changes, Some(Changes::Rows(_))) && !self.sets.dirty.contains(name)
+        });
         for (table, named) in [
             (PORT_GROUP, &mut self.groups),
             (ADDRESS_SET, &mut self.sets),
         ] {
             let uuids = changed(table, &mut named.by_uuid.keys())?;
             named.update(replica.table(table)?, &uuids)?;
+        }
+        for (name, addresses) in echo {
+            if self.sets.dirty.remove(&name) {
+                self.addresses.entry(name).or_default().extend(addresses);
+            }
         }
         let acls = changed(ACL, &mut std::iter::empty())?;
         if !acls.is_empty() {
@@ -165,12 +184,26 @@ impl Tracker {
         ports.iter().all(|port| self.ports.contains_key(port))
     }
 
+    /// Whether an earlier run has left address sets.
+    pub(crate) fn has_sets(&self) -> bool {
+        !self.sets.by_name.is_empty()
+    }
+
     /// Marks rows whose desired state changed.
     pub(crate) fn invalidate(&mut self, changes: &plan_policy::Changes) {
         self.groups
             .dirty
             .extend(changes.port_groups.iter().cloned());
-        self.sets.dirty.extend(changes.address_sets.iter().cloned());
+        for name in &changes.address_sets {
+            if let Some(addresses) = changes.addresses.get(name) {
+                self.addresses
+                    .entry(name.clone())
+                    .or_default()
+                    .extend(addresses);
+            } else {
+                self.sets.dirty.insert(name.clone());
+            }
+        }
     }
 
     /// Makes the next pass read all rows again, and compare every existing or planned one.
@@ -185,16 +218,44 @@ impl Tracker {
     }
 
     /// The transaction that makes the marked rows equal the plan. They stay marked until [`Self::written`].
+    ///
+    /// Unless the plan `is_complete`, existing sets keep the addresses of unknown pods.
     pub(crate) fn diff(
-        &self,
+        &mut self,
         replica: &Replica,
         planner: &Planner,
+        is_complete: bool,
     ) -> Result<Transaction, AccessError> {
         let mut transaction = Transaction::new("OVN_Northbound");
-        for name in &self.sets.dirty {
+        if !is_complete {
+            for (name, decided) in planner.decided_addresses() {
+                self.addresses.entry(name).or_default().extend(decided);
+            }
+        }
+        let partial = self
+            .addresses
+            .keys()
+            .filter(|name| !self.sets.dirty.contains(*name));
+        let mut unchanged = Vec::new();
+        for name in self.sets.dirty.iter().chain(partial) {
             let actual = self.sets.row(replica.table(ADDRESS_SET)?, name);
-            transaction =
-                diff::address_set(transaction, name, planner.address_sets().get(name), actual)?;
+            let extent = match self.addresses.get(name) {
+                Some(addresses) if !is_complete => Extent::Only(addresses),
+                Some(addresses) if !self.sets.dirty.contains(name) => Extent::Expected(addresses),
+                _ => Extent::All,
+            };
+            let (desired, before) = (
+                planner.address_sets().get(name),
+                transaction.operations().len(),
+            );
+            transaction = diff::address_set(transaction, name, desired, actual, extent)?;
+            if transaction.operations().len() == before {
+                unchanged.push(name.clone());
+            }
+        }
+        // These get no echo, so their next update is a third party's.
+        for name in unchanged {
+            self.addresses.remove(&name);
         }
         for name in &self.groups.dirty {
             let actual = self.groups.row(replica.table(PORT_GROUP)?, name);
@@ -208,6 +269,7 @@ impl Tracker {
     pub(crate) fn written(&mut self) {
         self.groups.dirty.clear();
         self.sets.dirty.clear();
+        self.echo = std::mem::take(&mut self.addresses);
     }
 }
 
@@ -269,7 +331,7 @@ mod tests {
         let pass = |tracker: &mut Tracker, planner: &mut Planner| {
             tracker.update(&replica, planner).unwrap();
             tracker.invalidate(&planner.plan());
-            let transaction = tracker.diff(&replica, planner).unwrap();
+            let transaction = tracker.diff(&replica, planner, true).unwrap();
             tracker.written();
             transaction.operations().len()
         };

@@ -16,9 +16,12 @@ pub(crate) struct Reporter {
     events: events::Queue,
     /// The UID and problem of each policy that has been reported.
     problems: BTreeMap<ObjectKey, (String, String)>,
+    /// The same for pods and namespaces, with the inputs' revision.
+    unusable: (u64, BTreeMap<ObjectKey, (String, String)>),
     port_groups: IntGauge,
     address_sets: IntGauge,
     invalid: IntGauge,
+    remote_pods: IntGauge,
 }
 
 impl Reporter {
@@ -31,6 +34,7 @@ impl Reporter {
         Ok(Self {
             events: events::queue(&context.kube, &context.node),
             problems: BTreeMap::new(),
+            unusable: Default::default(),
             port_groups: gauge(
                 "noverlay_network_policy_port_groups",
                 "Port groups of NetworkPolicies that select a pod on this node.",
@@ -38,6 +42,10 @@ impl Reporter {
             address_sets: gauge(
                 "noverlay_network_policy_address_sets",
                 "Address sets for the peers of NetworkPolicies on this node.",
+            )?,
+            remote_pods: gauge(
+                "noverlay_network_policy_remote_pods",
+                "Pods of other nodes that are watched as possible peers of NetworkPolicies.",
             )?,
             invalid: gauge(
                 "noverlay_network_policy_invalid",
@@ -70,9 +78,37 @@ impl Reporter {
         for (gauge, count) in [
             (&self.port_groups, planner.port_groups().len()),
             (&self.address_sets, planner.address_sets().len()),
+            (&self.remote_pods, inputs.remote_pods()),
             (&self.invalid, self.problems.len()),
         ] {
             gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
+        }
+    }
+
+    /// Reports each new problem of the local pods and their namespaces, once.
+    pub(crate) fn inputs(&mut self, inputs: &Inputs) {
+        let revision = inputs.problems_revision();
+        if revision == self.unusable.0 {
+            return;
+        }
+        let (_, known) = std::mem::replace(&mut self.unusable, (revision, inputs.problems()));
+        let current = self.unusable.1.iter();
+        for (key, (uid, problem)) in current.filter(|(key, now)| known.get(key) != Some(now)) {
+            let (kind, effect) = if key.namespace.is_empty() {
+                ("Namespace", "matches no NetworkPolicy peer by its labels")
+            } else {
+                (
+                    "Pod",
+                    "matches no NetworkPolicy peer, and any policy in its namespace isolates it",
+                )
+            };
+            let event = Event {
+                warning: true,
+                reason: "InvalidPolicyPeer",
+                message: format!("{kind} {key} {effect}: {problem}"),
+            };
+            tracing::warn!("{}", event.message);
+            self.events.publish_on(("v1", kind), key, uid, &event);
         }
     }
 

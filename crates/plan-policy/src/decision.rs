@@ -64,16 +64,15 @@ pub(crate) fn decide(
     let peer = peer.filter(|_| address == Prefix::host(address.network()));
     let mut decision = Decision::default();
     for (key, policy) in in_namespace(policies, &pod.key.namespace) {
+        if !policy.selector.matches(&pod.labels) {
+            continue;
+        }
+        let policy = policy.expanded();
         let (rules, server) = match connection.direction {
             Direction::Ingress => (&policy.ingress, Some(&**pod)),
             Direction::Egress => (&policy.egress, peer),
         };
-        let Some(rules) = rules
-            .as_ref()
-            .filter(|_| policy.selector.matches(&pod.labels))
-        else {
-            continue;
-        };
+        let Some(rules) = rules else { continue };
         decision.isolating.push(key.clone());
         decision
             .invalid

@@ -2,7 +2,8 @@
 //!
 //! In: policies, pods, namespaces and the node's switch ports, one change at a time. Out: the desired rows, and the names
 //! of those that changed.
-//! Invariant: after any sequence of changes, the rows equal those of a new [`Planner`] with the same inputs.
+//! Invariant: after any sequence of changes, the rows equal those of a new [`Planner`] with the same inputs, unless a
+//! namespace exceeds its budget.
 //! Not here: decoding objects and writing rows (`agent-policy`).
 //!
 //! ```text
@@ -12,11 +13,13 @@
 //!   peer selector of such a policy  --> one address set per network and family, shared by equal selectors
 //! ```
 
+mod budget;
 pub mod cidr;
 mod decision;
 mod peers;
 mod planner;
 mod pod;
+mod pods;
 mod policy;
 mod render;
 mod rows;

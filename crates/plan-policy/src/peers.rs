@@ -10,6 +10,7 @@ use std::sync::Arc;
 use model::{Family, NetworkName, ObjectKey};
 
 use crate::pod::Pod;
+use crate::pods::Pods;
 use crate::policy::{PodPeer, Protocol};
 use crate::rows::{self, AddressSet};
 use crate::selector::{Labels, Scope, Selector};
@@ -37,7 +38,10 @@ struct Group {
 #[derive(Debug, Default)]
 pub(crate) struct Sets {
     pub(crate) by_name: BTreeMap<String, AddressSet>,
-    pub(crate) changed: BTreeSet<String>,
+    /// The addresses that joined or left each set, or `None` if the set was created or deleted.
+    pub(crate) changed: BTreeMap<String, Option<BTreeSet<IpAddr>>>,
+    /// The descriptions of sets that exist even if no known pod has their port number.
+    assumed: BTreeSet<String>,
     /// The policies whose named ports gained or lost a number.
     pub(crate) stale_policies: BTreeSet<ObjectKey>,
 }
@@ -45,11 +49,15 @@ pub(crate) struct Sets {
 /// All pods and namespaces, and the address sets that select among them.
 #[derive(Debug, Default)]
 pub(crate) struct PeerIndex {
-    pods: BTreeMap<ObjectKey, Arc<Pod>>,
+    pub(crate) pods: Pods,
     namespaces: BTreeMap<String, Labels>,
     claims: Claims,
     groups: BTreeMap<Scope, BTreeMap<Filter, Group>>,
     pub(crate) sets: Sets,
+    /// The addresses in the sets that the current policy has acquired.
+    pub(crate) acquired: usize,
+    /// Above this number, the policy gets no more sets and must be rejected.
+    pub(crate) allowance: usize,
 }
 
 /// The pods that list each address. After an address is reused, its previous pod may still list it.
@@ -127,7 +135,7 @@ impl PeerIndex {
         }
         if let Some(new) = new {
             self.claims.add(&new);
-            self.pods.insert(key.clone(), new);
+            self.pods.insert(new);
         }
         self.update_owners(&affected, true);
     }
@@ -162,7 +170,7 @@ impl PeerIndex {
             if scope.contains(name, old.as_ref()) == is_member {
                 continue;
             }
-            for (_, pod) in in_namespace(&self.pods, name) {
+            for pod in self.pods.in_namespace(name) {
                 for address in self.claims.owned(pod) {
                     for (filter, group) in groups.iter_mut() {
                         self.sets.update(filter, group, pod, address, is_member);
@@ -174,6 +182,32 @@ impl PeerIndex {
             .extend(new.map(|new| (name.to_owned(), new)));
     }
 
+    /// Deletes all sets. Their users must acquire them again.
+    pub(crate) fn clear_sets(&mut self, assumed: BTreeSet<String>) {
+        self.groups.clear();
+        let names = std::mem::take(&mut self.sets.by_name).into_keys();
+        self.sets.changed.extend(names.map(|name| (name, None)));
+        self.sets.assumed = assumed;
+    }
+
+    /// Each set's name, with the addresses of all known pods on its network.
+    pub(crate) fn decided_addresses(&self) -> BTreeMap<String, BTreeSet<IpAddr>> {
+        let mut decided = BTreeMap::new();
+        for (filter, group) in self.groups.values().flatten() {
+            let all = self.claims.0.keys().copied();
+            let owned: BTreeSet<_> = all
+                .filter(|address| self.owner(&filter.network, *address).is_some())
+                .collect();
+            decided.extend(
+                group
+                    .names
+                    .values()
+                    .map(|name| (name.clone(), owned.clone())),
+            );
+        }
+        decided
+    }
+
     /// Registers a policy as a user of the sets, and returns their names by port number.
     pub(crate) fn acquire(
         &mut self,
@@ -181,10 +215,17 @@ impl PeerIndex {
         filter: &Filter,
         user: &ObjectKey,
     ) -> BTreeMap<Option<u16>, String> {
+        if self.acquired > self.allowance {
+            return BTreeMap::new();
+        }
         let existing = self.groups.get_mut(scope).and_then(|g| g.remove(filter));
         let mut group = existing.unwrap_or_else(|| self.fill(scope, filter));
         group.users.insert(user.clone());
         let names = group.names.clone();
+        let sets = names
+            .values()
+            .filter_map(|name| self.sets.by_name.get(name));
+        self.acquired += sets.map(|set| set.addresses.len()).sum::<usize>();
         let groups = self.groups.entry(scope.clone()).or_default();
         groups.insert(filter.clone(), group);
         names
@@ -203,13 +244,22 @@ impl PeerIndex {
         if filter.port.is_none() {
             self.sets.create(&mut group, None);
         }
-        let candidates: Box<dyn Iterator<Item = (&ObjectKey, &Arc<Pod>)>> = match scope {
-            Scope::Named(name) => Box::new(in_namespace(&self.pods, name)),
-            Scope::Matching(_) => Box::new(self.pods.iter().filter(|(key, _)| {
-                scope.contains(&key.namespace, self.namespaces.get(&key.namespace))
-            })),
+        let prefix = format!("{} number=", group.description);
+        let assumed = self.sets.assumed.range(prefix.clone()..);
+        let numbers = assumed.map_while(|text| text.strip_prefix(&prefix)?.parse().ok());
+        for number in Vec::from_iter(numbers) {
+            self.sets.create(&mut group, Some(number));
+        }
+        let namespaces: Vec<&str> = match scope {
+            Scope::Named(name) => vec![name],
+            Scope::Matching(_) => (self.pods.namespaces())
+                .filter(|name| scope.contains(name, self.namespaces.get(*name)))
+                .collect(),
         };
-        for (_, pod) in candidates {
+        let pods = namespaces
+            .iter()
+            .flat_map(|name| self.pods.in_namespace(name));
+        for pod in pods.filter(|pod| filter.selector.matches(&pod.labels)) {
             for address in self.claims.owned(pod) {
                 self.sets.update(filter, &mut group, pod, address, true);
             }
@@ -227,7 +277,7 @@ impl PeerIndex {
         if is_unused && let Some(group) = groups.remove(filter) {
             for name in group.names.into_values() {
                 self.sets.by_name.remove(&name);
-                self.sets.changed.insert(name);
+                self.sets.changed.insert(name, None);
             }
         }
         if groups.is_empty() {
@@ -246,7 +296,7 @@ impl Sets {
             addresses: BTreeSet::new(),
         };
         self.by_name.insert(name.clone(), set);
-        self.changed.insert(name.clone());
+        self.changed.insert(name.clone(), None);
         self.stale_policies.extend(group.users.iter().cloned());
         group.names.insert(number, name);
     }
@@ -280,11 +330,18 @@ impl Sets {
             let Some(set) = self.by_name.get_mut(name) else {
                 continue;
             };
-            self.changed.insert(name.clone());
+            let changed = self.changed.entry(name.clone());
+            if let Some(addresses) = changed.or_insert_with(|| Some(BTreeSet::new())) {
+                addresses.insert(address);
+            }
             if add {
                 set.addresses.insert(address);
-            } else if set.addresses.remove(&address) && set.addresses.is_empty() && number.is_some()
+            } else if set.addresses.remove(&address)
+                && set.addresses.is_empty()
+                && number.is_some()
+                && !self.assumed.contains(&set.description)
             {
+                self.changed.insert(name.clone(), None);
                 self.by_name.remove(name);
                 group.names.remove(&number);
                 self.stale_policies.extend(group.users.iter().cloned());

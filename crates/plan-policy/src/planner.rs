@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use model::{NetworkName, ObjectKey};
 
+use crate::budget::{Budget, Cost};
 use crate::decision::{self, Connection, Decision};
 use crate::peers::{Filter, PeerIndex, in_namespace};
 use crate::pod::{Pod, PortId, SwitchPort};
@@ -25,12 +26,18 @@ pub struct Planner {
     /// The policies that select a local port.
     applied: BTreeMap<ObjectKey, Applied>,
     groups: BTreeMap<String, PortGroup>,
+    budget: Budget,
 }
 
 #[derive(Debug, Default)]
 struct Applied {
     groups: Vec<String>,
     sets: BTreeSet<(Scope, Filter)>,
+    cost: Cost,
+    /// Whether the result depends on the pods of other nodes.
+    has_peers: bool,
+    /// Why the policy exceeds its namespace's budget.
+    excess: Option<String>,
 }
 
 /// What may have changed since the previous plan.
@@ -40,6 +47,8 @@ pub struct Changes {
     pub port_groups: BTreeSet<String>,
     /// The names of address sets.
     pub address_sets: BTreeSet<String>,
+    /// For some of those sets, the only addresses that may have joined or left.
+    pub addresses: BTreeMap<String, BTreeSet<IpAddr>>,
     /// The policies that were planned again.
     pub policies: BTreeSet<ObjectKey>,
 }
@@ -114,6 +123,12 @@ impl Planner {
         selecting.map(|(key, _)| key.clone()).collect()
     }
 
+    /// All known pods.
+    #[must_use]
+    pub fn pods(&self) -> Vec<Arc<Pod>> {
+        self.index.pods.iter().cloned().collect()
+    }
+
     /// Whether the pod has a switch port on this node.
     #[must_use]
     pub fn has_port(&self, pod: &ObjectKey) -> bool {
@@ -124,6 +139,37 @@ impl Planner {
     #[must_use]
     pub fn isolates(&self, pod: &ObjectKey) -> bool {
         !self.policies_of(pod).is_empty()
+    }
+
+    /// Whether the last plan depends on the pods of other nodes.
+    #[must_use]
+    pub fn needs_remote_pods(&self) -> bool {
+        self.applied.values().any(|applied| applied.has_peers)
+    }
+
+    /// Whether the ACLs of a local pod in the last plan depend on the pods of other nodes.
+    #[must_use]
+    pub fn needs_remote_pods_for(&self, pod: &ObjectKey) -> bool {
+        let policies = self.policies_of(pod);
+        policies
+            .iter()
+            .filter_map(|key| self.applied.get(key))
+            .any(|applied| applied.has_peers)
+    }
+
+    /// Makes the next plan build all address sets again. Call it before adding many pods.
+    ///
+    /// `assumed` has the descriptions of existing sets. Named ports keep those sets' numbers, even if no known pod has them.
+    pub fn rebuild_sets(&mut self, assumed: BTreeSet<String>) {
+        self.index.clear_sets(assumed);
+        let users = self.applied.iter().filter(|(_, applied)| applied.has_peers);
+        self.stale.extend(users.map(|(key, _)| key.clone()));
+    }
+
+    /// For each address set, the addresses whose membership is certain even if only some pods are known.
+    #[must_use]
+    pub fn decided_addresses(&self) -> BTreeMap<String, BTreeSet<IpAddr>> {
+        self.index.decided_addresses()
     }
 
     /// The policies that decide a connection of a pod on any node, or `None` if the pod is unknown. It needs no plan.
@@ -137,37 +183,91 @@ impl Planner {
         let mut policies = std::mem::take(&mut self.stale);
         policies.append(&mut self.index.sets.stale_policies);
         let mut port_groups = BTreeSet::new();
-        for key in &policies {
-            let old = self.applied.remove(key).unwrap_or_default();
-            for name in &old.groups {
-                self.groups.remove(name);
-            }
-            let new = self.apply(key);
-            for (scope, filter) in old.sets.difference(&new.sets) {
-                self.index.release(scope, filter, key);
-            }
-            port_groups.extend(old.groups.into_iter().chain(new.groups.iter().cloned()));
-            if !new.groups.is_empty() {
-                self.applied.insert(key.clone(), new);
+        let mut relieved = BTreeSet::new();
+        // Policies that are in effect have the first claim on the budget.
+        let (old, new): (Vec<_>, Vec<_>) = policies
+            .iter()
+            .partition(|key| self.applied.get(key).is_some_and(|a| a.excess.is_none()));
+        for key in old.into_iter().chain(new) {
+            if self.replan(key, &mut port_groups) {
+                relieved.insert(key.namespace.clone());
             }
         }
+        let neighbors = relieved
+            .iter()
+            .flat_map(|name| in_namespace(&self.applied, name));
+        let rejected = neighbors.filter(|(_, applied)| applied.excess.is_some());
+        for key in Vec::from_iter(rejected.map(|(key, _)| key.clone())) {
+            self.replan(&key, &mut port_groups);
+            policies.insert(key);
+        }
+        let sets = std::mem::take(&mut self.index.sets.changed);
         Changes {
             port_groups,
-            address_sets: std::mem::take(&mut self.index.sets.changed),
+            address_sets: sets.keys().cloned().collect(),
+            addresses: sets
+                .into_iter()
+                .filter_map(|(name, addresses)| Some((name, addresses?)))
+                .collect(),
             policies,
         }
     }
 
+    /// Returns whether the policy's cost fell.
+    fn replan(&mut self, key: &ObjectKey, changed: &mut BTreeSet<String>) -> bool {
+        let old = self.applied.remove(key).unwrap_or_default();
+        self.budget.refund(&key.namespace, old.cost);
+        for name in &old.groups {
+            self.groups.remove(name);
+        }
+        let new = self.apply(key);
+        for (scope, filter) in old.sets.difference(&new.sets) {
+            self.index.release(scope, filter, key);
+        }
+        changed.extend(old.groups.into_iter().chain(new.groups.iter().cloned()));
+        let is_cheaper =
+            new.cost.entries < old.cost.entries || new.cost.addresses < old.cost.addresses;
+        if !new.groups.is_empty() {
+            self.budget.charge(&key.namespace, new.cost);
+            self.applied.insert(key.clone(), new);
+        }
+        is_cheaper
+    }
+
     fn apply(&mut self, key: &ObjectKey) -> Applied {
-        let mut applied = Applied::default();
-        let is_implicit = key.name.is_empty();
-        let policy = if is_implicit {
-            let any = in_namespace(&self.policies, &key.namespace).next();
+        let namespace = &key.namespace;
+        let policy = if key.name.is_empty() {
+            let any = in_namespace(&self.policies, namespace).next();
             any.map(|_| Arc::new(Policy::deny_all()))
         } else {
             self.policies.get(key).cloned()
         };
-        let Some(policy) = policy else { return applied };
+        let Some(policy) = policy else {
+            return Applied::default();
+        };
+        let mut attempt = Applied::default();
+        attempt.cost.entries = policy.entries();
+        if self.budget.problem(namespace, attempt.cost).is_none() {
+            attempt = self.render(key, &policy);
+        }
+        let Some(problem) = self.budget.problem(namespace, attempt.cost) else {
+            return attempt;
+        };
+        for (scope, filter) in &attempt.sets {
+            self.index.release(scope, filter, key);
+        }
+        Applied {
+            has_peers: attempt.has_peers,
+            excess: Some(problem.clone()),
+            ..self.render(key, &policy.without_rules(problem))
+        }
+    }
+
+    fn render(&mut self, key: &ObjectKey, policy: &Policy) -> Applied {
+        let mut applied = Applied::default();
+        let is_implicit = key.name.is_empty();
+        self.index.acquired = 0;
+        self.index.allowance = self.budget.addresses_left(&key.namespace);
         let local: Vec<_> = in_namespace(&self.ports, &key.namespace)
             .map(|(pod, ports)| (self.index.pod(pod).cloned(), ports))
             .collect();
@@ -198,11 +298,14 @@ impl Planner {
                 policy: key.clone(),
                 network: network.clone(),
                 ports: members.iter().map(|member| member.id).collect(),
-                acls: renderer.acls(&policy),
+                acls: renderer.acls(&policy.expanded()),
             };
             self.groups.insert(name.clone(), group);
             applied.groups.push(name);
+            applied.cost.entries += policy.entries();
         }
+        applied.cost.addresses = self.index.acquired;
+        applied.has_peers = !applied.sets.is_empty();
         applied
     }
 
@@ -221,10 +324,7 @@ impl Planner {
     /// Why a policy that selects a local pod cannot be translated.
     #[must_use]
     pub fn problem(&self, key: &ObjectKey) -> Option<&str> {
-        let policy = self
-            .policies
-            .get(key)
-            .filter(|_| self.applied.contains_key(key));
-        policy?.problem.as_deref()
+        let excess = self.applied.get(key)?.excess.as_deref();
+        excess.or(self.policies.get(key)?.problem.as_deref())
     }
 }

@@ -2,6 +2,7 @@
 
 use model::Prefix;
 
+use crate::cidr::Block;
 use crate::selector::{Scope, Selector};
 
 /// A NetworkPolicy.
@@ -27,6 +28,39 @@ impl Policy {
             ..Self::default()
         }
     }
+
+    /// The number of peers and ports in the policy's ACLs. Peers repeat for each protocol and each named port of their rule.
+    #[must_use]
+    pub fn entries(&self) -> usize {
+        let rules = self.ingress.iter().chain(&self.egress).flatten();
+        rules.map(Rule::entries).sum()
+    }
+
+    /// The policy with all `ipBlock` peers in [`Peers::blocks`].
+    pub(crate) fn expanded(&self) -> Self {
+        let mut policy = self.clone();
+        let rules = policy
+            .ingress
+            .iter_mut()
+            .chain(&mut policy.egress)
+            .flatten();
+        for peers in rules.filter_map(|rule| rule.peers.as_mut()) {
+            let blocks = std::mem::take(&mut peers.unexpanded);
+            peers.blocks.extend(blocks.iter().flat_map(Block::prefixes));
+        }
+        policy
+    }
+
+    /// A policy that isolates the same pods and allows nothing.
+    #[must_use]
+    pub fn without_rules(&self, problem: String) -> Self {
+        Self {
+            selector: self.selector.clone(),
+            ingress: self.ingress.as_ref().map(|_| Vec::new()),
+            egress: self.egress.as_ref().map(|_| Vec::new()),
+            problem: Some(problem),
+        }
+    }
 }
 
 /// Allows traffic that matches one of the peers and one of the ports.
@@ -38,6 +72,23 @@ pub struct Rule {
     pub ports: Vec<PolicyPort>,
 }
 
+impl Rule {
+    fn entries(&self) -> usize {
+        let peers = self.peers.as_ref().map_or(1, |peers| {
+            let expanded: usize = peers.unexpanded.iter().map(Block::prefix_count).sum();
+            peers.pods.len() + peers.blocks.len() + expanded
+        });
+        let (named, numbered): (Vec<_>, Vec<_>) = self
+            .ports
+            .iter()
+            .partition(|port| matches!(port.port, PortMatch::Named(_)));
+        let protocols = Protocol::ALL
+            .iter()
+            .filter(|protocol| numbered.iter().any(|port| port.protocol == **protocol));
+        peers * (named.len() + protocols.count()).max(1) + self.ports.len()
+    }
+}
+
 /// The peers of a rule.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Peers {
@@ -45,6 +96,8 @@ pub struct Peers {
     pub pods: Vec<PodPeer>,
     /// The `ipBlock` peers, with their exceptions removed.
     pub blocks: Vec<Prefix>,
+    /// Further `ipBlock` peers, which are expanded only if the policy selects a local pod.
+    pub unexpanded: Vec<Block>,
 }
 
 /// Selects pods.

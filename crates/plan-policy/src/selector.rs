@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 
 use model::LabelSelector;
 use model::selector::Operator;
@@ -9,9 +10,9 @@ use model::selector::Operator;
 /// The label that the API server sets to the name of each namespace.
 const NAMESPACE_NAME: &str = "kubernetes.io/metadata.name";
 
-/// An object's labels in one allocation: `key=value` pairs separated by commas, which valid labels cannot contain.
+/// An object's labels in one shared allocation: `key=value` pairs separated by commas, which valid labels cannot contain.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Labels(Box<str>);
+pub struct Labels(Arc<str>);
 
 impl Labels {
     fn get(&self, key: &str) -> Option<&str> {

@@ -31,7 +31,10 @@ impl<'a> Policies<'a> {
     pub(super) fn new(snapshot: &'a Snapshot, diagnosis: &'a Diagnosis<'a>) -> Self {
         let mut planner = Planner::default();
         for namespace in &snapshot.namespaces {
-            planner.set_namespace(&namespace.name_any(), Some(namespace.labels().into()));
+            planner.set_namespace(
+                &namespace.name_any(),
+                decode::labels(namespace.labels()).ok(),
+            );
         }
         for policy in &snapshot.policies {
             planner.set_policy(

@@ -3,6 +3,7 @@
 //! Invariant: addresses come only from the pod's status. Anyone who can edit a pod can change its annotations, and could
 //! thereby add any address to the peers of a policy.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -12,8 +13,13 @@ use k8s_openapi::api::core::v1::{ContainerPort, Pod, PodCondition, PodIP};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use kube::ResourceExt;
 use model::{NetworkName, ObjectKey};
-use plan_policy::{Labels, NamedPort};
+use plan_policy::NamedPort;
 use serde::{Deserialize, Deserializer};
+
+const MAX_NAMED_PORTS: usize = 1024;
+
+/// `None` if the pod uses the host's network or has completed. After an error, policies treat the pod as unknown.
+pub(crate) type Decoded = Result<Option<Arc<plan_policy::Pod>>, Box<str>>;
 
 /// A Pod without the fields that policies do not use. Skipping them saves most of the time and memory of a list.
 #[derive(Debug, Clone, Deserialize)]
@@ -100,16 +106,41 @@ pub(crate) fn admitted(pod: &Pod) -> Option<Arc<plan_policy::Pod>> {
     from_object(pod)
 }
 
-/// Decodes a complete Pod. `None` if it uses the host's network or has completed.
+/// Decodes a complete Pod. `None` if it uses the host's network, has completed or exceeds a size limit.
 #[must_use]
 pub fn from_object(pod: &Pod) -> Option<Arc<plan_policy::Pod>> {
-    decode(&serde_json::from_slice(&serde_json::to_vec(pod).ok()?).ok()?)
+    let pod = serde_json::from_slice(&serde_json::to_vec(pod).ok()?).ok()?;
+    decode(&pod, None).ok()?
 }
 
-/// `None` if the pod uses the host's network or has completed.
-pub(crate) fn decode(pod: &SlimPod) -> Option<Arc<plan_policy::Pod>> {
+/// A decoder for a watch. Replicas follow each other in a list, and then share the memory for their labels.
+pub(crate) fn decoder() -> impl Fn(&SlimPod) -> Decoded + Send {
+    let previous = Cell::new(None::<Arc<plan_policy::Pod>>);
+    move |pod| {
+        let decoded = decode(pod, previous.take().as_deref())?;
+        previous.set(decoded.clone());
+        Ok(decoded)
+    }
+}
+
+fn shared<T: Clone + PartialEq>(value: T, previous: Option<&T>) -> T {
+    previous
+        .filter(|previous| **previous == value)
+        .cloned()
+        .unwrap_or(value)
+}
+
+fn decode(pod: &SlimPod, previous: Option<&plan_policy::Pod>) -> Decoded {
     if pod.spec.host_network || matches!(pod.status.phase.as_str(), "Succeeded" | "Failed") {
-        return None;
+        return Ok(None);
+    }
+    let ports = named_ports(&pod.spec);
+    if ports.len() > MAX_NAMED_PORTS {
+        let count = ports.len();
+        return Err(format!(
+            "spec.containers: {count} named ports exceed the limit of {MAX_NAMED_PORTS}"
+        )
+        .into());
     }
     let attached = attached::find(&pod.status.conditions);
     let recorded = attached.and_then(attached::parse);
@@ -123,14 +154,17 @@ pub(crate) fn decode(pod: &SlimPod) -> Option<Arc<plan_policy::Pod>> {
     });
     let attached_at = attached.and_then(|condition| condition.last_transition_time.as_ref());
     let attached_at = attached_at.or(pod.metadata.creation_timestamp.as_ref());
-    Some(Arc::new(plan_policy::Pod {
+    Ok(Some(Arc::new(plan_policy::Pod {
         key: ObjectKey::new(pod.namespace().unwrap_or_default(), pod.name_any()),
-        labels: Labels::from(pod.labels()),
-        network,
+        labels: shared(
+            super::labels(pod.labels())?,
+            previous.map(|pod| &pod.labels),
+        ),
+        network: shared(network, previous.map(|pod| &pod.network)),
         addresses,
         attached_at: attached_at.map_or(0, |time| time.0.as_second()),
-        ports: named_ports(&pod.spec),
-    }))
+        ports,
+    })))
 }
 
 /// The named ports of the containers and sidecars.

@@ -12,6 +12,12 @@ use plan_policy::{Peers, PodPeer, Policy, PolicyPort, PortMatch, Rule, Scope, Se
 
 /// Limits the flows that one policy can cause. Each exception can split a block into one prefix per address bit.
 const MAX_PREFIXES: usize = 65_536;
+const MAX_RULES: usize = 2_000;
+const MAX_SELECTOR_PEERS: usize = 2_000;
+const MAX_SELECTOR_TERMS: usize = 20_000;
+const MAX_PORTS: usize = 10_000;
+/// See [`Policy::entries`].
+const MAX_ENTRIES: usize = 200_000;
 
 /// Errors start with the path of the field, relative to the value that was being decoded.
 type Decoded<T> = Result<T, String>;
@@ -23,18 +29,42 @@ pub fn decode(object: &NetworkPolicy) -> Policy {
     let spec = object.spec.as_ref().unwrap_or(&default);
     let mut decoder = Decoder {
         namespace: object.metadata.namespace.as_deref().unwrap_or_default(),
-        prefixes: 0,
+        ..Decoder::default()
     };
     let mut policy = Policy::deny_all();
     if let Err(problem) = decoder.narrow(&mut policy, spec) {
         policy.problem = Some(format!("spec.{problem}"));
     }
+    let entries = policy.entries();
+    if entries > MAX_ENTRIES {
+        return policy.without_rules(format!("spec: the rules expand to {entries} peers and ports, and the limit is {MAX_ENTRIES}; use fewer peers or named ports"));
+    }
     policy
 }
 
+/// Stands in for an object that cannot be decoded. Its selector is unknown, so it isolates the entire namespace.
+pub(crate) fn unreadable(problem: &str) -> Policy {
+    Policy::deny_all().without_rules(format!(
+        "it cannot be decoded, so it selects every pod in the namespace: {problem}"
+    ))
+}
+
+#[derive(Default)]
 struct Decoder<'a> {
     namespace: &'a str,
     prefixes: usize,
+    selector_peers: usize,
+    selector_terms: usize,
+    ports: usize,
+}
+
+fn within(field: &str, count: usize, limit: usize, what: &str) -> Decoded<()> {
+    if count > limit {
+        return Err(format!(
+            "{field}: the policy has at least {count} {what}, and the limit is {limit}"
+        ));
+    }
+    Ok(())
 }
 
 impl Decoder<'_> {
@@ -45,14 +75,18 @@ impl Decoder<'_> {
             policy.ingress = ingress.then(Vec::new);
             policy.egress = egress.then(Vec::new);
         }
-        policy.selector = selector("podSelector", spec.pod_selector.as_ref())?;
+        policy.selector = self.selector("podSelector", spec.pod_selector.as_ref())?;
         let (ingress, egress) = types?;
         let ingress = ingress.then(|| {
+            let count = spec.ingress.as_ref().map_or(0, Vec::len);
+            within("ingress", count, MAX_RULES, "ingress rules")?;
             each("ingress", spec.ingress.as_deref(), |rule| {
                 self.rule("from", rule.from.as_deref(), rule.ports.as_deref())
             })
         });
         let egress = egress.then(|| {
+            let count = spec.egress.as_ref().map_or(0, Vec::len);
+            within("egress", count, MAX_RULES, "egress rules")?;
             each("egress", spec.egress.as_deref(), |rule| {
                 self.rule("to", rule.to.as_deref(), rule.ports.as_deref())
             })
@@ -67,8 +101,17 @@ impl Decoder<'_> {
         peers: Option<&[NetworkPolicyPeer]>,
         ports: Option<&[NetworkPolicyPort]>,
     ) -> Decoded<Rule> {
+        self.ports += ports.map_or(0, <[_]>::len);
+        within("ports", self.ports, MAX_PORTS, "ports")?;
         let mut all = Peers::default();
         let listed = each(field, peers, |peer| self.peer(peer, &mut all))?;
+        self.selector_peers += all.pods.len();
+        within(
+            field,
+            self.selector_peers,
+            MAX_SELECTOR_PEERS,
+            "peers with selectors",
+        )?;
         Ok(Rule {
             peers: (!listed.is_empty()).then_some(all),
             ports: each("ports", ports, port)?,
@@ -78,13 +121,13 @@ impl Decoder<'_> {
     fn peer(&mut self, peer: &NetworkPolicyPeer, all: &mut Peers) -> Decoded<()> {
         let (pods, namespaces) = (peer.pod_selector.as_ref(), peer.namespace_selector.as_ref());
         match (&peer.ip_block, pods.or(namespaces)) {
-            (Some(block), None) => all.blocks.extend(self.block(block)?),
+            (Some(block), None) => all.unexpanded.extend(self.block(block)?),
             (None, Some(_)) => all.pods.push(PodPeer {
                 scope: match namespaces {
-                    Some(_) => Scope::selected_by(selector("namespaceSelector", namespaces)?),
+                    Some(_) => Scope::selected_by(self.selector("namespaceSelector", namespaces)?),
                     None => Scope::Named(self.namespace.to_owned()),
                 },
-                selector: selector("podSelector", pods)?,
+                selector: self.selector("podSelector", pods)?,
             }),
             (Some(_), Some(_)) => {
                 return Err("ipBlock: cannot be combined with a selector".to_owned());
@@ -98,18 +141,40 @@ impl Decoder<'_> {
         Ok(())
     }
 
-    fn block(&mut self, block: &IPBlock) -> Decoded<Vec<Prefix>> {
+    fn selector(&mut self, field: &str, selector: Option<&LabelSelector>) -> Decoded<Selector> {
+        let Some(selector) = selector else {
+            return Ok(Selector::default());
+        };
+        let decoded =
+            api::selector::decode(selector).map_err(|error| format!("{field}: {error}"))?;
+        let values = decoded
+            .match_expressions
+            .iter()
+            .map(|term| term.values.len().max(1));
+        self.selector_terms += decoded.match_labels.len() + values.sum::<usize>();
+        within(
+            field,
+            self.selector_terms,
+            MAX_SELECTOR_TERMS,
+            "selector values",
+        )?;
+        Ok(Selector::from(&decoded))
+    }
+
+    /// `None` if the exceptions cover the block.
+    fn block(&mut self, block: &IPBlock) -> Decoded<Option<cidr::Block>> {
         let whole = prefix("ipBlock.cidr", &block.cidr)?;
         let exceptions = block.except.iter().flatten();
         let exceptions = exceptions.map(|text| prefix("ipBlock.except", text));
-        let rest = cidr::subtract(whole, &exceptions.collect::<Decoded<Vec<_>>>()?);
-        self.prefixes += rest.len();
+        let rest = cidr::Block::new(whole, exceptions.collect::<Decoded<Vec<_>>>()?);
+        let count = rest.prefix_count();
+        self.prefixes += count;
         if self.prefixes > MAX_PREFIXES {
             return Err(format!(
                 "ipBlock: the policy's blocks expand to more than {MAX_PREFIXES} prefixes; use fewer blocks or exceptions"
             ));
         }
-        Ok(rest)
+        Ok((count > 0).then_some(rest))
     }
 }
 
@@ -141,12 +206,6 @@ fn policy_types(spec: &NetworkPolicySpec) -> Decoded<(bool, bool)> {
     }
     let has = |wanted: &str| types.iter().any(|t| t == wanted);
     Ok((has("Ingress"), has("Egress")))
-}
-
-fn selector(field: &str, selector: Option<&LabelSelector>) -> Decoded<Selector> {
-    let decoded = selector.map(api::selector::decode).transpose();
-    let decoded = decoded.map_err(|error| format!("{field}: {error}"))?;
-    Ok(decoded.as_ref().map(Selector::from).unwrap_or_default())
 }
 
 /// Clears host bits, as Kubernetes does. Rejects the forms that programs read in different ways.

@@ -3,6 +3,7 @@
 //! Invariant: members change by `mutate`, and unchanged ACLs keep their rows, so ovn-controller keeps their flows.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use agent_core::COMPONENT;
 use ovsdb::{AccessError, Atom, Condition, Datum, Mutation, Record, Row, Transaction, Uuid};
@@ -12,6 +13,18 @@ use super::{ACL, ADDRESS_SET, Ids, PORT_GROUP};
 
 const OWNER: (&str, &str) = (COMPONENT, "policy");
 
+/// The `external_ids` key for a set's description.
+pub(super) const PEERS: &str = "noverlay.io/peers";
+
+/// The addresses to compare in an existing set.
+#[derive(Clone, Copy)]
+pub(super) enum Extent<'a> {
+    All,
+    /// These, or all if the set's size shows that others differ too.
+    Expected(&'a BTreeSet<IpAddr>),
+    Only(&'a BTreeSet<IpAddr>),
+}
+
 type Actual<'a> = Option<(Uuid, &'a Record)>;
 
 pub(super) fn address_set(
@@ -19,20 +32,67 @@ pub(super) fn address_set(
     name: &str,
     desired: Option<&AddressSet>,
     actual: Actual<'_>,
+    extent: Extent<'_>,
 ) -> Result<Transaction, AccessError> {
     let Some(desired) = desired else {
         return Ok(delete(transaction, ADDRESS_SET, actual));
     };
-    let ids = Ids::from([OWNER, ("noverlay.io/peers", &desired.description)]);
-    let addresses: Vec<String> = desired.addresses.iter().map(ToString::to_string).collect();
+    let ids = Ids::from([OWNER, (PEERS, &desired.description)]);
+    let desired = &desired.addresses;
     let Some((uuid, row)) = actual else {
-        let row = named_row(name, ids).with("addresses", addresses);
+        let row = named_row(name, ids).with("addresses", Datum::set(desired.iter().map(atom)));
         return Ok(transaction.insert(ADDRESS_SET, ovsdb::random_uuid(), row));
     };
-    let addresses: BTreeSet<&str> = addresses.iter().map(String::as_str).collect();
-    let mut mutations = member_changes("addresses", &addresses, &row.get("addresses")?);
-    mutations.extend(id_changes(ids, row)?);
+    let stored = row
+        .datum("addresses")
+        .and_then(Datum::as_set)
+        .unwrap_or_default();
+    let (added, removed) = address_changes(desired, stored, extent);
+    let mut mutations = id_changes(ids, row)?;
+    mutations
+        .extend((!removed.is_empty()).then(|| Mutation::delete("addresses", Datum::set(removed))));
+    mutations.extend((!added.is_empty()).then(|| Mutation::insert("addresses", Datum::set(added))));
     Ok(mutate(transaction, ADDRESS_SET, uuid, mutations))
+}
+
+fn atom(address: &IpAddr) -> Atom {
+    Atom::String(address.to_string().into())
+}
+
+/// The addresses to add and to remove. `stored` is sorted.
+fn address_changes(
+    desired: &BTreeSet<IpAddr>,
+    stored: &[Atom],
+    extent: Extent<'_>,
+) -> (Vec<Atom>, Vec<Atom>) {
+    let (mut added, mut removed) = (Vec::new(), Vec::new());
+    let (Extent::Expected(candidates) | Extent::Only(candidates)) = extent else {
+        let mut surplus: BTreeSet<&Atom> = stored.iter().collect();
+        added.extend(
+            desired
+                .iter()
+                .map(atom)
+                .filter(|atom| !surplus.remove(atom)),
+        );
+        return (added, surplus.into_iter().cloned().collect());
+    };
+    for address in candidates {
+        let atom = atom(address);
+        match (
+            desired.contains(address),
+            stored.binary_search(&atom).is_ok(),
+        ) {
+            (true, false) => added.push(atom),
+            (false, true) => removed.push(atom),
+            _ => {}
+        }
+    }
+    if matches!(extent, Extent::Expected(_))
+        && stored.len() + added.len() != desired.len() + removed.len()
+    {
+        return address_changes(desired, stored, Extent::All);
+    }
+    (added, removed)
 }
 
 pub(super) fn port_group(

@@ -226,7 +226,11 @@ impl RuleSpec {
         let mut peers = Peers::default();
         for peer in &self.peers {
             match peer {
-                Peer::Block(block, except) => peers.blocks.extend(cidr::subtract(*block, except)),
+                Peer::Block(block, except) => {
+                    let block = cidr::Block::new(*block, except.clone());
+                    assert_eq!(block.prefix_count(), block.prefixes().len());
+                    peers.unexpanded.push(block);
+                }
                 Peer::Pods(namespaces, pods) => peers.pods.push(PodPeer {
                     scope: match namespaces {
                         Some(selector) => Scope::selected_by(selector.into()),

@@ -7,6 +7,7 @@
 )]
 
 mod acls;
+mod budget;
 mod cluster;
 mod naive;
 
@@ -49,6 +50,11 @@ proptest! {
             prop_assert_eq!(planner.address_sets(), fresh.address_sets());
             assert_reported(&groups, planner.port_groups(), &changes.port_groups);
             assert_reported(&sets, planner.address_sets(), &changes.address_sets);
+            for (name, reported) in &changes.addresses {
+                let difference = &sets[name].addresses ^ &planner.address_sets()[name].addresses;
+                prop_assert!(difference.is_subset(reported));
+            }
+            prop_assert_eq!(planner.needs_remote_pods(), fresh.needs_remote_pods());
         }
     }
 

@@ -14,7 +14,7 @@ use model::gateway::GatewayMode;
 use model::{Mac, NetworkName};
 use ovn_tests::{NORTHD_TOOLS, Northd};
 use ovsdb::{ClientConfig, Uuid};
-use ovsdb_tests::{Server, absent, mk_config};
+use ovsdb_tests::{FaultProxy, Server, absent, mk_config};
 use pod_network::{Networks, NodeNetwork};
 use prometheus::{IntCounterVec, Opts, Registry};
 use serde_json::{Value, json};
@@ -28,7 +28,9 @@ pub(crate) struct Fixture {
     pub(crate) api: ApiServer,
     pub(crate) northd: Northd,
     north: Server,
-    kube: kube::Client,
+    pub(crate) kube: kube::Client,
+    /// Between the component and the Southbound database.
+    pub(crate) south: FaultProxy,
 }
 
 /// A running component, which stops when it is dropped.
@@ -45,6 +47,13 @@ impl Drop for Component {
 }
 
 impl Component {
+    pub(crate) fn watches_remote_pods(&self) -> bool {
+        let text = prometheus::TextEncoder::new().encode_to_string(&self.context.registry.gather());
+        !text
+            .unwrap()
+            .contains("noverlay_network_policy_remote_pods 0")
+    }
+
     pub(crate) fn transactions(&self) -> u64 {
         let count = |result| {
             self.context
@@ -109,7 +118,9 @@ impl Fixture {
             northd.nbctl(&["lsp-set-addresses", &uplink, &mac(1).to_string()]);
         }
         northd.nbctl(&["lsp-add", "default", "management"]);
+        let _runtime = runtime.enter();
         Some(Self {
+            south: FaultProxy::start(north.path("proxy.sock"), north.path("sb.sock")),
             runtime,
             api,
             northd,
@@ -120,14 +131,22 @@ impl Fixture {
 
     /// Starts the component with the permissions of `user`.
     pub(crate) fn component(&self, user: &str) -> Component {
-        let _runtime = self.runtime.enter();
         let kube = self
             .runtime
             .block_on(kube_edge::connect(Some(&self.api.kubeconfig(user))));
+        self.component_with(kube.unwrap())
+    }
+
+    pub(crate) fn component_with(&self, kube: kube::Client) -> Component {
+        let _runtime = self.runtime.enter();
+        let south = ClientConfig {
+            database: "OVN_Southbound".into(),
+            ..mk_config(self.south.socket())
+        };
         let north: ClientConfig = mk_config(&self.north.socket());
         let context = Context {
             node: "n1".into(),
-            kube: kube.unwrap(),
+            kube,
             networks: watch::channel(Some(Arc::new(networks()))).1,
             switch: north.clone(),
             north,
@@ -139,7 +158,7 @@ impl Fixture {
             )
             .unwrap(),
         };
-        let (policies, task) = agent_policy::start(&context).unwrap();
+        let (policies, task) = agent_policy::start_with_southbound(&context, Some(south)).unwrap();
         Component {
             policies,
             context,
@@ -185,7 +204,8 @@ impl Fixture {
             format!("p{number}"),
         );
         let ports = json!([{"name": "http", "containerPort": 8000 + u16::from(number)}]);
-        let spec = json!({"containers": [{"name": "c", "image": "none", "ports": ports}]});
+        let node = if number < 20 { "n1" } else { "n2" };
+        let spec = json!({"nodeName": node, "containers": [{"name": "c", "image": "none", "ports": ports}]});
         self.apply::<Pod>(
             &api,
             &name,
@@ -303,6 +323,15 @@ impl Fixture {
         trace.contains(&format!("output to {outport:?}"))
     }
 
+    pub(crate) fn await_event(&self, object: &str, text: &str) {
+        wait_for(text, || {
+            self.api.items("events").iter().any(|event| {
+                event["involvedObject"]["name"] == object
+                    && event["message"].as_str().unwrap().contains(text)
+            })
+        });
+    }
+
     /// Waits until the packet passes or is dropped.
     pub(crate) fn eventually(&self, packet: &Packet<'_>, passes: bool) {
         until("the verdict", 20, || {
@@ -311,6 +340,10 @@ impl Fixture {
                 .ok_or(format!("{packet:?}"))
         });
     }
+}
+
+pub(crate) fn wait_for(what: &str, mut holds: impl FnMut() -> bool) {
+    until(what, 20, || holds().then_some(()).ok_or_else(String::new));
 }
 
 fn network_of(namespace: &str) -> &str {

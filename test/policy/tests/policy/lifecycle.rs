@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use kube_tests::until;
+use ovsdb_tests::{Flow, Way};
 use serde_json::{Value, json};
 
-use crate::fixture::{Component, Fixture, PACKET, Packet};
+use crate::fixture::{Component, Fixture, PACKET, Packet, wait_for};
 
 const STRANGER: Packet<'static> = Packet {
     peer: "10.0.0.99",
@@ -15,10 +15,6 @@ const STRANGER: Packet<'static> = Packet {
 fn from_clients() -> Value {
     let app = |name| json!({"matchLabels": {"app": name}});
     json!({"podSelector": app("web"), "ingress": [{"from": [{"podSelector": app("client")}]}]})
-}
-
-fn wait_for(what: &str, mut holds: impl FnMut() -> bool) {
-    until(what, 20, || holds().then_some(()).ok_or_else(String::new));
 }
 
 /// The steps share one API server, which takes seconds to start.
@@ -36,12 +32,16 @@ fn pods_stay_protected_through_admission_damage_and_restarts() {
     assert_eq!(component.transactions(), 0, "no policy selects the pod");
 
     admission_waits_for_northd(&fixture, &component);
+    admission_waits_for_the_southbound_database(&fixture, &component);
     admission_prefers_the_newer_pod(&fixture, &component);
     a_port_without_a_pod_is_isolated(&fixture);
     damage_is_repaired(&fixture);
     drop(component);
     let component = a_restart_writes_nothing(&fixture);
     an_invalid_policy_isolates_only_its_pods(&fixture, &component);
+    turning_off_removes_only_the_components_rows(&fixture, component);
+    let _component = fixture.component("admin");
+    fixture.eventually(&STRANGER, false);
 
     fixture
         .api
@@ -84,6 +84,42 @@ fn admission_waits_for_northd(fixture: &Fixture, component: &Component) {
         assert!(!fixture.passes(&STRANGER));
         assert!(fixture.passes(&PACKET));
     }
+}
+
+/// ovn-northd can advance `sb_cfg` before its Southbound transaction commits.
+fn admission_waits_for_the_southbound_database(fixture: &Fixture, component: &Component) {
+    fixture.south.flow(Way::Down, Flow::Held);
+    let before = fixture.list("NB_Global", "sb_cfg");
+    let (pod, port) = (fixture.pod("shop", 14, "web"), fixture.port("shop", 14));
+    let policies = component.policies.clone();
+    let admission = fixture
+        .runtime
+        .spawn(async move { policies.admit(&pod, &[port]).await });
+    wait_for("the acknowledgment", || {
+        fixture.list("NB_Global", "sb_cfg") != before
+    });
+    // After this admission, the loop has seen the acknowledgment.
+    fixture.attach(component, "shop", 15, "other");
+    assert!(!admission.is_finished());
+    fixture.south.flow(Way::Down, Flow::Free);
+    fixture.runtime.block_on(admission).unwrap().unwrap();
+}
+
+fn turning_off_removes_only_the_components_rows(fixture: &Fixture, component: Component) {
+    let context = component.context.clone();
+    drop(component);
+    fixture.northd.nbctl(&["pg-add", "third_party"]);
+    fixture.runtime.block_on(agent_policy::remove_rows(
+        context.north,
+        context.transactions,
+    ));
+    assert_eq!(fixture.list("Port_Group", "name").trim(), "third_party");
+    assert_eq!(
+        fixture.list("Address_Set", "name") + &fixture.list("ACL", "match"),
+        ""
+    );
+    fixture.northd.nbctl(&["pg-del", "third_party"]);
+    assert!(fixture.passes(&STRANGER));
 }
 
 fn admission_prefers_the_newer_pod(fixture: &Fixture, component: &Component) {

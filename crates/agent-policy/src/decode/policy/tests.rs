@@ -99,3 +99,37 @@ fn an_invalid_pod_selector_or_type_widens_the_isolation() {
     let spec = json!({"policyTypes": ["Sideways"], "ingress": [{}]});
     assert_eq!(rule_counts(&spec), (Some(0), Some(0)));
 }
+
+#[test]
+fn each_limit_is_exact_and_named() {
+    type Rules = fn(usize) -> Value;
+    let cases: [(usize, Rules); 4] = [
+        (MAX_RULES, |n| json!(vec![json!({}); n])),
+        (
+            MAX_PORTS,
+            |n| json!([{"ports": vec![json!({"port": 80}); n]}]),
+        ),
+        (
+            MAX_SELECTOR_PEERS,
+            |n| json!([{"from": vec![json!({"podSelector": {}}); n]}]),
+        ),
+        (MAX_SELECTOR_TERMS, |n| {
+            let term = json!({"key": "a", "operator": "In", "values": vec!["b"; n]});
+            json!([{"from": [{"podSelector": {"matchExpressions": [term]}}]}])
+        }),
+    ];
+    for (limit, rules) in cases {
+        assert_eq!(policy(&json!({"ingress": rules(limit)})).problem, None);
+        let rejected = policy(&json!({"ingress": rules(limit + 1)}));
+        assert_eq!(rejected.ingress, Some(Vec::new()));
+        assert!(
+            rejected
+                .problem
+                .unwrap()
+                .ends_with(&format!("the limit is {limit}"))
+        );
+    }
+    let product = json!({"from": vec![json!({"podSelector": {}}); 500], "ports": vec![json!({"port": "http"}); 500]});
+    let problem = policy(&json!({"ingress": [product]})).problem.unwrap();
+    assert!(problem.contains("250500 peers and ports"), "{problem}");
+}

@@ -1,0 +1,162 @@
+//! When the pods of other nodes are watched, and what happens while they cannot be listed.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+
+use http::{Request, Response};
+use kube::client::Body;
+use serde_json::json;
+
+use crate::fixture::{Component, Fixture, PACKET, Packet, Way, wait_for};
+
+const TO_NAMED_PORT: Packet<'static> = Packet {
+    way: Way::Out,
+    rest: "tcp.dst == 8020",
+    ..PACKET
+};
+
+/// The lists of other nodes' pods.
+#[derive(Default)]
+struct Lists {
+    count: AtomicUsize,
+    are_allowed: AtomicBool,
+}
+
+/// Starts a component whose lists of remote pods fail at first, and for which a listed policy with port 4242 is unreadable.
+fn start(fixture: &Fixture) -> (Component, Arc<Lists>) {
+    let _runtime = fixture.runtime.enter();
+    let (kube, lists) = (fixture.kube.clone(), Arc::<Lists>::default());
+    let shared = Arc::clone(&lists);
+    let service = tower::service_fn(move |request: Request<Body>| {
+        let (kube, lists) = (kube.clone(), Arc::clone(&shared));
+        async move {
+            let uri = request.uri().to_string();
+            if uri.contains("watch=") {
+                return kube.send(request).await;
+            }
+            if uri.contains("/pods?") && !uri.contains("nodeName%3Dn1") {
+                lists.count.fetch_add(1, SeqCst);
+                if !lists.are_allowed.load(SeqCst) {
+                    return Ok(Response::builder().status(429).body(Body::empty()).unwrap());
+                }
+            }
+            let text = kube
+                .send(request)
+                .await?
+                .into_body()
+                .collect_bytes()
+                .await?;
+            let text = String::from_utf8_lossy(&text).replace(":4242", ":true");
+            Ok(Response::new(text.into_bytes().into()))
+        }
+    });
+    (
+        fixture.component_with(kube::Client::new(service, "default")),
+        lists,
+    )
+}
+
+fn add_policy_with_peers(fixture: &Fixture) {
+    let app = |name| json!({"matchLabels": {"app": name}});
+    let clients = json!([{"podSelector": app("client")}]);
+    let spec = json!({"podSelector": app("web"), "ingress": [{"from": clients}], "egress": [{"to": clients, "ports": [{"port": "http"}]}]});
+    fixture.policy("shop", "web", &spec);
+}
+
+#[test]
+fn only_policies_with_peers_depend_on_the_list_of_all_pods() {
+    let Some(fixture) = Fixture::start() else {
+        return;
+    };
+    fixture.namespace("shop", "sales");
+    fixture.namespace("free", "sales");
+    fixture.pod("shop", 20, "client");
+    fixture.pod("shop", 21, "client");
+    fixture.policy(
+        "shop",
+        "db",
+        &json!({"podSelector": {"matchLabels": {"app": "db"}}}),
+    );
+    let (component, lists) = start(&fixture);
+    fixture.attach(&component, "shop", 10, "web");
+    fixture.attach(&component, "shop", 11, "db");
+    assert!(!fixture.passes(&Packet { pod: 11, ..PACKET }));
+    assert_eq!(lists.count.load(SeqCst), 0);
+
+    // A new policy isolates its pods even if its peers stay unknown.
+    add_policy_with_peers(&fixture);
+    fixture.eventually(&PACKET, false);
+    lists.are_allowed.store(true, SeqCst);
+    fixture.eventually(&PACKET, true);
+    fixture.attach(&component, "shop", 12, "client");
+    fixture.eventually(
+        &Packet {
+            peer: "10.0.0.12",
+            ..PACKET
+        },
+        true,
+    );
+    drop(component);
+
+    let (component, lists) = a_restart_keeps_unlisted_peers(&fixture);
+    // The watch ends with its last user, so a later one needs a new list.
+    let before = lists.count.load(SeqCst);
+    fixture
+        .api
+        .kubectl(&["delete", "networkpolicy", "-n", "shop", "web"]);
+    wait_for("the end of the watch", || !component.watches_remote_pods());
+    fixture.pod("shop", 20, "other");
+    add_policy_with_peers(&fixture);
+    fixture.eventually(&PACKET, false);
+    assert!(lists.count.load(SeqCst) > before);
+    drop(component);
+    an_unreadable_policy_isolates_its_namespace(&fixture);
+}
+
+fn a_restart_keeps_unlisted_peers(fixture: &Fixture) -> (Component, Arc<Lists>) {
+    fixture.pod("shop", 12, "other");
+    fixture.pod("shop", 21, "other");
+    let (component, lists) = start(fixture);
+    let (pod, port) = (fixture.pod("shop", 13, "web"), fixture.port("shop", 13));
+    let policies = component.policies.clone();
+    let admission = fixture
+        .runtime
+        .spawn(async move { policies.admit(&pod, &[port]).await });
+    fixture.attach(&component, "free", 14, "web");
+    fixture.attach(&component, "shop", 15, "db");
+    assert!(!admission.is_finished());
+    assert!(fixture.passes(&PACKET) && fixture.passes(&TO_NAMED_PORT));
+    assert!(!fixture.passes(&Packet {
+        peer: "10.0.0.12",
+        ..PACKET
+    }));
+    assert_eq!(component.context.readiness.missing(), ["network-policy"]);
+    lists.are_allowed.store(true, SeqCst);
+    fixture.runtime.block_on(admission).unwrap().unwrap();
+    assert!(fixture.passes(&Packet { pod: 13, ..PACKET }));
+    assert!(!fixture.passes(&Packet {
+        pod: 13,
+        peer: "10.0.0.21",
+        ..PACKET
+    }));
+    (component, lists)
+}
+
+fn an_unreadable_policy_isolates_its_namespace(fixture: &Fixture) {
+    let spec = json!({"podSelector": {"matchLabels": {"app": "none"}}, "ingress": [{"ports": [{"port": 4242}]}]});
+    fixture.policy("free", "odd", &spec);
+    let _running = start(fixture);
+    for way in [Way::In, Way::Out] {
+        fixture.eventually(
+            &Packet {
+                namespace: "free",
+                pod: 14,
+                way,
+                ..PACKET
+            },
+            false,
+        );
+    }
+    assert!(fixture.passes(&Packet { pod: 12, ..PACKET }));
+    fixture.await_event("odd", "every pod in the namespace: port: invalid type");
+}
