@@ -21,6 +21,11 @@ pub(crate) fn start(
     planned: PlannedReceiver,
 ) -> anyhow::Result<()> {
     let enabled = &sources.settings.pod_network;
+    if !enabled.network_policy && sources.settings.ovn.topology == settings::OvnTopology::Build {
+        let north = databases::north(&sources.settings, &sources.node)?;
+        let transactions = sources.metrics.transactions.clone();
+        tokio::spawn(agent_policy::remove_rows(north, transactions));
+    }
     if !enabled.is_enabled() {
         return Ok(());
     }
@@ -46,7 +51,8 @@ pub(crate) fn start(
         daemon.spawn_source("node ports", host);
     }
     let policies = if enabled.network_policy {
-        let (policies, task) = agent_policy::start(&context)?;
+        let south = databases::south(&sources.settings)?;
+        let (policies, task) = agent_policy::start_with_southbound(&context, Some(south))?;
         daemon.spawn_source("network policies", task);
         Some(policies)
     } else {
