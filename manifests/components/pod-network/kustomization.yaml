@@ -5,5 +5,6 @@ kind: Component
 resources:
 - rbac.yaml
 - admission.yaml
+- flow-control.yaml
 patches:
 - path: node-agent.yaml

@@ -9,6 +9,9 @@ spec:
     spec:
       containers:
       - name: node-agent
+        # Memory grows with the cluster's Services, policies and pods, and no pod starts while the agent is being killed.
+        resources:
+          limits: null
         volumeMounts:
         - {name: cni-socket, mountPath: /run/noverlay}
       volumes:
