@@ -225,8 +225,9 @@ impl Planner {
             self.index.release(scope, filter, key);
         }
         changed.extend(old.groups.into_iter().chain(new.groups.iter().cloned()));
-        let is_cheaper =
-            new.cost.entries < old.cost.entries || new.cost.addresses < old.cost.addresses;
+        let is_cheaper = new.cost.rows < old.cost.rows
+            || new.cost.entries < old.cost.entries
+            || new.cost.addresses < old.cost.addresses;
         if !new.groups.is_empty() {
             self.budget.charge(&key.namespace, new.cost);
             self.applied.insert(key.clone(), new);
@@ -246,7 +247,7 @@ impl Planner {
             return Applied::default();
         };
         let mut attempt = Applied::default();
-        attempt.cost.entries = policy.entries();
+        (attempt.cost.rows, attempt.cost.entries) = (policy.rows(), policy.entries());
         if self.budget.problem(namespace, attempt.cost).is_none() {
             attempt = self.render(key, &policy);
         }
@@ -256,7 +257,13 @@ impl Planner {
         for (scope, filter) in &attempt.sets {
             self.index.release(scope, filter, key);
         }
+        // Finding out that a policy selects too many pods takes time, so the attempt counts too.
+        let rows = if attempt.has_peers { policy.rows() } else { 0 };
         Applied {
+            cost: Cost {
+                rows,
+                ..Cost::default()
+            },
             has_peers: attempt.has_peers,
             excess: Some(problem.clone()),
             ..self.render(key, &policy.without_rules(problem))
@@ -302,6 +309,7 @@ impl Planner {
             };
             self.groups.insert(name.clone(), group);
             applied.groups.push(name);
+            applied.cost.rows += policy.rows();
             applied.cost.entries += policy.entries();
         }
         applied.cost.addresses = self.index.acquired;

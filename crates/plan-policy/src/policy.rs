@@ -36,6 +36,12 @@ impl Policy {
         rules.map(Rule::entries).sum()
     }
 
+    /// The number of rules and selector peers, each repeated for every named port. They become ACLs and address sets.
+    pub(crate) fn rows(&self) -> usize {
+        let rules = self.ingress.iter().chain(&self.egress).flatten();
+        rules.map(Rule::rows).sum()
+    }
+
     /// The policy with all `ipBlock` peers in [`Peers::blocks`].
     pub(crate) fn expanded(&self) -> Self {
         let mut policy = self.clone();
@@ -73,6 +79,12 @@ pub struct Rule {
 }
 
 impl Rule {
+    fn rows(&self) -> usize {
+        let selectors = self.peers.as_ref().map_or(0, |peers| peers.pods.len());
+        let is_named = |port: &&PolicyPort| matches!(port.port, PortMatch::Named(_));
+        (1 + selectors) * (1 + self.ports.iter().filter(is_named).count())
+    }
+
     fn entries(&self) -> usize {
         let peers = self.peers.as_ref().map_or(1, |peers| {
             let expanded: usize = peers.unexpanded.iter().map(Block::prefix_count).sum();

@@ -37,7 +37,12 @@ fn planner() -> Planner {
 fn a_policy_over_the_budget_allows_nothing_until_there_is_room() {
     let pods = vec![Peer::Pods(None, LabelSelector::default()); 600];
     let blocks = vec![Peer::Block("0.0.0.0/0".parse().unwrap(), Vec::new()); 200_001];
-    for (peers, limit) in [(pods, "pod addresses"), (blocks, "peers and ports")] {
+    let nobody = vec![Peer::Pods(None, LabelSelector::label("app", "none")); 10_000];
+    for (peers, limit) in [
+        (nobody, "rules and selectors"),
+        (pods, "pod addresses"),
+        (blocks, "peers and ports"),
+    ] {
         let policy = PolicySpec {
             selector: LabelSelector::default(),
             ingress: Some(vec![RuleSpec {
