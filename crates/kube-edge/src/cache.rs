@@ -280,7 +280,7 @@ where
                 }
                 drop(events);
                 tracing::warn!(what = collection.url, "the kind's CRD was deleted");
-                let status = kube::core::Status::failure("the CRD was deleted", "NotFound");
+                let status = kube::core::Status::failure("the CRD was deleted", "");
                 let error = kube::Error::Api(status.with_code(404).boxed());
                 follower
                     .fail(&watcher::Error::InitialListFailed(error))
