@@ -7,7 +7,7 @@ import signal
 import sys
 from pathlib import Path
 
-from . import cluster
+from . import cluster, large
 from .cases import Cases, Sizes
 from .report import Report
 from .system import BenchError, peer_directory
@@ -19,6 +19,12 @@ QUICK = Sizes(pods=10, services=(20, 200), samples=10)
 def sample_count(value: str) -> int:
     if not value.isdecimal() or not 2 <= int(value) <= 200:
         raise argparse.ArgumentTypeError(f"{value!r} is not a number from 2 to 200")
+    return int(value)
+
+
+def pod_count(value: str) -> int:
+    if not value.isdecimal() or not 5000 <= int(value) <= 1_000_000:
+        raise argparse.ArgumentTypeError(f"{value!r} is not a number from 5000 to 1000000")
     return int(value)
 
 
@@ -39,7 +45,16 @@ def parse() -> argparse.Namespace:
         help="single pods and endpoint changes per case (default: 100)",
     )
     parser.add_argument("--json", type=Path, metavar="FILE", help="also write JSON Lines to FILE")
-    return parser.parse_args()
+    parser.add_argument(
+        "--cluster-pods",
+        type=pod_count,
+        metavar="N",
+        help="instead, measure the node-agent with N/10 and N simulated pods on other nodes",
+    )
+    options = parser.parse_args()
+    if options.cluster_pods and (options.ovn_kubernetes or options.only):
+        parser.error("--cluster-pods cannot be combined with --ovn-kubernetes or --only")
+    return options
 
 
 def main() -> None:
@@ -56,6 +71,9 @@ def main() -> None:
     try:
         for peer in [None, directory] if directory else [None]:
             with cluster.running(peer, directory / "ovn" if directory else None) as running:
+                if total := options.cluster_pods:
+                    large.run(running, report, total, sizes.services[-1], sizes.samples)
+                    continue
                 cases = Cases(running, sizes, report)
                 if options.only != "services":
                     cases.add()

@@ -44,6 +44,12 @@ def read_json(path: str) -> Any:
     return json.loads((DIRECTORY / path).read_text())
 
 
+def create_namespace(api: Api, name: str) -> None:
+    api.call("POST", "/api/v1/namespaces", {"metadata": {"name": name}})
+    accounts = f"/api/v1/namespaces/{name}/serviceaccounts"
+    api.call("POST", accounts, {"metadata": {"name": "default"}})
+
+
 class Cluster:
     """A running lab. `peer` is the directory of OVN-Kubernetes, if that runs the network."""
 
@@ -140,9 +146,7 @@ def running(peer: Path | None, ovn: Path | None) -> Iterator[Cluster]:
             lab(*up, "--pod-network", *(["--ovn", str(ovn)] if ovn else []))
         cluster = Cluster(peer)
         with cluster.api() as api:
-            api.call("POST", "/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
-            accounts = f"/api/v1/namespaces/{NAMESPACE}/serviceaccounts"
-            api.call("POST", accounts, {"metadata": {"name": "default"}})
+            create_namespace(api, NAMESPACE)
         yield cluster
     finally:
         lab("down", check=False)

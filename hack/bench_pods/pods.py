@@ -26,8 +26,9 @@ numbers = itertools.count()
 class Pod:
     """A pod without containers. Its network namespace exists from the start."""
 
-    def __init__(self, cluster: Cluster) -> None:
-        self.cluster = cluster
+    def __init__(self, cluster: Cluster, namespace: str = NAMESPACE) -> None:
+        self.cluster, self.namespace = cluster, namespace
+        self.pods = f"/api/v1/namespaces/{namespace}/pods"
         self.name = f"pod-{next(numbers)}"
         self.descriptor = system.new_network()
         self.network = f"/proc/{os.getpid()}/fd/{self.descriptor}"
@@ -41,7 +42,7 @@ class Pod:
             "automountServiceAccountToken": False,
             "containers": [{"name": "main", "image": "none"}],
         }
-        created = api.call("POST", PODS, {"metadata": {"name": self.name}, "spec": spec})
+        created = api.call("POST", self.pods, {"metadata": {"name": self.name}, "spec": spec})
         self.uid = created["metadata"]["uid"]
 
     def call_plugin(self, command: str) -> bytes:
@@ -52,8 +53,8 @@ class Pod:
             "CNI_NETNS": self.network,
             "CNI_IFNAME": "eth0",
             "CNI_PATH": str(self.cluster.plugin.parent),
-            "CNI_ARGS": f"IgnoreUnknown=1;K8S_POD_NAMESPACE={NAMESPACE};K8S_POD_NAME={self.name};"
-            f"K8S_POD_INFRA_CONTAINER_ID={sandbox};K8S_POD_UID={self.uid}",
+            "CNI_ARGS": f"IgnoreUnknown=1;K8S_POD_NAMESPACE={self.namespace};"
+            f"K8S_POD_NAME={self.name};K8S_POD_INFRA_CONTAINER_ID={sandbox};K8S_POD_UID={self.uid}",
         }
         config = json.dumps(self.cluster.config).encode()
         plugin = [self.cluster.plugin]
@@ -94,11 +95,11 @@ class Pod:
             "podIPs": [{"ip": self.address}],
             "conditions": [{"type": "Ready", "status": "True"}],
         }
-        api.call("PATCH", f"{PODS}/{self.name}/status", {"status": status})
+        api.call("PATCH", f"{self.pods}/{self.name}/status", {"status": status})
 
     def remove(self, api: Api) -> None:
         self.call_plugin("DEL")
-        api.call("DELETE", f"{PODS}/{self.name}?gracePeriodSeconds=0")
+        api.call("DELETE", f"{self.pods}/{self.name}?gracePeriodSeconds=0")
         os.close(self.descriptor)
 
 

@@ -72,6 +72,12 @@ def cpu_seconds(pid: int) -> float:
     return time.clock_gettime(clock.value) + children
 
 
+def age(pid: int) -> float:
+    """The seconds since a process started."""
+    ticks = int(Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[19])
+    return time.clock_gettime(time.CLOCK_BOOTTIME) - ticks / os.sysconf("SC_CLK_TCK")
+
+
 def is_runnable(pid: int) -> bool:
     """Whether a thread of the process is running or waiting for a CPU."""
     for stat in Path(f"/proc/{pid}/task").glob("*/stat"):
