@@ -5,6 +5,8 @@
 use std::time::Duration;
 
 use cni_protocol::{Attachment, Code, Failure, PodArgs, Reply, Sandbox};
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt;
 use model::ObjectKey;
 use tokio::time::timeout;
 
@@ -15,7 +17,7 @@ use crate::north::North;
 use crate::port::{PodId, Port, Role};
 use crate::server::Plugin;
 use crate::switch::{OpenVswitch, State};
-use crate::{detach, layout, north, switch};
+use crate::{bandwidth, detach, layout, north, switch};
 
 /// How long OVN may take to install a port's flows.
 const FLOW_TIMEOUT: Duration = Duration::from_secs(30);
@@ -145,7 +147,16 @@ pub(crate) async fn restore(node: &Node, ports: &[Port]) -> Result<(), Failure> 
     if node.policies.is_some() {
         attaching.admit().await.map_err(|e| e.failure().clone())?;
     }
-    attaching.plug().await
+    attaching.plug().await?;
+    let id = &attaching.publication.primary.pod;
+    let limit = async {
+        let pod = node.api.find(id).await?.unwrap_or_default();
+        attaching.limit(&pod).await
+    };
+    if let Err(error) = limit.await {
+        tracing::warn!(pod = %id.key, error = %error.failure(), "cannot restore the pod's bandwidth limits");
+    }
+    Ok(())
 }
 
 impl<'a> Attaching<'a> {
@@ -193,6 +204,9 @@ impl<'a> Attaching<'a> {
     async fn admit(&self) -> Result<(), AddError> {
         let published = self.node.api.publish(&self.publication).await;
         let pod = published.map_err(Ambiguous)?;
+        if !self.attachment.existing {
+            self.limit(&pod).await?;
+        }
         let Some(policies) = &self.node.policies else {
             return Ok(());
         };
@@ -205,6 +219,19 @@ impl<'a> Attaching<'a> {
         let uuids: Vec<_> = uuids.collect::<Result<_, _>>()?;
         let admitted = policies.admit(&pod, &uuids).await;
         admitted.map_err(|error| Failure::try_again(telemetry::Chain(&error).to_string()).into())
+    }
+
+    /// Applies the pod's bandwidth annotations to its primary port.
+    async fn limit(&self, pod: &Pod) -> Result<(), AddError> {
+        let (north, port) = (&self.node.north, self.publication.primary);
+        let limits = bandwidth::requested(&port.pod.key, pod.annotations()).map_err(Namespace)?;
+        if !limits.is_empty() {
+            north
+                .apply(north::Change::Limit(port.clone(), limits))
+                .await?;
+            north.apply(north::Change::Isolate).await?;
+        }
+        Ok(())
     }
 
     async fn plug(&self) -> Result<(), Failure> {

@@ -26,7 +26,7 @@ pub(crate) enum AddError {
     Node(Failure),
     /// The API server or the plugin failed. The cause may be one tenant's, such as an admission webhook.
     Ambiguous(Failure),
-    /// The pod's namespace has no usable network.
+    /// The pod's namespace has no usable network, or its annotations are invalid.
     Namespace(Failure),
 }
 

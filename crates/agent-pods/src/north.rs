@@ -10,8 +10,10 @@ use ovsdb::{AccessError, Condition, Datum, MonitorTable, Record, Replica, Uuid};
 use pod_network::NodeNetwork;
 
 pub(crate) use self::write::{Change, Writer};
+use crate::bandwidth::{self, Limits};
 use crate::isolation::{self, Group};
 use crate::port::{Port, Role};
+use crate::qos;
 
 const SWITCH: &str = "Logical_Switch";
 const PORT: &str = "Logical_Switch_Port";
@@ -22,8 +24,12 @@ pub(crate) fn monitor() -> Vec<MonitorTable> {
     let columns = ["name", "external_ids", "options", "enabled", "up"];
     let ports = MonitorTable::new(PORT, &[&columns[..], &ADDRESS_COLUMNS].concat());
     let local = Condition::new("type", ovsdb::Function::NotEqual, "remote");
-    let switches = MonitorTable::new(SWITCH, &["name", "ports"]);
-    [vec![switches, ports.or(local)], isolation::monitor()].concat()
+    let switches = MonitorTable::new(SWITCH, &["name", "ports", "qos_rules"]);
+    [
+        vec![switches, ports.or(local), qos::monitor()],
+        isolation::monitor(),
+    ]
+    .concat()
 }
 
 /// The decoded replica.
@@ -43,6 +49,7 @@ pub(crate) struct North {
 pub(crate) struct Switch {
     uuid: Uuid,
     ports: BTreeSet<Uuid>,
+    qos: BTreeMap<Uuid, qos::Rule>,
 }
 
 /// A pod's logical switch port.
@@ -55,6 +62,7 @@ pub(crate) struct SwitchPort {
     pub(crate) is_enabled: bool,
     /// Whether ovn-northd has processed the row.
     pub(crate) is_processed: bool,
+    limits: Limits,
 }
 
 #[derive(Debug)]
@@ -74,7 +82,8 @@ impl North {
         for (&uuid, record) in replica.table(SWITCH)? {
             let ports = record.get("ports")?;
             let name = record.get("name")?;
-            north.switches.insert(name, Switch { uuid, ports });
+            let qos = qos::decode(replica, record.get("qos_rules")?)?;
+            north.switches.insert(name, Switch { uuid, ports, qos });
         }
         for (&uuid, record) in replica.table(PORT)? {
             let name: String = record.get("name")?;
@@ -111,6 +120,19 @@ impl North {
         rows.map(|row| row.uuid)
     }
 
+    /// How the QoS rows differ from the limits that the ports record.
+    pub(crate) fn qos_differences(&self) -> impl Iterator<Item = qos::Difference> + '_ {
+        self.switches.values().filter_map(|switch| {
+            let ports = self.ports.iter();
+            let ports = ports.filter(|(_, row)| switch.ports.contains(&row.uuid));
+            let wanted = ports.flat_map(|(name, row)| {
+                let limits = row.limits.iter();
+                limits.map(|(direction, rate)| qos::Rule::new(name, *direction, *rate))
+            });
+            qos::Difference::of(switch.uuid, &switch.qos, wanted.collect())
+        })
+    }
+
     /// The addresses of all ports of a switch.
     pub(crate) fn used(&self, switch: &Switch) -> BTreeSet<IpAddr> {
         let own = self.ports.values();
@@ -132,6 +154,7 @@ fn switch_port(uuid: Uuid, record: &Record, port: Port) -> Result<SwitchPort, Ac
             && options.get("iface-id-ver").copied() == Some(&port.pod.uid),
         is_enabled: record.get::<Option<bool>>("enabled")? != Some(false),
         is_processed: record.get::<Option<bool>>("up")?.is_some(),
+        limits: bandwidth::recorded(&record.get("external_ids")?),
         port,
     })
 }

@@ -137,10 +137,11 @@ async fn isolate(node: &Node, networks: &Networks, records: &Records) -> Pass {
         records.north.locked().collect(),
     );
     let network = networks.default_network();
-    if network.is_some_and(|network| !isolation::is_applied(group, &locked, network))
+    let is_open = network.is_some_and(|network| !isolation::is_applied(group, &locked, network));
+    if (is_open || records.north.qos_differences().next().is_some())
         && let Err(error) = node.north.apply(north::Change::Isolate).await
     {
-        tracing::warn!(%error, "cannot restore the ACLs of locked ports, retrying");
+        tracing::warn!(%error, "cannot restore the ACLs and QoS rows of pods, retrying");
         return Pass::Failed;
     }
     Pass::Complete

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 
 use super::{North, PORT, SWITCH, Switch};
 use crate::allocator::{Allocator, capacity};
+use crate::bandwidth::Limits;
 use crate::database::{Outcomes, Schema};
 use crate::port::{Port, Role};
 use crate::{isolation, layout};
@@ -35,7 +36,9 @@ pub(crate) enum Change {
     Enable(Vec<Port>),
     /// Deletes the ports of a sandbox.
     Remove(Sandbox),
-    /// Only corrects the port group of the locked ports, as every change does.
+    /// Records a port's bandwidth limits. The next transaction creates their QoS rows.
+    Limit(Port, Limits),
+    /// Only corrects the port group of the locked ports and the QoS rows, as every change does.
     Isolate,
 }
 
@@ -137,6 +140,13 @@ impl<'a> Batch<'a> {
                     self.removals.insert(row.uuid);
                 }
             }
+            Change::Limit(port, limits) => {
+                let mut ids = external_ids(port);
+                ids.extend(limits.iter().map(|(of, rate)| (of.key(), rate.to_string())));
+                let update = Row::new().with("external_ids", ids);
+                self.updates
+                    .extend(view.row(port).map(|row| (row.uuid, update)));
+            }
             Change::Isolate => {}
         }
         Ok(created)
@@ -226,6 +236,9 @@ impl<'a> Batch<'a> {
             let group = self.view.group.as_ref();
             transaction = isolation::ensure(transaction, group, &locked, network);
         }
+        for difference in self.view.qos_differences() {
+            transaction = difference.apply(transaction);
+        }
         (transaction.operations().len() > 1).then_some(transaction)
     }
 
@@ -255,17 +268,21 @@ impl<'a> Batch<'a> {
     }
 }
 
-fn row(insert: &Insert<'_>) -> Row {
-    let port = &insert.port;
+fn external_ids(port: &Port) -> BTreeMap<&'static str, String> {
     let mut ids = port.external_ids();
     ids.insert("pod", "true".to_owned());
     if !port.network.is_default() {
         ids.insert("k8s.ovn.org/nad", port.attachment());
         ids.insert("k8s.ovn.org/topology", "layer3".to_owned());
     }
+    ids
+}
+
+fn row(insert: &Insert<'_>) -> Row {
+    let port = &insert.port;
     settings(port)
         .with("name", port.name())
-        .with("external_ids", ids)
+        .with("external_ids", external_ids(port))
         .with("enabled", (!insert.is_enabled).then_some(false))
 }
 

@@ -24,6 +24,7 @@ fn pods_are_attached_checked_and_detached() {
         static_pods_need_no_mirror_pod,
         errors_name_their_cause_and_leave_nothing,
         lost_rows_are_restored,
+        bandwidth_annotations_limit_traffic,
         many_pods_at_once_cause_no_route_dump,
     ] {
         scenario(&lab);
@@ -235,6 +236,47 @@ fn lost_rows_are_restored(lab: &Standing) {
         let peer = lab.pod(1).to_string();
         assert!(wait(DEADLINE, || pings("n1-pod", &peer)), "{damage}");
     }
+}
+
+fn bandwidth_annotations_limit_traffic(lab: &Standing) {
+    let sandbox = Sandbox::new(lab, "slow", &create_pod(lab, "default", "slow"));
+    let annotate = |text: String| must(&["annotate", "--overwrite", "pod", "slow", &text]);
+    let rules = || on_node(lab, "ovn-nbctl qos-list n1");
+    let answered = || {
+        on_node(lab, "ovn-nbctl --wait=hv sync");
+        let summary = sandbox.run(&format!("ping -qn -c200 -i0.005 -W1 -s1400 {}", lab.pod(0)));
+        let count = summary
+            .split(", ")
+            .find_map(|part| part.strip_suffix(" received"));
+        count.unwrap().parse::<u32>().unwrap()
+    };
+    for direction in ["ingress", "egress"] {
+        let name = format!("kubernetes.io/{direction}-bandwidth");
+        annotate(format!("{name}=fast"));
+        let (_, message) = sandbox.call("ADD").unwrap_err();
+        assert!(
+            message.contains(&format!("{name} is \"fast\"; allowed")),
+            "{message}"
+        );
+        annotate(format!("{name}=1k"));
+        sandbox.call("ADD").unwrap();
+        // The burst has room for 95 of these packets.
+        let count = answered();
+        assert!((50..150).contains(&count), "{direction}: {count}");
+        let before = rules();
+        for loss in [
+            "ovn-nbctl qos-del n1",
+            "ovn-nbctl lsp-del default_slow -- qos-del n1",
+        ] {
+            on_node(lab, loss);
+            assert!(wait(DEADLINE, || rules() == before), "{loss}");
+        }
+        sandbox.call("DEL").unwrap();
+        assert!(wait(DEADLINE, || rules().trim().is_empty()));
+        annotate(format!("{name}-"));
+    }
+    sandbox.call("ADD").unwrap();
+    assert!(answered() >= 150);
 }
 
 fn many_pods_at_once_cause_no_route_dump(lab: &Standing) {

@@ -57,6 +57,18 @@ holds policy-allows pings red.b $a
 holds policy-leaves-egress pings red.a $c
 holds policy-allows-probe pings n1 $(eth0 red.a)
 
+answered() { LAB exec red.c ping -qn -c200 -i0.02 -W1 -s1400 $a | awk '/received/ { print $4 }'; }
+limited() { [ $(answered) -lt 150 ]; }
+LAB kubectl delete networkpolicy -n red a || exit 1
+soon policy-deleted pings red.c $a
+holds unlimited test $(answered) -ge 150
+LAB kubectl annotate pod -n red c kubernetes.io/egress-bandwidth=1k || exit 1
+# The node-agent reads the annotation again when it restores the port.
+LAB exec n1 ovn-nbctl --wait=hv lsp-del red.red_red_c || exit 1
+soon metered LAB exec n1 sh -c 'ovs-ofctl -O OpenFlow15 dump-meters br-int | grep "rate=1 "'
+soon restored pings red.c $a
+holds limited limited
+
 tracked() { LAB exec n1 ovs-appctl dpctl/dump-conntrack | grep -F "src=$a,"; }
 untracked() { ! tracked; }
 holds tracked tracked
