@@ -100,6 +100,13 @@ def no_encapsulation(machines: Sequence[Machine]) -> None:
     )
 
 
+def conntrack_is_sized(machines: Sequence[Machine]) -> None:
+    for machine in machines:
+        names = [f"net.netfilter.nf_conntrack_{key}" for key in ("max", "tcp_timeout_established")]
+        values = machine.shell(f"sysctl -n {' '.join(names)}").split()
+        host.require(values == ["262144", "86400"], f"{machine.name}: {names} are {values}")
+
+
 def pods_follow_host_routes(machine: Machine, namespace: str) -> None:
     machine.shell(f"ip route add unreachable {REMOTE}")
     workload.expect(machine, namespace, {f"http,{REMOTE},80": "failed.*"})

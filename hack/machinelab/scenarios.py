@@ -37,6 +37,7 @@ def install(machines: Machines, edits: Mapping[str, str]) -> None:
     workload.create(machines)
     checks.everything_works(machines, "the install")
     checks.no_encapsulation(machines)
+    checks.conntrack_is_sized(machines)
 
 
 def wait_for_leases(machines: Machines) -> None:
@@ -146,6 +147,7 @@ def dual_stack(machines: Machines) -> None:
     cluster.follow(machines, lines[apply:], {})
     workload.create(machines)
     checks.everything_works(machines, "a dual-stack install")
+    checks.conntrack_is_sized(machines)
     host.require([m.shell(NIC_STATE) for m in machines] == before, "a NIC has changed")
     for server in workload.servers().values():
         prefixes = [address[:5] for address in server.addresses]

@@ -33,11 +33,30 @@ pub(crate) fn apply(root: &Path, ipv6: bool) -> Result<()> {
             raise(root, &format!("{family}/neigh/default/{name}"), minimum)?;
         }
     }
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    // A node that is itself a container cannot change the table's size.
+    if let Err(error) = size_conntrack(root, cores as u64) {
+        system::log(&format!("warning: {error:#}"));
+    }
     if ipv6 && number(root, "ipv6/conf/all/forwarding") != Some(1) {
         keep_router_advertisements(root)?;
         set(root, "ipv6/conf/all/forwarding", "1")?;
     }
     Ok(())
+}
+
+/// kube-proxy's timeouts, and twice its table size, because OVN tracks a connection in several zones.
+fn size_conntrack(root: &Path, cores: u64) -> Result<()> {
+    const DAY: u64 = 86_400;
+    let established = "netfilter/nf_conntrack_tcp_timeout_established";
+    // Only the kernel's default is replaced.
+    if number(root, established) == Some(5 * DAY) {
+        set(root, established, &DAY.to_string())?;
+    }
+    raise(root, "netfilter/nf_conntrack_tcp_timeout_close_wait", 3600)?;
+    let entries = 65_536 * cores.max(4);
+    raise(root, "netfilter/nf_conntrack_max", entries)?;
+    raise(root, "netfilter/nf_conntrack_buckets", entries / 4)
 }
 
 fn raise(root: &Path, name: &str, minimum: u64) -> Result<()> {

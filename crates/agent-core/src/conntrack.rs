@@ -1,7 +1,9 @@
-//! Deletes conntrack entries through Open vSwitch (3.1 or later), with either datapath.
+//! Deletes conntrack entries of Open vSwitch, in all zones.
 //!
-//! It sends the messages of `ovs-ofctl ct-flush`, which can send only one per process. Open vSwitch scans all zones for
-//! each filter.
+//! For the userspace datapath, it sends the messages of `ovs-ofctl ct-flush` (3.1 or later), which can send only one per
+//! process.
+
+mod kernel;
 
 use std::io;
 use std::net::IpAddr;
@@ -77,6 +79,9 @@ pub enum FlushError {
 /// # Errors
 /// If ovs-vswitchd does not answer, or rejects a message.
 pub async fn flush(socket: &Path, filters: &[Filter]) -> Result<(), FlushError> {
+    if kernel::is_in_use() && kernel::flush(filters).await {
+        return Ok(());
+    }
     let has_address = |tuple: Tuple| tuple.source.or(tuple.destination).is_some();
     let filters = filters.iter();
     let filters = filters.filter(|f| has_address(f.original) || has_address(f.reply));

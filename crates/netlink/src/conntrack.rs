@@ -16,27 +16,54 @@ use netlink_sys::protocols::NETLINK_NETFILTER;
 const GET: u16 = 0x0101;
 const DELETE: u16 = 0x0102;
 const CTA_TUPLE_ORIG: u16 = 1;
+const CTA_TUPLE_REPLY: u16 = 2;
 const CTA_ZONE: u16 = 18;
 const CTA_TUPLE_IP: u16 = 1;
 const CTA_TUPLE_PROTO: u16 = 2;
+const CTA_IP_V4_SRC: u16 = 1;
 const CTA_IP_V4_DST: u16 = 2;
+const CTA_IP_V6_SRC: u16 = 3;
 const CTA_IP_V6_DST: u16 = 4;
 const CTA_PROTO_NUM: u16 = 1;
+const CTA_PROTO_SRC_PORT: u16 = 2;
 const CTA_PROTO_DST_PORT: u16 = 3;
 /// The length of `struct nfgenmsg`, which precedes the attributes.
 const HEADER: usize = 4;
 const UDP: u8 = 17;
+
+/// A tracked connection. A protocol without ports has port 0.
+#[derive(Debug, Clone, Copy)]
+pub struct Entry {
+    /// The IP protocol number.
+    pub protocol: u8,
+    /// Whether its zone is not 0, the host's own.
+    pub has_zone: bool,
+    /// The source and destination of the first packet.
+    pub original: (SocketAddr, SocketAddr),
+    /// The source and destination of replies.
+    pub reply: (SocketAddr, SocketAddr),
+}
 
 /// Deletes the UDP entries of zone 0 whose original destination is one of `destinations`. Returns how many it found.
 ///
 /// # Errors
 /// If the kernel refuses to list or delete entries.
 pub fn delete_udp(destinations: &BTreeSet<SocketAddr>) -> io::Result<usize> {
+    delete(|entry| {
+        entry.protocol == UDP && !entry.has_zone && destinations.contains(&entry.original.1)
+    })
+}
+
+/// Deletes the selected entries of all zones, with one dump. Returns how many it found.
+///
+/// # Errors
+/// If the kernel refuses to list or delete entries.
+pub fn delete(is_selected: impl Fn(&Entry) -> bool) -> io::Result<usize> {
     let mut socket = Socket::new(NETLINK_NETFILTER)?;
     socket.bind_auto()?;
     let mut entries = Vec::new();
     request(&socket, GET, NLM_F_DUMP, &[0; HEADER], |entry| {
-        if udp_destination(entry).is_some_and(|to| destinations.contains(&to)) {
+        if decode(entry).is_some_and(|entry| is_selected(&entry)) {
             entries.push(entry.to_vec());
         }
     })?;
@@ -94,18 +121,32 @@ fn attribute(attributes: &[u8], kind: u16) -> Option<&[u8]> {
     found.into_inner().get(4..length)
 }
 
-fn udp_destination(entry: &[u8]) -> Option<SocketAddr> {
+fn decode(entry: &[u8]) -> Option<Entry> {
     let attributes = entry.get(HEADER..)?;
-    let tuple = attribute(attributes, CTA_TUPLE_ORIG)?;
-    let transport = attribute(tuple, CTA_TUPLE_PROTO)?;
-    if attribute(transport, CTA_PROTO_NUM)? != [UDP] || attribute(attributes, CTA_ZONE).is_some() {
-        return None;
-    }
-    let port = attribute(transport, CTA_PROTO_DST_PORT)?.try_into().ok()?;
+    let original = attribute(attributes, CTA_TUPLE_ORIG)?;
+    let protocol = attribute(attribute(original, CTA_TUPLE_PROTO)?, CTA_PROTO_NUM)?;
+    Some(Entry {
+        protocol: *protocol.first()?,
+        has_zone: attribute(attributes, CTA_ZONE).is_some(),
+        original: ends(original)?,
+        reply: ends(attribute(attributes, CTA_TUPLE_REPLY)?)?,
+    })
+}
+
+fn ends(tuple: &[u8]) -> Option<(SocketAddr, SocketAddr)> {
     let addresses = attribute(tuple, CTA_TUPLE_IP)?;
-    let ip = match attribute(addresses, CTA_IP_V4_DST) {
-        Some(v4) => IpAddr::from(<[u8; 4]>::try_from(v4).ok()?),
-        None => IpAddr::from(<[u8; 16]>::try_from(attribute(addresses, CTA_IP_V6_DST)?).ok()?),
+    let transport = attribute(tuple, CTA_TUPLE_PROTO)?;
+    let end = |v4, v6, port| {
+        let ip = match attribute(addresses, v4) {
+            Some(v4) => IpAddr::from(<[u8; 4]>::try_from(v4).ok()?),
+            None => IpAddr::from(<[u8; 16]>::try_from(attribute(addresses, v6)?).ok()?),
+        };
+        let port = attribute(transport, port).and_then(|bytes| bytes.try_into().ok());
+        Some(SocketAddr::new(ip, port.map_or(0, u16::from_be_bytes)))
     };
-    Some(SocketAddr::new(ip, u16::from_be_bytes(port)))
+    let source = end(CTA_IP_V4_SRC, CTA_IP_V6_SRC, CTA_PROTO_SRC_PORT)?;
+    Some((
+        source,
+        end(CTA_IP_V4_DST, CTA_IP_V6_DST, CTA_PROTO_DST_PORT)?,
+    ))
 }

@@ -68,7 +68,14 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     (
         "agent-core",
-        &["kube-edge", "model", "ovsdb", "pod-network", "telemetry"],
+        &[
+            "kube-edge",
+            "model",
+            "netlink",
+            "ovsdb",
+            "pod-network",
+            "telemetry",
+        ],
     ),
     ("bgpd-preload", &[]),
     ("cni-protocol", &[]),

@@ -75,6 +75,7 @@ holds tracked tracked
 kill $server
 LAB pod remove a -n red || exit 1
 holds flushed untracked
+holds flushed-by-netlink sh -c 'grep -L "through netlink" /run/noverlay-lab/*/n1/node-agent.log | grep .'
 holds removed test -z "$(LAB exec n1 ovn-nbctl find logical_switch_port 'external_ids:"noverlay.io/pod-name"=a')"
 "#;
 
