@@ -4,6 +4,7 @@
 //! Not here: what the text says (`frr`), when to reload (the frr-agent).
 
 mod additions;
+mod clock;
 pub mod file;
 mod forwarding;
 mod program;
@@ -40,6 +41,7 @@ impl Frr {
     /// FRR with its reload tool at the place where packages put it, and a minute for a reload.
     #[must_use]
     pub fn new(vty_socket: PathBuf, config_file: PathBuf) -> Self {
+        clock::since_step();
         Self {
             vty_socket,
             config_file,

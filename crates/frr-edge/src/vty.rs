@@ -85,7 +85,8 @@ impl Frr {
     pub(crate) fn up(&self, daemon: &str) -> Option<Duration> {
         let socket = self.vty_socket.join(format!("{daemon}.vty"));
         let made = std::fs::symlink_metadata(socket).ok()?.modified().ok()?;
-        made.elapsed().ok()
+        let age = made.elapsed().ok()?;
+        Some(crate::clock::since_step().map_or(age, |limit| age.min(limit)))
     }
 
     /// Never blocks: where the queue is full the answer is `WouldBlock`.
