@@ -225,6 +225,8 @@ pub struct Paths {
     pub preference: PathPreference,
     /// `probe-interval`, 100 to 60000 ms, default 500 ms. `None` if it is 0, which disables probes.
     pub probe_interval: Option<Duration>,
+    /// `node-port-range`: the first and last port of the API server's `--service-node-port-range`.
+    pub node_port_range: Option<(u16, u16)>,
 }
 
 /// `[limits]`.

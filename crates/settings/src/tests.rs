@@ -418,6 +418,7 @@ fn path_keys_apply_with_either_transport() {
         ("path = \"auto\"", Auto, Some(500)),
         ("path = \"direct\"\nprobe-interval = 100", Direct, Some(100)),
         ("probe-interval = 0", Host, None),
+        ("node-port-range = \"80-90\"", Auto, Some(500)),
     ] {
         let settings = toml(&format!("[no-overlay]\n{keys}\n")).unwrap();
         let interval = settings.paths.probe_interval;
@@ -431,6 +432,10 @@ fn path_keys_apply_with_either_transport() {
 fn invalid_path_keys_name_the_allowed_values() {
     for (keys, expected) in [
         ("path = \"tunnel\"", "direct"),
+        ("node-port-range = \"9-8\"", "FIRST-LAST"),
+        ("node-port-range = \"0-8\"", "FIRST-LAST"),
+        ("node-port-range = \"1-65536\"", "FIRST-LAST"),
+        ("node-port-range = \"80\"", "FIRST-LAST"),
         ("probe-interval = 99", "milliseconds from 100 to 60000"),
         ("probe-interval = \"1s\"", "milliseconds from 100 to 60000"),
         ("path = \"direct\"\nprobe-interval = 0", "requires probes"),

@@ -79,7 +79,9 @@ impl Observer {
             recovery,
             preflight,
             bgpd: self.bgpd.answers(),
-            node_ports: node_ports.unwrap_or(NodePorts::Unknown),
+            node_ports: node_ports
+                .unwrap_or(NodePorts::Unknown)
+                .with_range(settings.paths.node_port_range),
             probes: self.probes.borrow().for_plan(settings.paths),
         }
     }

@@ -35,17 +35,33 @@ impl Default for NodePorts {
 }
 
 impl NodePorts {
+    /// Treats all ports from the first to the last as allocated.
+    #[must_use]
+    pub fn with_range(mut self, range: Option<(u16, u16)>) -> Self {
+        if let (Self::Allocated(ports), Some((first, last))) = (&mut self, range) {
+            ports.append(&mut (first..=last).collect());
+        }
+        self
+    }
+
     /// The match for these ports of one protocol.
     fn matches(&self, protocol: &str) -> String {
         let Self::Allocated(ports) = self else {
             return protocol.to_owned();
         };
-        let (first, last) = DEFAULT_RANGE.into_inner();
-        let range = format!("{first} <= {protocol}.dst <= {last}");
-        if ports.is_empty() {
-            return range;
+        let range = |(first, last): (u16, u16)| format!("{first} <= {protocol}.dst <= {last}");
+        let (mut parts, mut single) = (vec![range(DEFAULT_RANGE.into_inner())], Vec::new());
+        let ports = Vec::from_iter(ports.iter().copied());
+        for run in ports.chunk_by(|port, next| next - port == 1) {
+            match run {
+                [first, .., last] => parts.push(range((*first, *last))),
+                _ => single.extend_from_slice(run),
+            }
         }
-        format!("{range} || {protocol}.dst == {}", constants(ports))
+        if !single.is_empty() {
+            parts.push(format!("{protocol}.dst == {}", constants(single)));
+        }
+        parts.join(" || ")
     }
 }
 
@@ -66,4 +82,18 @@ pub fn rows(view: NetworkView<'_>, node_ports: &NodePorts) -> Rows {
         builder.put(key, columns);
     }
     builder.into_rows()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_service_in_the_configured_range_does_not_change_the_match() {
+        let expected = "30000 <= tcp.dst <= 32767 || 20000 <= tcp.dst <= 22767 || tcp.dst == {80}";
+        for allocated in [[80].into(), [80, 21_000].into()] {
+            let ports = NodePorts::Allocated(allocated).with_range(Some((20_000, 22_767)));
+            assert_eq!(ports.matches("tcp"), expected);
+        }
+    }
 }

@@ -1,4 +1,4 @@
-//! `[no-overlay] path` and `probe-interval`, which apply to all networks.
+//! `[no-overlay] path`, `probe-interval` and `node-port-range`, which apply to all networks.
 //! In: a table. Out: [`Paths`]. Invariant: the direct path is never selected without probes.
 //! Not here: the default network's keys in the same section.
 
@@ -11,15 +11,18 @@ use crate::{Paths, SettingsError};
 
 const SECTION: &str = "no-overlay";
 const INTERVAL: &str = "probe-interval";
+const NODE_PORTS: &str = "node-port-range";
 const PREFERENCES: &[(&str, PathPreference)] = &[
     ("auto", PathPreference::Auto),
     ("direct", PathPreference::Direct),
     ("host", PathPreference::Host),
 ];
 
-/// Whether the file sets either key.
+/// Whether the file sets any of these keys.
 pub(super) fn is_given(r: &mut Reader<'_>) -> Result<bool, SettingsError> {
-    Ok(r.text(SECTION, "path")?.is_some() || r.text(SECTION, INTERVAL)?.is_some())
+    Ok(r.text(SECTION, "path")?.is_some()
+        || r.text(SECTION, INTERVAL)?.is_some()
+        || r.text(SECTION, NODE_PORTS)?.is_some())
 }
 
 pub(super) fn read(r: &mut Reader<'_>) -> Result<Paths, SettingsError> {
@@ -40,5 +43,19 @@ pub(super) fn read(r: &mut Reader<'_>) -> Result<Paths, SettingsError> {
     Ok(Paths {
         preference,
         probe_interval: (millis != 0).then(|| Duration::from_millis(millis)),
+        node_port_range: node_port_range(r)?,
     })
+}
+
+fn node_port_range(r: &mut Reader<'_>) -> Result<Option<(u16, u16)>, SettingsError> {
+    let Some(text) = r.text(SECTION, NODE_PORTS)? else {
+        return Ok(None);
+    };
+    let ends = text.split_once('-');
+    let range = ends.and_then(|(first, last)| first.parse::<u16>().ok().zip(last.parse().ok()));
+    if !range.is_some_and(|(first, last)| (1..=last).contains(&first)) {
+        let why = "allowed: FIRST-LAST, with ports from 1 to 65535, such as \"20000-22767\"";
+        return Err(r.wrong(SECTION, NODE_PORTS, &text, why));
+    }
+    Ok(range)
 }
