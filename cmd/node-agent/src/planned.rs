@@ -46,6 +46,17 @@ pub(crate) struct Planned {
 }
 
 impl Planned {
+    /// Whether the network lacks current data of the Node or the bridge. Other obstacles have their own alerts.
+    pub(crate) fn lacks_inputs(&self, network: &NetworkName) -> bool {
+        match self.stale.get(network) {
+            None => false,
+            Some(NotYet::Malformed(..)) => true,
+            // A user-defined network may have fewer subnets than the cluster has nodes.
+            Some(NotYet::Waiting(..)) => network.is_default(),
+            Some(why) => why.reason().is_none(),
+        }
+    }
+
     /// Whether the network's part waits for what passes with the start of the node; what somebody has to change is in its
     /// condition, and keeps no other network's node from being ready.
     pub(crate) fn awaits(&self, network: &NetworkName) -> bool {

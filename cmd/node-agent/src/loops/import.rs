@@ -135,7 +135,7 @@ impl ImportReconciler {
         let inputs = import.inputs(planned, inputs);
         shared.events.set_table(name, inputs.table);
         let stale = planned.stale.contains_key(name);
-        let passed = import.pass(&inputs, stale).await;
+        let passed = import.pass(&inputs, planned.lacks_inputs(name)).await;
         if let (Some(feedback), Ok(Passed::Agreed { .. })) = (&shared.feedback, &passed) {
             let (importer, mut own) = (import.import.importer(), inputs.scope.host_subnets.iter());
             let route = own.find_map(|subnet| importer.overriding_own_route(subnet));

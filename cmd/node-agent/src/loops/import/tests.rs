@@ -138,6 +138,12 @@ async fn with_inputs_of_before_the_import_goes_on_and_says_so() {
     fixture.reconciler.reconcile(&default).await;
     assert!(Arc::ptr_eq(&before, &inputs(&fixture)));
     assert_eq!(stale(&fixture), 0);
+    let unbuilt = NotYet::Transport(default.clone());
+    fixture
+        .plan
+        .send_replace(Some(mk_planned(Some(unbuilt), false)));
+    fixture.reconciler.reconcile(&default).await;
+    assert_eq!(stale(&fixture), 0);
     let import = &fixture.reconciler.imports[&default].metrics.import;
     assert_eq!(import.retries.with_label_values(&["inputs"]).get(), 1);
     assert!(

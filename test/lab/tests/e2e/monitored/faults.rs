@@ -269,10 +269,8 @@ pub(super) fn of_a_small_network(watch: &mut Watch<'_>) {
     watch.fault(
         "a network with two subnets for three nodes",
         &["NoverlayNodeSubnetsShort"],
-        // One node gets none, and the kernel may have no VRFs, and so no table to import from.
+        // One node gets none, and the kernel may have no VRFs.
         &[
-            "NoverlayImportInputsStale",
-            "NoverlayImportFailing",
             "NoverlayProblems",
             "NoverlayNetworkNotBuilt",
             "NoverlayPlanProblems",
@@ -296,8 +294,7 @@ pub(super) fn of_the_mtu(watch: &mut Watch<'_>, node: &str) {
     watch.fault(
         "an MTU that the bridge does not carry",
         &["NoverlayNetworkNotBuilt", "NoverlayPlanProblems"],
-        // The import goes on with what it knew of a network that cannot be planned.
-        &["NoverlayImportInputsStale", "NoverlayImportFailing"],
+        &[],
         || restart("mtu = 1501"),
         || restart("mtu = 1500\nmtu-probe-interval = 10"),
     );
