@@ -61,6 +61,14 @@ fn read_progress(north: &Client) -> Option<Progress> {
     north.with_replica(progress::read)?.ok()?
 }
 
+fn has_ipsec(north: &Client) -> bool {
+    let value = north.with_replica(|replica| {
+        let row = replica.table("NB_Global").ok()?.values().next()?;
+        row.get::<bool>("ipsec").ok()
+    });
+    value.flatten() == Some(true)
+}
+
 /// What is sampled.
 struct Observer {
     north: Sessions,
@@ -82,8 +90,10 @@ impl Observer {
             Mode::Adopt { .. } => None,
         };
         let table = MonitorTable::new("Open_vSwitch", &["cur_cfg"]);
+        let mut global = progress::monitor();
+        global.columns.push("ipsec".into());
         Ok(Self {
-            north: Sessions::new(&sources.north, north, progress::monitor()),
+            north: Sessions::new(&sources.north, north, global),
             south,
             switch: Sessions::new(&sources.switch, databases::switch(settings)?, table),
             readiness,
@@ -139,7 +149,10 @@ async fn observe(observer: Observer, sources: Sources, stalled: IntGaugeVec) {
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tick.tick().await;
-        let health = monitor.observe(observer.sample());
+        let health = Health {
+            has_ipsec: has_ipsec(&observer.north.probe),
+            ..monitor.observe(observer.sample())
+        };
         for (component, state) in [
             ("northd", OvnState::NorthdStalled),
             ("controller", OvnState::ControllerStalled),

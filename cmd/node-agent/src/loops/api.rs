@@ -5,6 +5,7 @@
 mod built;
 mod conditions;
 mod existing;
+mod ipsec;
 mod node_conditions;
 mod paths;
 mod status;
@@ -196,6 +197,7 @@ impl ApiReconciler {
             }
             routes.narrow_paths = paths::narrow_paths(routes, &paths, self.existing_network(&name));
             events.extend(self.report_paths(routes, &planned.plan));
+            events.extend(self.report_ipsec(routes, &planned.plan));
         }
         networks.sort_by(|a, b| a.name.cmp(&b.name));
         let mut action = self.write(&own.uid, networks).await?;

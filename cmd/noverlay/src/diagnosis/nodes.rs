@@ -161,7 +161,8 @@ impl<'e, 'a> Examination<'e, 'a> {
                     || (condition.type_ == PATHS_VERIFIED
                         && probe_kind(&condition.reason).is_some());
                 let is_failed = condition.status == "False" && !is_about_peers;
-                if is_failed {
+                // Clear text explains no loss of traffic.
+                if is_failed && condition.type_ != "Encrypted" {
                     let name = Some(network.name.as_str());
                     let is_about_routes = condition.type_ == WITHIN_LIMITS
                         || (condition.type_ == WITHDRAWALS_PROCESSED && network.retained == 0);
@@ -171,7 +172,7 @@ impl<'e, 'a> Examination<'e, 'a> {
                         Effect::Traffic
                     };
                     self.explained.add(self.node.name, effect, name);
-                } else if condition.reason != Cause::Probing.name() {
+                } else if !is_failed && condition.reason != Cause::Probing.name() {
                     continue;
                 }
                 let mut known = self.findings.iter_mut();

@@ -72,6 +72,18 @@ pub(crate) fn ipsec_is_refused_unless_allowed(lab: &Standing, node: &str) {
     shell(lab, node, "ovn-nbctl set NB_Global . ipsec=false");
 }
 
+pub(crate) fn ipsec_is_reported_in_build_mode(lab: &Standing, node: &str) {
+    let reason = || cluster::of_network(node, "default", "Encrypted").map(|found| found.1);
+    for (value, expected) in [(true, Some("IpsecEnabled")), (false, None)] {
+        shell(
+            lab,
+            node,
+            &format!("ovn-nbctl set NB_Global . ipsec={value}"),
+        );
+        assert!(wait(LIMIT, || reason().as_deref() == expected), "{value}");
+    }
+}
+
 /// Needs a lab with IPv6. Without `force_forwarding` in the kernel, the global switch is the only remedy.
 pub(crate) fn force_forwarding_is_enough_for_ipv6(lab: &Standing, node: &str) {
     shell(lab, node, "sysctl -qw net.ipv6.conf.all.forwarding=0");

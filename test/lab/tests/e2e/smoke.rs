@@ -35,6 +35,7 @@ fn build_mode_routes_pods_and_repairs_its_state() {
     repairs::rows::broken_by_hand(&lab, DEADLINE);
     repairs::kernel_broken_by_hand(&lab, DEADLINE);
     unsupported_bridge::is_refused_and_keeps_its_flows(&lab, DEADLINE);
+    crate::beside_features::ipsec_is_reported_in_build_mode(&lab, &lab.node(0));
     // Controls: the checks above can fail.
     sabotage::exemption_set_emptied(&lab);
     sabotage::route_deleted(&lab);
