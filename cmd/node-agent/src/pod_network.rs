@@ -1,5 +1,7 @@
 //! Starts the components that `[pod-network]` enables, and publishes the node's networks to them.
 
+mod host_ports;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -65,6 +67,10 @@ pub(crate) fn start(
             policies,
         };
         daemon.spawn_source("pods", agent_pods::start(&context, options)?);
+        // The rules would also hide the client addresses that another proxy preserves.
+        if enabled.services {
+            daemon.spawn_source("host ports", host_ports::run(context.networks.clone()));
+        }
     }
     Ok(())
 }

@@ -1,37 +1,17 @@
-//! The SNAT rules that `hostPort` needs in addition to the portmap plugin. No I/O.
-//!
-//! Connections that the host forwards to a pod's host port get the node's address as their source, for two reasons.
-//! With the shared gateway, a reply to any other address would bypass the host's conntrack. And portmap would give
-//! connections from local pods the management port's address, which NetworkPolicies always admit for kubelet probes.
-//! The node's own connections do get that address, because Kubernetes always lets a node reach its pods.
+//! The `hostPort` rules of a node whose Services are not noverlay's. Otherwise, the node-agent writes them. No I/O.
 
 use std::net::IpAddr;
 
-use model::kernel::SERVICE_MARK;
+use pod_network::host_ports::{CHAIN, HOOK, TABLE, rules};
 
-const TABLE: &str = "inet noverlay-host-ports";
-
-/// An `nft` command that replaces the table atomically. Its chain runs before portmap's, which has priority 100.
+/// An `nft` command that replaces the table atomically.
 pub(crate) fn command(node_ips: &[IpAddr]) -> String {
     let mut commands = vec![
-        format!("nft add table {TABLE}"),
-        format!("flush table {TABLE}"),
-        format!("add chain {TABLE} postrouting {{ type nat hook postrouting priority 99 ; }}"),
+        format!("nft add table inet {TABLE}"),
+        format!("flush table inet {TABLE}"),
+        format!("add chain inet {TABLE} {CHAIN} {{ {HOOK} ; }}"),
     ];
-    for node in node_ips {
-        let (family, protocol) = if node.is_ipv4() {
-            ("ip", "ipv4")
-        } else {
-            ("ip6", "ipv6")
-        };
-        // Marked connections are those to Services that keep the client's address.
-        let rule = format!(
-            "add rule {TABLE} postrouting oifname \"ovn-k8s-mp0\" ct status dnat meta nfproto {protocol} meta mark != {SERVICE_MARK:#x}"
-        );
-        commands.push(format!(
-            "{rule} fib saddr type != local snat {family} to {node}"
-        ));
-        commands.push(format!("{rule} fib saddr type local masquerade"));
-    }
+    let rules = node_ips.iter().copied().flat_map(rules);
+    commands.extend(rules.map(|rule| format!("add rule inet {TABLE} {CHAIN} {rule}")));
     commands.join(" ; ")
 }

@@ -49,12 +49,12 @@ pub(crate) fn install(options: &Options) -> Result<()> {
     system::replace(&options.bin_dir.join(PLUGIN), &program, 0o755)?;
     drop(program);
     let portmap = options.bin_dir.join("portmap").exists();
-    if portmap {
+    if !portmap {
+        system::log("the node has no portmap plugin, so hostPort will not work");
+    } else if !settings.pod_network.services {
         system::output(&mut system::command(&host_ports::command(
             &options.node_ips,
         )))?;
-    } else {
-        system::log("the node has no portmap plugin, so hostPort will not work");
     }
     let mut reported = String::new();
     while let Err(error) = status(&options.plugin, socket) {

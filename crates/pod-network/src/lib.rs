@@ -1,5 +1,7 @@
 //! The networks that a node has built, as pods, Services and network policies need to know them.
 
+pub mod host_ports;
+
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 

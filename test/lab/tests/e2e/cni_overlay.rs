@@ -56,7 +56,7 @@ const DENY: &str = "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, meta
     spec: {podSelector: {matchLabels: {app: host-port}}}}";
 
 /// A host port answers an external host and a pod on its node, and is no way around a NetworkPolicy.
-fn assert_host_port(lab: &Standing) {
+pub(crate) fn assert_host_port(lab: &Standing) {
     let apply = |object: &str| {
         let file = lab.dir("object.yaml");
         std::fs::write(&file, format!("---\n{object}")).unwrap();

@@ -74,6 +74,7 @@ fn up_ends_with_a_working_deployment_and_down_leaves_nothing() {
     let answer = kubectl("exec hello -- wget -q -O - http://web.demo/hostname", &[]);
     assert!(answer.starts_with("web-"), "{answer}");
     assert_eq!(kubectl("logs hello", &[]), "started\n");
+    crate::cni_overlay::assert_host_port(&lab);
 
     assert_eq!(machine_state(), before);
     assert!(!cgroups().is_empty());
