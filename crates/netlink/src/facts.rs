@@ -32,6 +32,8 @@ const IFA_LOCAL: u16 = 2;
 const IFA_FLAGS: u16 = 8;
 /// `IFA_F_NOPREFIXROUTE`.
 const NO_PREFIX_ROUTE: u32 = 0x200;
+/// `IFA_F_DEPRECATED`.
+const DEPRECATED: u32 = 0x20;
 const NDA_DST: u16 = 1;
 const NDA_LLADDR: u16 = 2;
 const NDA_PROTOCOL: u16 = 12;
@@ -147,6 +149,8 @@ pub(crate) struct Address {
     pub(crate) address: Option<InterfaceAddr>,
     /// The kernel makes a route to its subnet.
     pub(crate) prefix_route: bool,
+    /// The kernel avoids it as a source.
+    pub(crate) is_deprecated: bool,
     /// The message, to be sent back where the address has to go.
     pub(crate) payload: Vec<u8>,
 }
@@ -172,6 +176,7 @@ pub(crate) fn link_address(payload: &[u8]) -> Result<Address, &'static str> {
         link: u32::from_ne_bytes([i, j, k, l]),
         address: ip.and_then(checked),
         prefix_route: flags & NO_PREFIX_ROUTE == 0,
+        is_deprecated: flags & DEPRECATED != 0,
         payload: payload.to_vec(),
     })
 }

@@ -71,6 +71,11 @@ pub(crate) fn read(wanted: &Entries) -> Result<Held, DumpError> {
     Ok(held)
 }
 
+/// All nodes have the same masquerade address on the bridge. IPv6 would choose it as the source for some external destinations.
+pub(crate) fn must_be_deprecated(device: &str, ip: IpAddr) -> bool {
+    ip.is_ipv6() && !model::names::is_management_device(device)
+}
+
 /// Whether a VRF device is ours to remove.
 pub(crate) fn is_ours(link: &LinkFact) -> bool {
     link.vrf_table.is_some() && link.alias.starts_with(VRF_ALIAS)
@@ -126,12 +131,13 @@ impl Held {
             return;
         };
         let is_ours = devices.contains(device.as_str());
+        let is_current = found.is_deprecated || !must_be_deprecated(&device, address.ip);
         let key = KernelKey::Address { device, address };
         let prefix_route = found.prefix_route;
         let entry = KernelEntry::Address { prefix_route };
         if is_ours && !is_link_local(address.ip) {
             self.put(key, Some((NEW_ADDRESS + 1, found.payload)), entry);
-        } else if wanted.contains_key(&key) {
+        } else if is_current && wanted.contains_key(&key) {
             self.put(key, None, entry);
         }
     }

@@ -16,7 +16,7 @@ use model::kernel::{
 use model::names::TRIED_VRF;
 use model::route::TableId;
 use model::{Family, InterfaceAddr, Mac, Prefix};
-use netlink_packet_route::address::{AddressAttribute, AddressFlags};
+use netlink_packet_route::address::{AddressAttribute, AddressFlags, CacheInfo};
 use netlink_packet_route::link::LinkAttribute;
 use netlink_packet_route::neighbour::NeighbourAttribute;
 use netlink_packet_route::route::{
@@ -384,6 +384,14 @@ impl Writer {
         // Every node has the same one towards OVN; those of management ports the plan gives out once.
         if address.ip.is_ipv6() {
             flags |= AddressFlags::Nodad;
+        }
+        if crate::kernel::must_be_deprecated(device, address.ip) {
+            let mut lifetimes = CacheInfo::default();
+            lifetimes.ifa_valid = u32::MAX;
+            add.message_mut()
+                .attributes
+                .push(AddressAttribute::CacheInfo(lifetimes));
+            add = add.replace();
         }
         if !flags.is_empty() {
             let flags = AddressAttribute::Flags(flags);
