@@ -115,6 +115,7 @@ pub(crate) fn columns(table: Table) -> &'static [(&'static str, Form)] {
 pub(crate) fn optional_columns(table: Table) -> &'static [(&'static str, Form)] {
     match table {
         Table::Nat => &[("match", Text), ("priority", Number)],
+        Table::Policy => &[("options", Map)],
         Table::SwitchPort => &[("tag", OptionalNumber), ("tag_request", OptionalNumber)],
         Table::AddressSet
         | Table::GatewayChassis
@@ -122,7 +123,6 @@ pub(crate) fn optional_columns(table: Table) -> &'static [(&'static str, Form)] 
         | Table::Switch
         | Table::RouterPort
         | Table::StaticRoute
-        | Table::Policy
         | Table::Acl
         | Table::PortGroup
         | Table::GroupAcl

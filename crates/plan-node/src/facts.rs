@@ -5,10 +5,12 @@
 
 mod direct_macs;
 mod discovered;
+mod host_routes;
 mod no_uplink;
 mod node_addresses;
 mod not_yet;
 mod remotes;
+mod service_cidrs;
 mod services;
 mod share;
 mod undeclared;
@@ -26,6 +28,7 @@ use model::network::{Network, Topology, Transport};
 use model::node::{Fact, NODE_IDS, Node, NodeSubnets};
 use model::ovs::BridgeFact;
 use model::problem::Problem;
+use model::route::ForeignRoute;
 
 use crate::claims::{self, Claims};
 use crate::mtu::HostMtus;
@@ -116,6 +119,9 @@ pub struct Memory {
     contradictions: Vec<Contradiction>,
     load_balancers: bool,
     allow_no_uplink: bool,
+    host_routes: Vec<ForeignRoute>,
+    /// The ranges of the ServiceCIDR objects.
+    listed_service_cidrs: BTreeSet<Prefix>,
     nodes: Option<Vec<Arc<Node>>>,
     /// What each Node's annotation `k8s.ovn.org/node-subnets` said when it could last be read.
     readable: BTreeMap<NodeName, NodeSubnets>,
@@ -159,6 +165,8 @@ impl Memory {
             contradictions: Vec::new(),
             load_balancers: false,
             allow_no_uplink: false,
+            host_routes: Vec::new(),
+            listed_service_cidrs: BTreeSet::new(),
             nodes: None,
             readable: BTreeMap::new(),
             unreadable: Vec::new(),
@@ -247,11 +255,18 @@ impl Memory {
         };
         snapshot.refuse_what_never_stood();
         snapshot.problems = snapshot.here().flat_map(|(_, v)| v.problems()).collect();
-        let services = self.unreachable_services(&snapshot).into_iter();
-        snapshot.problems.extend(services.chain(self.mismatches()));
+        snapshot.problems.extend(self.node_problems(&snapshot));
         snapshot.ignored = self.ignored(&snapshot);
         self.note_addresses_of_pods(&mut snapshot, &facts.networks);
         snapshot
+    }
+
+    /// The problems that belong to no single network.
+    fn node_problems(&self, snapshot: &Snapshot) -> Vec<Problem> {
+        let mut problems = self.unreachable_services(snapshot);
+        problems.extend(self.mismatches());
+        problems.extend(self.skipped_routes());
+        problems
     }
 
     /// Addresses of pods that Nodes say are their own: some count all the same, and others are not believed.
@@ -552,19 +567,21 @@ impl Memory {
         let services = services.or_else(|| self.load_balancers_only());
         let remotes = has_overlay.then(|| self.remotes.clone());
         let (first, last) = self.config.ephemeral_port_range;
+        let service_cidrs = self.service_cidrs(networks);
         Some(NodeView {
             name: self.config.node.clone(),
             id: self.id?,
             gateway: machine.gateway.clone()?,
             ephemeral_port_range: format!("{first}-{last}"),
             host_addresses,
+            host_paths: self.host_paths(networks, &service_cidrs),
             node_addresses,
             api_servers: api_servers.filter(is_usable).collect(),
             nat_has_match: self.nat_has_match,
             mode: self.config.mode,
             masquerade_subnets: self.config.masquerade_subnets.clone(),
             strict_isolation: self.config.strict_isolation,
-            service_cidrs: self.config.service_cidrs.clone(),
+            service_cidrs,
             services,
             transit_subnets: self.config.transit_subnets.clone(),
             remotes: remotes.unwrap_or_default(),

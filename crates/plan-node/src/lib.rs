@@ -20,6 +20,7 @@ pub mod check;
 pub mod claims;
 pub mod declared;
 pub mod facts;
+pub mod host_paths;
 pub mod learn;
 pub mod mtu;
 pub mod paths;

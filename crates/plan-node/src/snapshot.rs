@@ -24,6 +24,7 @@ pub use problems::{NO_TRANSIT_ADDRESS, SUBNET_TOO_WIDE};
 
 use crate::claims::Claims;
 use crate::facts::NotYet;
+use crate::host_paths::HostPaths;
 
 /// The node with all its networks, at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -242,6 +243,8 @@ pub struct NodeView {
     pub ephemeral_port_range: String,
     /// This node's addresses. Source: its links.
     pub host_addresses: BTreeSet<IpAddr>,
+    /// The host's other addresses and routes.
+    pub host_paths: HostPaths,
     /// All nodes' addresses. Source: annotation `k8s.ovn.org/host-cidrs` and InternalIPs of every node.
     pub node_addresses: BTreeSet<IpAddr>,
     /// The API server's addresses outside of all networks of pods. Source: EndpointSlices of Service `default/kubernetes`.
@@ -297,6 +300,8 @@ pub enum Reserved {
     HostLocal = 3,
     /// `.4`: next hop, for both sides, that nobody has.
     NextHop = 4,
+    /// `.6`: the source of Service traffic that the host forwards for other clients.
+    Forwarded = 6,
 }
 
 /// Another node, as an overlay reaches it.
@@ -311,6 +316,12 @@ pub struct RemoteNode {
 }
 
 impl NodeView {
+    /// Whether `[pod-network] services` is on.
+    #[must_use]
+    pub fn has_load_balancers(&self) -> bool {
+        self.services.as_ref().is_some_and(|s| s.load_balancers)
+    }
+
     /// A reserved address of a family, with the masquerade subnet's length.
     #[must_use]
     pub fn reserved(&self, which: Reserved, family: Family) -> Option<InterfaceAddr> {

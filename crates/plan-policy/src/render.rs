@@ -15,6 +15,10 @@ use crate::policy::{Peers, PodPeer, Policy, PortMatch, Protocol, Rule};
 use crate::rows::{Acl, Direction, Verdict};
 use crate::selector::{Scope, Selector};
 
+/// The packet mark that the gateway router gives the host's own Service traffic (`plan-node`). Its source address does not identify
+/// it, because external clients share that.
+const OWN_NODE_MARK: u32 = 0x3f8;
+
 /// A port that a policy selects.
 pub(crate) struct Member<'a> {
     pub(crate) id: PortId,
@@ -73,6 +77,7 @@ impl Renderer<'_> {
             terms.extend(self.probe_sources.iter().map(|address| {
                 format!("{}.src == {address}", Family::of(*address).ovn_protocol())
             }));
+            terms.push(format!("ip && pkt.mark == {OWN_NODE_MARK}"));
         }
         terms
     }

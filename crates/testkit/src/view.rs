@@ -157,6 +157,7 @@ pub fn mk_layer2_share(network: Network) -> NetworkShare {
 #[must_use]
 pub fn mk_node_view(number: u8) -> NodeView {
     NodeView {
+        host_paths: plan_node::host_paths::HostPaths::default(),
         contradictions: Vec::new(),
         name: NodeName::from(format!("n{number}")),
         id: u32::from(number) + 1,

@@ -11,6 +11,7 @@
 //! ```
 //! A flow's text is in the spelling of `ovs-ofctl -O OpenFlow15 dump-flows`, so that both can be compared.
 
+mod host_routes;
 mod ingress;
 mod layout;
 mod services;
@@ -25,7 +26,9 @@ use model::ovs::{Flow, PortFact, patch_port};
 
 use crate::snapshot::{NetworkView, Snapshot};
 
-pub use ingress::{FROM_ROUTER, FROM_UPLINK, FRONTEND_TABLE, select_network};
+pub use ingress::{
+    FROM_HOST, FROM_ROUTER, FROM_UPLINK, FRONTEND_TABLE, HASH_CLIENT, select_network,
+};
 pub use layout::unsupported;
 pub use services::ServiceInput;
 
@@ -170,11 +173,18 @@ pub fn plan(snapshot: &Snapshot) -> FlowTable {
             complete: complete && input.is_some(),
             flows: input.as_ref().map_or_else(Vec::new, internal),
         },
-        Some(input) => FlowTable::Full {
-            uplink,
-            flows: full(&input),
-            complete,
-        },
+        Some(input) => {
+            let mut flows = full(&input);
+            if let Some(node) = &snapshot.node {
+                flows.extend(host_routes::flows(&input, &node.host_paths));
+                flows.sort();
+            }
+            FlowTable::Full {
+                uplink,
+                flows,
+                complete,
+            }
+        }
         None => FlowTable::Host {
             uplink,
             flows: host_stage(uplink),
@@ -338,6 +348,16 @@ pub fn full(input: &BridgeInput) -> Vec<Flow> {
     }
     flows.extend(services::flows(input));
     flows.extend(ingress::flows(input));
+    for services in input.services.iter().filter(|s| s.load_balancers) {
+        let (ip, source, _) = words(Family::of(services.host));
+        let forged = format!("{ip},in_port={uplink},{source}={}", services.host);
+        flows.extend([
+            // NetworkPolicies trust this source.
+            Flow::new(0, 700, forged, "drop"),
+            // Devices on top of the bridge, such as macvlan, have their own MAC addresses.
+            Flow::new(0, 1, format!("in_port={uplink}"), "LOCAL"),
+        ]);
+    }
     flows.sort();
     flows.dedup();
     flows

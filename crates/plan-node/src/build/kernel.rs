@@ -7,6 +7,7 @@
 //! ```text
 //!                  | default network, main and table 7             | network of users, table T of its VRF
 //!  shared          | rule 31 iif lo to CIDR -> 7: CIDR via .1       | subnets via .1; default via the node's next hops
+//!    with Services | main: CIDR via .1, behind BGP's routes         |
 //!  local           | missing-route = discard: unreachable CIDR      | own subnet via .1; default ...; unreachable CIDR
 //!  both            |                                                | rules 2000 -> T: its packet mark, the masquerade address of its
 //!                  |                                                | management port, its subnets where main is to lead to them
@@ -20,8 +21,8 @@ use std::net::IpAddr;
 use model::address::{Family, InterfaceAddr, Prefix};
 use model::gateway::GatewayMode;
 use model::kernel::{
-    Entries, KernelEntry, KernelKey, LAST_METRIC, POD_RULE_PREFERENCE, POD_RULE_TABLE, RouteTarget,
-    RuleSelector, VRF_RULE_PREFERENCE, route_metric,
+    Entries, KernelEntry, KernelKey, LAST_METRIC, MAIN_METRIC, POD_RULE_PREFERENCE, POD_RULE_TABLE,
+    RouteTarget, RuleSelector, VRF_RULE_PREFERENCE, route_metric,
 };
 use model::names::management_device;
 use model::network::{Network, Topology};
@@ -55,7 +56,13 @@ pub fn plan(view: NetworkView<'_>) -> Entries {
                 GatewayMode::Local if !view.is_overlay() => {
                     entries.unreachable(view, MAIN_TABLE);
                 }
+                GatewayMode::Shared if !view.is_overlay() && view.node.has_load_balancers() => {
+                    entries.fallback_to_pods(view);
+                }
                 GatewayMode::Shared | GatewayMode::Local => entries.way_to_pods(view),
+            }
+            if view.node.has_load_balancers() {
+                entries.local_pods(view);
             }
         }
         (Some(vrf), false) => entries.vrf(view, vrf, &addresses),
@@ -161,6 +168,48 @@ impl Builder {
             let selector = RuleSelector::To(to);
             self.rule(POD_RULE_PREFERENCE, selector, POD_RULE_TABLE, true);
             self.inside(POD_RULE_TABLE, to, Some(via), Some(view.share.mtu));
+        }
+    }
+
+    /// The host uses BGP's routes, so that remote pods see the node's address. Without one, OVN may still have a retained route.
+    fn fallback_to_pods(&mut self, view: NetworkView<'_>) {
+        let gateways = view.subnet_gateways();
+        for to in view.share.network.prefixes() {
+            let Some(via) = of_family(&gateways, to.family()) else {
+                continue;
+            };
+            let key = KernelKey::Route {
+                table: MAIN_TABLE,
+                to,
+                metric: MAIN_METRIC,
+            };
+            let target = RouteTarget::Device {
+                device: Some(self.device.clone()),
+                via: Some(via),
+                source: None,
+                mtu: Some(view.share.mtu),
+            };
+            self.entries.insert(key, KernelEntry::Route(target));
+        }
+    }
+
+    /// A UDP server on the wildcard address replies from the route's source, which must be the address that the pod used.
+    /// `nft` gives the host's own connections the management port's address.
+    fn local_pods(&mut self, view: NetworkView<'_>) {
+        for to in &view.share.host_subnets {
+            self.rule(
+                POD_RULE_PREFERENCE,
+                RuleSelector::To(*to),
+                POD_RULE_TABLE,
+                true,
+            );
+            let target = RouteTarget::Device {
+                device: Some(self.device.clone()),
+                via: None,
+                source: view.gateway_address(to.family()),
+                mtu: None,
+            };
+            self.route(POD_RULE_TABLE, *to, target);
         }
     }
 

@@ -20,7 +20,7 @@ use model::address::{Family, Prefix};
 use model::gateway::GatewayMode;
 use model::nft::{AddressSet, Chain, Hook, Ruleset};
 
-use crate::snapshot::{NetworkView, NodeView, Reserved, Snapshot};
+use crate::snapshot::{NetworkView, NodeView, Reserved, Snapshot, of_family};
 
 const MASQUERADE: &str = "ovn-kube-local-gw-masq";
 const POD_SUBNETS: &str = "ovn-kube-pod-subnet-masq";
@@ -38,7 +38,8 @@ pub fn plan(snapshot: &Snapshot) -> Ruleset {
     if views.is_empty() {
         return ruleset;
     }
-    if node.mode == GatewayMode::Local {
+    // With Services, shared gateway mode also forwards pod traffic: to the networks on other interfaces.
+    if node.mode == GatewayMode::Local || node.has_load_balancers() {
         ruleset.extend(masquerade(node, &views));
         for view in views.iter().filter(|view| view.name().is_default()) {
             ruleset.extend(pod_subnets(*view));
@@ -53,10 +54,14 @@ pub fn plan(snapshot: &Snapshot) -> Ruleset {
 /// The base chain, and what networks of users need of it.
 fn masquerade(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
     let users = || views.iter().filter(|view| !view.name().is_default());
-    let mut rules = from_ovn(node, views);
+    let default = views
+        .iter()
+        .filter(|view| view.name().is_default() && node.has_load_balancers());
+    let mut rules: Vec<String> = default.flat_map(|view| host_identity(*view)).collect();
+    rules.extend(from_ovn(node, views));
     rules.push(format!("jump {POD_SUBNETS}"));
     let mut chains = BTreeMap::from([(POD_SUBNETS.to_owned(), Chain::default())]);
-    if users().next().is_some() {
+    if node.mode == GatewayMode::Local && users().next().is_some() {
         rules.push(format!("jump {USER_NETWORKS}"));
         let families: BTreeSet<Family> = users().flat_map(|v| v.share.network.families()).collect();
         let subnets = node.masquerade_subnets.iter();
@@ -74,6 +79,24 @@ fn masquerade(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
         chains,
         ..Ruleset::default()
     }
+}
+
+/// NetworkPolicies admit the host by its management and masquerade addresses. It gets the first for local pods, and traffic that
+/// it forwards to a Service must not get the second.
+fn host_identity(view: NetworkView<'_>) -> Vec<String> {
+    let management = view.management();
+    let to_pods = view.share.host_subnets.iter().filter_map(|subnet| {
+        let ip = nft_family(subnet.family());
+        let node = view.gateway_address(subnet.family())?;
+        let source = of_family(&management, subnet.family())?;
+        Some(format!(
+            "{ip} saddr {node} {ip} daddr {subnet} snat {ip} to {source}"
+        ))
+    });
+    let ranges = view.node.service_cidrs.iter();
+    let to_services =
+        ranges.map(|range| format!("{} daddr {range} return", nft_family(range.family())));
+    to_pods.chain(to_services).collect()
 }
 
 /// What a gateway router's load balancer sent and the kernel forwards.

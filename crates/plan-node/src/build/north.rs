@@ -4,7 +4,9 @@
 //! Not here: pods' ports, imported routes.
 
 pub mod global;
+mod host_routes;
 pub mod isolation;
+pub(crate) mod marks;
 pub(crate) mod rows_builder;
 pub mod services;
 pub mod shared;
@@ -23,5 +25,9 @@ pub fn plan(view: NetworkView<'_>) -> Rows {
     rows.extend(snat::plan(view));
     rows.extend(isolation::plan(view));
     rows.extend(services::plan(view));
+    if view.node.has_load_balancers() && view.name().is_default() {
+        rows.extend(host_routes::plan(view));
+        rows.extend(marks::plan(view));
+    }
     rows
 }

@@ -72,7 +72,7 @@ fn term(planner: &Planner, direction: Direction, text: &str) -> Test {
 
 fn comparison(planner: &Planner, direction: Direction, field: &str, values: Vec<&str>) -> Test {
     match (field, direction) {
-        ("flags.loopback", _) => Box::new(|_| false),
+        ("flags.loopback" | "pkt.mark", _) => Box::new(|_| false),
         ("outport", Direction::Ingress) | ("inport", Direction::Egress) => {
             let groups = values.iter().filter_map(|value| value.strip_prefix('@'));
             let ids: BTreeSet<PortId> = groups

@@ -299,6 +299,9 @@ pub(super) fn host_way(lab: &Lab, node: &Node, pod: &Pod) -> Result<Option<Strin
 }
 
 fn host_way_to(lab: &Lab, node: &Node, own: &PodAddress, cluster: IpNet) -> Result<Option<String>> {
+    if lab.outward.pod_network && !lab.outward.is_overlay() {
+        return Ok(None);
+    }
     let namespace = lab.namespace(&node.name);
     let (gateway, family) = (own.gateway(), own.family().option());
     let rules = tool("ip")

@@ -159,8 +159,9 @@ fn of_node(
     let (name, inside, management) = (&node.name, own.address, own.management());
     let from_outside = lab.namespace("outside");
     let by_ovn = is_by_row(lab);
-    // In local gateway mode hosts take the routes of BGP themselves.
-    let by_management = !lab.outward.is_local() || lab.outward.is_overlay();
+    // In local gateway mode and with the pod network, hosts take the routes of BGP themselves.
+    let by_management =
+        !(lab.outward.is_local() || lab.outward.pod_network) || lab.outward.is_overlay();
     let to_pods = if by_management { management } else { address };
     let mut paths = vec![
         Path::new(

@@ -15,6 +15,7 @@ use model::gateway::GatewayMode;
 use model::ovs::Flow;
 
 use super::{BridgeInput, BridgeNetwork, ServiceInput, ZONE, commit, mark, output, words};
+use crate::north::marks::UNANSWERED;
 
 /// The table of node ports and external addresses. The node's plan has no flow in it.
 pub const FRONTEND_TABLE: u8 = 8;
@@ -22,11 +23,18 @@ const REPLY_TABLE: u8 = 6;
 const DISPATCH_TABLE: u8 = 7;
 const LATE_SNAT_TABLE: u8 = 9;
 const OUTBOUND_TABLE: u8 = 10;
+const REASSEMBLED_TABLE: u8 = 11;
+const TRACKED_DISPATCH_TABLE: u8 = 12;
 
 /// Matches, in [`FRONTEND_TABLE`], packets from the uplink.
 pub const FROM_UPLINK: &str = "reg1=0";
 /// Matches, in [`FRONTEND_TABLE`], packets from a gateway router.
 pub const FROM_ROUTER: &str = "reg1=0x1";
+/// Matches, in [`FRONTEND_TABLE`], packets that the host forwards to a cluster IP.
+pub const FROM_HOST: &str = "reg1=0x2";
+/// The action for such a packet that keeps a hash of the client's address, which SNAT then hides. The gateway router receives it in
+/// the source MAC address.
+pub const HASH_CLIENT: &str = "multipath(nw_src,0,modulo_n,65535,0,NXM_OF_ETH_DST[0..15])";
 
 /// The actions of a flow in [`FRONTEND_TABLE`] that assigns a packet to a network.
 #[must_use]
@@ -39,6 +47,7 @@ pub(super) fn flows(input: &BridgeInput) -> Vec<Flow> {
     for services in input.services.iter().filter(|s| s.load_balancers) {
         if input.mode == GatewayMode::Shared {
             flows.extend(inbound(input, Family::of(services.node)));
+            flows.extend(fragments(input, Family::of(services.node)));
         }
         flows.extend(outbound(input, services));
     }
@@ -88,6 +97,26 @@ fn inbound(input: &BridgeInput, family: Family) -> Vec<Flow> {
     flows
 }
 
+/// Open vSwitch hides the ports of fragments, so conntrack must reassemble them before they can match a frontend.
+fn fragments(input: &BridgeInput, family: Family) -> [Flow; 4] {
+    let BridgeInput { uplink, mac, .. } = input;
+    let (ip, ..) = words(family);
+    let fragment = format!("{ip},in_port={uplink},dl_dst={mac},nw_frag=yes");
+    let reassemble = format!("ct(table={REASSEMBLED_TABLE},zone={ZONE},nat)");
+    let classify = format!("resubmit(,{FRONTEND_TABLE}),resubmit(,{TRACKED_DISPATCH_TABLE})");
+    [
+        Flow::new(0, 61, fragment, reassemble),
+        Flow::new(REASSEMBLED_TABLE, 0, "", classify),
+        Flow::new(TRACKED_DISPATCH_TABLE, 10, "reg0=0", "resubmit(,1)"),
+        Flow::new(
+            TRACKED_DISPATCH_TABLE,
+            0,
+            "",
+            format!("resubmit(,{DISPATCH_TABLE})"),
+        ),
+    ]
+}
+
 /// Replies from external addresses that need no conntrack lookup.
 ///
 /// ovn-controller sends rejections, and packets that waited for neighbor discovery. Its packets cannot recirculate here.
@@ -125,7 +154,8 @@ fn outbound(input: &BridgeInput, services: &ServiceInput) -> Vec<Flow> {
 /// OVN does not SNAT load-balanced packets that follow the first one before any reply, such as a retransmitted SYN or a one-way
 /// UDP stream. The default network's router keeps its SNAT entries in zone 0, so the bridge can apply them.
 ///
-/// If the first packet was lost before its SNAT, the bridge creates the entry, but only for traffic from the host or to pods.
+/// If the first packet was lost before its SNAT, the bridge creates the entry, but only for traffic that the router has marked,
+/// that comes from the host, or that goes to pods.
 fn late_snat(services: &ServiceInput, network: &BridgeNetwork, from_router: &str) -> Vec<Flow> {
     let ServiceInput { node, host, .. } = services;
     let family = Family::of(*node);
@@ -134,12 +164,15 @@ fn late_snat(services: &ServiceInput, network: &BridgeNetwork, from_router: &str
     let create = format!("ct(commit,table={LATE_SNAT_TABLE},nat(src={node}))");
     let pods = network.advertised.iter().filter(|s| s.family() == family);
     let pods = pods.map(|subnet| format!("{destination}={subnet}"));
-    let balanced = pods.chain([format!("{source}={host}")]);
+    let balanced = pods.chain([format!("{source}={host}"), "reg2=0x1".to_owned()]);
     let balanced = balanced.map(|field| format!("{from_router},{field}"));
     let translated = format!("{ip},{source}={node}");
+    let marked = format!("pkt_mark={UNANSWERED:#x},in_port={}", network.patch);
+    let unmark = "set_field:0->pkt_mark,set_field:0x1->reg2,resubmit(,0)";
     balanced
         .map(|matches| Flow::new(REPLY_TABLE, 6, matches, create.as_str()))
         .chain([
+            Flow::new(0, 700, marked, unmark),
             Flow::new(REPLY_TABLE, 5, from_router, apply),
             Flow::new(LATE_SNAT_TABLE, 10, translated, "resubmit(,0)"),
         ])

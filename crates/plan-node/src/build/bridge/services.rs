@@ -22,12 +22,13 @@ use model::address::{Family, Prefix};
 use model::gateway::GatewayMode;
 use model::ovs::Flow;
 
+use super::ingress::{FROM_HOST, FRONTEND_TABLE};
 use super::{BridgeInput, BridgeNetwork, mark, output, words};
 use crate::kernel;
 use crate::snapshot::{NodeView, Reserved};
 
 /// Conntrack zone of what the host sends to OVN (OVN-Kubernetes: 64001).
-const HOST_ZONE: u16 = 64001;
+pub(super) const HOST_ZONE: u16 = 64001;
 /// Conntrack zone of what OVN sends to the host (OVN-Kubernetes: 64002).
 const OVN_ZONE: u16 = 64002;
 
@@ -60,7 +61,10 @@ pub(super) fn input(node: &NodeView) -> Vec<ServiceInput> {
     let of = |family| {
         let ranges = node.service_cidrs.iter().copied();
         let on_bridge = |ip: &IpAddr| node.gateway.addresses.iter().any(|a| a.ip == *ip);
-        let others = node.host_addresses.iter().copied();
+        let others = node
+            .host_addresses
+            .union(&node.host_paths.addresses)
+            .copied();
         let others = others.filter(|ip| Family::of(*ip) == family && !on_bridge(ip));
         Some(ServiceInput {
             ranges: ranges.filter(|range| range.family() == family).collect(),
@@ -105,9 +109,14 @@ pub(super) fn flows(input: &BridgeInput) -> Vec<Flow> {
                 format!("{ip},{source}={}", services.host)
             };
             // Whoever comes by, but where a network is not known yet: nothing keeps it from Services that are not for it.
+            let forwarded = input
+                .services
+                .iter()
+                .any(|s| s.load_balancers)
+                .then(|| FROM_HOST.to_owned());
             let who: Vec<String> = match input.is_complete {
                 true => vec![String::new()],
-                false => input.services.iter().map(from).collect(),
+                false => input.services.iter().map(from).chain(forwarded).collect(),
             };
             flows.extend(
                 who.into_iter()
@@ -195,12 +204,32 @@ impl Maker<'_> {
         )
     }
 
-    /// Reverses that translation. Rejections come from ovn-controller, and such packets cannot recirculate behind a patch port.
+    /// Gives a connection that the host forwards another address, so that NetworkPolicies can distinguish the two.
+    ///
+    /// The source field is not set, so that a connection that already has the host's address keeps it.
+    fn masquerade_forwarded(&self) -> Option<String> {
+        let source = self.services.masquerade.nth(Reserved::Forwarded as u128)?;
+        let commit = self.commit(HOST_ZONE, &format!("src={source}"), 2);
+        let actions = format!("set_field:0x2->reg1,resubmit(,{FRONTEND_TABLE}),{commit}");
+        self.services.load_balancers.then_some(actions)
+    }
+
+    /// Reverses both translations. Rejections come from ovn-controller, and such packets cannot recirculate behind a patch port.
     fn reply_to_host(&self) -> String {
         if self.services.load_balancers {
             format!("ct(zone={HOST_ZONE},nat),resubmit(,3)")
         } else {
             format!("ct(table=3,zone={HOST_ZONE},nat)")
+        }
+    }
+
+    /// A reply needs no entry of its own. If `ct(commit,nat)` creates one, the userspace datapath of Open vSwitch 3.5 corrupts its
+    /// table when the entry expires, and the next flush crashes or hangs. Third-party load balancers keep OVN-Kubernetes' flow.
+    fn commit_reply(&self) -> &'static str {
+        if self.services.load_balancers {
+            ""
+        } else {
+            "commit,"
         }
     }
 
@@ -214,7 +243,22 @@ impl Maker<'_> {
             let as_it_is = format!("{ip},in_port=LOCAL,{source}={masquerade},{to}");
             let commit = self.commit(HOST_ZONE, "", 2);
             flows.push(Flow::new(0, 550, as_it_is, commit));
-            let from_host = self.masquerade_host();
+            let forwarded = self.masquerade_forwarded();
+            if forwarded.is_some() {
+                let own = self
+                    .input
+                    .addresses
+                    .iter()
+                    .chain(&self.services.other_addresses);
+                flows.extend(
+                    own.filter(|a| Family::of(**a) == self.family())
+                        .map(|address| {
+                            let matches = format!("{ip},in_port=LOCAL,{source}={address},{to}");
+                            Flow::new(0, 510, matches, self.masquerade_host())
+                        }),
+                );
+            }
+            let from_host = forwarded.unwrap_or_else(|| self.masquerade_host());
             flows.push(Flow::new(
                 0,
                 500,
@@ -227,7 +271,7 @@ impl Maker<'_> {
         flows.push(Flow::new(0, 500, to_ovn, back));
         let from_ovn = self.commit(OVN_ZONE, &format!("src={ovn}"), 3);
         flows.push(Flow::new(4, 0, ip, from_ovn));
-        let to_ovn = format!("ct(commit,table=2,zone={HOST_ZONE},nat)");
+        let to_ovn = format!("ct({}table=2,zone={HOST_ZONE},nat)", self.commit_reply());
         flows.push(Flow::new(5, 0, ip, to_ovn));
     }
 
@@ -260,11 +304,16 @@ impl Maker<'_> {
         }
         if self.input.mode == GatewayMode::Local {
             // Who forwards is the kernel, also for what a load balancer sent here.
-            for protocol in ["tcp", "udp", "sctp"] {
-                let protocol = match self.family() {
-                    Family::V4 => protocol.to_owned(),
-                    Family::V6 => format!("{protocol}6"),
-                };
+            let (protocols, errors): (_, &[&str]) = match self.family() {
+                Family::V4 => (["tcp", "udp", "sctp"], &["icmp,icmp_type=3"]),
+                Family::V6 => (
+                    ["tcp6", "udp6", "sctp6"],
+                    &["icmp6,icmp_type=1", "icmp6,icmp_type=2"],
+                ),
+            };
+            // A client's ICMP errors need the same translation by the host as its connection.
+            let errors = errors.iter().filter(|_| self.services.load_balancers);
+            for protocol in protocols.iter().chain(errors) {
                 let out = format!("{protocol},in_port={patch},{source}={node}");
                 let to_kernel = format!("ct(table=4,zone={HOST_ZONE})");
                 flows.push(Flow::new(0, 175, out, to_kernel));
@@ -332,7 +381,8 @@ impl Maker<'_> {
         }
         let answer = format!("ct_mark={mark:#x},{ip}");
         let to_router = format!(
-            "ct(commit,zone={HOST_ZONE},nat),{}",
+            "ct({}zone={HOST_ZONE},nat),{}",
+            self.commit_reply(),
             to_patch(self.input, network)
         );
         flows.push(Flow::new(5, 100, answer, to_router));

@@ -268,6 +268,9 @@ fn load_balancers_leave_the_frontend_table_empty_and_cost_no_recirculation() {
         }];
         let flows = full(&input);
         assert!(flows.iter().all(|flow| flow.table != FRONTEND_TABLE));
+        let commits_without_address =
+            |flow: &Flow| flow.actions.contains("commit") && flow.actions.contains("nat)");
+        assert!(!flows.iter().any(commits_without_address));
         for matches in [
             "ip,in_port=LOCAL,nw_dst=172.31.0.0/16",
             "ip,in_port=2,nw_src=172.31.0.0/16,nw_dst=169.254.0.0/17",

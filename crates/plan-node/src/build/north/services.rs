@@ -59,11 +59,7 @@ pub fn plan(view: NetworkView<'_>) -> Rows {
         for family in view.share.network.families() {
             way_back(view, family, &mut rows_builder);
         }
-        let has_load_balancers = view
-            .node
-            .services
-            .as_ref()
-            .is_some_and(|s| s.load_balancers);
+        let has_load_balancers = view.node.has_load_balancers();
         if has_load_balancers && view.node.mode == GatewayMode::Local && view.name().is_default() {
             host_through_gateway_router(view, &mut rows_builder);
         }
@@ -109,10 +105,14 @@ fn way_back(view: NetworkView<'_>, family: Family, rows_builder: &mut RowsBuilde
 
 /// Cluster router: replies to the host's masquerade address return through the load balancer that they passed.
 ///
-/// The gateway router does not SNAT packets that follow the first one before any reply, so pods can see this address.
+/// Without `NAT.match`, packets that follow the first one before any reply get no SNAT, so pods can see these addresses.
 fn host_through_gateway_router(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
     for join in view.gateway_join() {
-        if let Some(host) = view.node.reserved(Reserved::Host, Family::of(join.ip)) {
+        let reserved = |which| view.node.reserved(which, Family::of(join.ip));
+        for host in [Reserved::Host, Reserved::Forwarded]
+            .into_iter()
+            .filter_map(reserved)
+        {
             put_route(
                 rows_builder,
                 (view.cluster_router().as_str(), ""),
@@ -144,7 +144,7 @@ fn ways_there(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
     }
 }
 
-fn put_route(
+pub(super) fn put_route(
     rows_builder: &mut RowsBuilder,
     (router, policy): (&str, &str),
     (prefix, next_hop, port): (String, String, &str),

@@ -421,7 +421,9 @@ fn host_policies(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
     let management = view.management();
     let shared = view.gateway_addresses();
     let shared = shared.iter().map(|address| address.ip);
-    let host = view.node.host_addresses.iter().copied();
+    let unpublished = view.node.host_paths.addresses.iter();
+    let unpublished = unpublished.filter(|_| view.name().is_default());
+    let host = view.node.host_addresses.iter().chain(unpublished).copied();
     // Of a layer-2 network OVN-Kubernetes has none for the gateway router's own.
     let masquerade = view.gateway_masquerade().into_iter();
     let masquerade = masquerade.filter(|_| view.layer2().is_none());
