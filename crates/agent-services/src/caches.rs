@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use k8s_openapi::api::core::v1 as core;
@@ -11,7 +11,7 @@ use kube::Api;
 use kube_edge::cache::watch_labelled;
 use kube_edge::{Cache, watch};
 use model::{NodeName, ObjectKey};
-use plan_services::{Claims, Inputs, Plan, Service, Slice};
+use plan_services::{Claims, Cluster, Inputs, Plan, Service, Slice};
 use pod_network::{Networks, NodeNetwork};
 use tokio::sync::Notify;
 
@@ -151,12 +151,40 @@ impl Caches {
             .with(|services| services.keys().cloned().collect())
     }
 
+    /// The endpoints of Service `default/kubernetes`.
+    pub(crate) fn api_endpoints(&self) -> BTreeSet<SocketAddr> {
+        let key = ObjectKey::new("default", "kubernetes");
+        self.slices.with(|all| {
+            // The API server writes exactly this slice. Others with its label may come from any user of the namespace.
+            let slice = all.get(&key).map(|entry| &entry.value);
+            let endpoints = slice.into_iter().flat_map(|slice| {
+                let port = slice.ports.first().map(|port| port.port);
+                slice
+                    .endpoints
+                    .iter()
+                    .filter_map(move |endpoint| Some(SocketAddr::new(endpoint.ip, port?)))
+            });
+            endpoints.collect()
+        })
+    }
+
+    /// The Services that have external or load-balancer IPs.
+    pub(crate) fn with_listed_addresses(&self) -> Vec<ObjectKey> {
+        self.services.with(|all| {
+            let has_any = |service: &Service| {
+                !service.external_ips.is_empty() || !service.load_balancer_ips.is_empty()
+            };
+            let services = all.iter().filter(|(_, entry)| has_any(&entry.value));
+            services.map(|(key, _)| key.clone()).collect()
+        })
+    }
+
     /// Plans a Service from the cached EndpointSlices and pods.
     pub(crate) fn plan(
         &mut self,
         (key, service): (&ObjectKey, &Service),
         (networks, network): (&Networks, &NodeNetwork),
-        claims: &Claims,
+        (claims, cluster): (&Claims, &Cluster),
     ) -> Plan {
         let pods = self.pods.get(&key.namespace);
         let used = RefCell::new(BTreeSet::new());
@@ -178,7 +206,7 @@ impl Caches {
                 slices: &slices,
                 pod_addresses: &pod_addresses,
             };
-            plan_services::plan(&inputs, network)
+            plan_services::plan_in(&inputs, network, cluster)
         });
         for pod in used.into_inner() {
             self.pod_users

@@ -12,24 +12,36 @@ use agent_core::readiness::Check;
 use agent_core::resync::Resync;
 use agent_core::transact::{TransactionFailed, transact};
 use model::ObjectKey;
-use ovsdb::{AccessError, Changes, Client, Replica, Transaction, Uuid};
-use plan_services::{Claims, HostPlan, Plan};
+use ovsdb::{AccessError, Changes, Client, MonitorTable, Replica, Transaction, Uuid};
+use plan_services::{Claims, Cluster, HostPlan, Plan};
 use pod_network::Networks;
 use reconcile::Backoff;
 use telemetry::{Chain, WarnOnce};
 use tokio::time::Instant;
 
 use crate::caches::Caches;
-use crate::groups;
-use crate::health::HealthChecks;
+use crate::filter::Routing;
+use crate::health::{HealthChecks, Proxy};
 use crate::ingress::Ingress;
 use crate::metrics::Metrics;
+use crate::node::{NodeReceiver, NodeState};
 use crate::north::{Batch, LOAD_BALANCER, ServiceId};
 use crate::problems::Problems;
 use crate::stale::NewVips;
+use crate::{acls, groups, meters, north};
 
 /// The number of changed rows that ends a transaction. It bounds memory, while each transaction costs ovn-northd a run.
 const BATCH_ROWS: usize = 1000;
+/// The same for the backends in those rows.
+const BATCH_BACKENDS: usize = 100_000;
+
+/// The Northbound tables that the component reads.
+pub(crate) fn monitor() -> Vec<MonitorTable> {
+    north::monitor()
+        .into_iter()
+        .chain(meters::monitor())
+        .collect()
+}
 
 #[derive(Debug, thiserror::Error)]
 enum Error {
@@ -46,6 +58,10 @@ pub(crate) struct Controller {
     north: Client,
     caches: Caches,
     claims: Claims,
+    node: NodeReceiver,
+    /// The state that `cluster` was derived from.
+    state: Arc<NodeState>,
+    cluster: Cluster,
     ingress: Ingress,
     health: HealthChecks,
     problems: Problems,
@@ -65,7 +81,7 @@ pub(crate) struct Controller {
 impl Controller {
     pub(crate) fn new(
         context: &Context,
-        north: Client,
+        (north, node): (Client, NodeReceiver),
         (ingress, problems, new_vips): (Ingress, Problems, NewVips),
         metrics: Metrics,
     ) -> Self {
@@ -75,7 +91,10 @@ impl Controller {
             north,
             claims: Claims::default(),
             ingress,
-            health: HealthChecks::default(),
+            health: HealthChecks::new(Proxy::new(&context.readiness, &node)),
+            node,
+            state: Arc::default(),
+            cluster: Cluster::default(),
             problems,
             new_vips,
             metrics,
@@ -90,6 +109,7 @@ impl Controller {
     pub(crate) async fn run(mut self, mut check: Check) {
         let mut status = self.north.watch();
         let mut networks = self.context.networks.clone();
+        let mut node = self.node.clone();
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
         let mut warned = WarnOnce::default();
         let mut resync = Resync::default();
@@ -97,8 +117,11 @@ impl Controller {
             let is_connected = status.borrow_and_update().connection.is_synced();
             let current = networks.borrow_and_update().clone();
             let current = current.filter(|networks| networks.default_network().is_some());
-            if let Some(current) = current.filter(|_| is_connected && self.caches.is_filled()) {
-                if let Err(error) = check.during(self.pass(&current)).await {
+            let current = current.zip(node.borrow_and_update().clone());
+            if let Some((current, state)) =
+                current.filter(|_| is_connected && self.caches.is_filled())
+            {
+                if let Err(error) = check.during(self.pass(&current, state)).await {
                     let message = format!("cannot write the load balancers: {}", Chain(&error));
                     check.record(Some(&message));
                     warned.warn((), message);
@@ -124,6 +147,7 @@ impl Controller {
                     () = self.caches.changed() => {}
                     Ok(()) = status.changed() => {}
                     Ok(()) = networks.changed() => {}
+                    Ok(()) = node.changed() => {}
                     // This catches edits that coincided with a write to the same row.
                     () = resync.due() => self.synced = None,
                 }
@@ -132,15 +156,24 @@ impl Controller {
         }
     }
 
-    async fn pass(&mut self, networks: &Arc<Networks>) -> Result<(), Error> {
+    async fn pass(&mut self, networks: &Arc<Networks>, state: Arc<NodeState>) -> Result<(), Error> {
         let started = Instant::now();
         let (rows_edited, datapaths_changed) = self.examine_replica()?;
         let synced = self.synced.take();
         let is_current = synced.is_some_and(|synced| Arc::ptr_eq(&synced, networks));
         let changed = self.caches.take_changed();
-        let changed = changed.filter(|_| is_current && !rows_edited);
-        if changed.is_none() || datapaths_changed {
-            self.attach(networks).await?;
+        let is_same_zone = state.cluster.zone == self.cluster.zone;
+        let mut changed = changed.filter(|_| is_current && is_same_zone && !rows_edited);
+        self.ingress
+            .set_routing(Routing::new(networks, &state.through_host));
+        if self.update_cluster(state)
+            && let Some(keys) = &mut changed
+        {
+            keys.extend(self.caches.with_listed_addresses());
+        }
+        // A new switch also needs the ACLs.
+        if (changed.is_none() || datapaths_changed) && self.attach(networks).await? {
+            changed = None;
         }
         match changed {
             Some(keys) if keys.is_empty() => {}
@@ -158,6 +191,24 @@ impl Controller {
         let services = self.caches.services.with(BTreeMap::len);
         self.metrics.count(services, rows, self.problems.len());
         Ok(())
+    }
+
+    /// Returns whether the reserved addresses may have changed.
+    fn update_cluster(&mut self, state: Arc<NodeState>) -> bool {
+        let api_endpoints = self.caches.api_endpoints();
+        if Arc::ptr_eq(&state, &self.state) && api_endpoints == self.cluster.api_endpoints {
+            return false;
+        }
+        self.cluster = Cluster {
+            api_endpoints,
+            ..state.cluster.clone()
+        };
+        self.state = state;
+        true
+    }
+
+    fn batch(&self) -> Batch {
+        Batch::new(self.north.schema().as_deref())
     }
 
     fn read<T>(&self, read: impl FnOnce(&Replica) -> Result<T, AccessError>) -> Result<T, Error> {
@@ -179,18 +230,27 @@ impl Controller {
                 .is_some_and(|rows| !rows.is_subset(&written))
         };
         Ok((
-            edited(LOAD_BALANCER) || edited(groups::GROUP),
-            edited(groups::SWITCH) || edited(groups::ROUTER),
+            [LOAD_BALANCER, groups::GROUP, acls::ACL]
+                .into_iter()
+                .any(edited),
+            [groups::SWITCH, groups::ROUTER, meters::COPP, meters::METER]
+                .into_iter()
+                .any(edited),
         ))
     }
 
-    async fn attach(&mut self, networks: &Networks) -> Result<(), Error> {
+    /// Attaches the meters and groups. Returns whether any group changed.
+    async fn attach(&mut self, networks: &Networks) -> Result<bool, Error> {
+        let meters = self.read(|replica| meters::attach(replica, networks))?;
+        if !meters.is_empty() {
+            self.transact(&meters).await?;
+        }
         let attachment = self.read(|replica| groups::attach(replica, networks))?;
         if !attachment.transaction.is_empty() {
             self.transact(&attachment.transaction).await?;
         }
         self.is_attached = attachment.is_complete;
-        Ok(())
+        Ok(!attachment.transaction.is_empty())
     }
 
     async fn sync_all(&mut self, networks: &Networks) -> Result<(), Error> {
@@ -222,7 +282,7 @@ impl Controller {
             }
         });
         keys.extend(rivals);
-        let mut batch = Batch::default();
+        let mut batch = self.batch();
         let mut hosts = Vec::new();
         for key in keys {
             if let Some(host) = self.plan(&key, networks, &mut batch)? {
@@ -232,8 +292,9 @@ impl Controller {
             } else {
                 self.held.insert(key);
             }
-            if batch.touched.len() >= BATCH_ROWS {
-                self.commit(std::mem::take(&mut batch)).await?;
+            if batch.touched.len() >= BATCH_ROWS || batch.backends >= BATCH_BACKENDS {
+                self.commit(batch).await?;
+                batch = self.batch();
             }
         }
         self.ingress.update(hosts, self.held.is_empty());
@@ -249,6 +310,7 @@ impl Controller {
     ) -> Result<Option<HostPlan>, Error> {
         let Some(entry) = self.caches.services.get(key) else {
             self.read(|replica| batch.set(replica, key, None))?;
+            self.read(|replica| batch.set_acls(replica, key, None))?;
             self.problems.update(key, "", BTreeSet::new());
             return Ok(Some(HostPlan::default()));
         };
@@ -259,10 +321,14 @@ impl Controller {
         let Plan {
             load_balancers,
             host,
+            pod_filter,
             problems,
-        } = self
-            .caches
-            .plan((key, &entry.value), (networks, network), &self.claims);
+        } = self.caches.plan(
+            (key, &entry.value),
+            (networks, network),
+            (&self.claims, &self.cluster),
+        );
+        self.read(|replica| batch.set_acls(replica, key, Some((network, &pod_filter))))?;
         self.read(|replica| batch.set(replica, key, Some((&network.network, &load_balancers))))?;
         self.problems.update(key, &entry.uid, problems);
         Ok(Some(host))

@@ -7,7 +7,7 @@ use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::api::discovery::v1 as discovery;
 use model::address::Prefix;
 use plan_services::{
-    DEFAULT_AFFINITY, Endpoint, Port, Protocol, Service, Slice, SlicePort, TrafficPolicy,
+    DEFAULT_AFFINITY, Endpoint, Hints, Port, Protocol, Service, Slice, SlicePort, TrafficPolicy,
 };
 
 use crate::object::ServiceObject;
@@ -186,7 +186,17 @@ fn endpoint(decoder: &mut Decoder, entry: &discovery::Endpoint, node: &str) -> O
         ready,
         local: entry.node_name.as_deref() == Some(node),
         pod: pod.and_then(|pod| pod.name.as_deref()).map(Box::from),
+        hints: entry.hints.as_ref().map(|all| Box::new(hints(all, node))),
     })
+}
+
+fn hints(hints: &discovery::EndpointHints, node: &str) -> Hints {
+    let nodes = hints.for_nodes.as_ref().filter(|nodes| !nodes.is_empty());
+    let zones = hints.for_zones.iter().flatten();
+    Hints {
+        for_node: nodes.map(|nodes| nodes.iter().any(|hinted| hinted.name == node)),
+        zones: zones.map(|zone| zone.name.as_str().into()).collect(),
+    }
 }
 
 /// A pod's addresses on its primary user-defined network. It has none until its node has attached it.

@@ -1,48 +1,152 @@
 //! The nftables table `inet noverlay-services`, which translates external frontends that reach the host.
 //!
-//! The rules are fixed. Each frontend is an element, keyed by address, protocol and port.
+//! The rules do not depend on any Service. Each frontend is an element, keyed by address, protocol and port.
 
-use std::net::SocketAddr;
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use host::nft::elements::{BaseChain, ElementTable, Elements};
 use model::address::{Family, Prefix};
+use model::gateway::GatewayMode;
 use model::kernel::SERVICE_MARK;
 use plan_services::{Exposure, Frontend};
+use pod_network::Networks;
 
-pub(crate) fn table() -> ElementTable {
-    let mut sets = Vec::new();
-    let [mut filter, mut translate, mut mark_own, mut translate_own] = [const { Vec::new() }; 4];
-    for family in Family::ALL {
+/// What the rules depend on.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Routing {
+    /// Whether pods reply to each prefix through the management port. The last match wins.
+    clients: Vec<(Prefix, bool)>,
+    masquerade_subnets: Vec<Prefix>,
+    service_cidrs: Vec<Prefix>,
+    /// The MTU of the route to those.
+    mtu: u32,
+}
+
+impl Routing {
+    pub(crate) fn new(networks: &Networks, through_host: &[(Prefix, bool)]) -> Self {
+        let mut clients = match networks.gateway_mode {
+            GatewayMode::Local => Family::ALL.map(|family| (Prefix::all(family), true)).into(),
+            GatewayMode::Shared => through_host.to_vec(),
+        };
+        clients.sort_by_key(|(prefix, _)| prefix.bits());
+        Self {
+            clients,
+            masquerade_subnets: networks.masquerade_subnets.clone(),
+            service_cidrs: networks.service_cidrs.clone(),
+            mtu: networks.default_network().map_or(0, |built| built.mtu),
+        }
+    }
+}
+
+#[derive(Default)]
+struct Rules {
+    sets: Vec<String>,
+    filter: Vec<String>,
+    translate: Vec<String>,
+    untranslated: Vec<String>,
+    mark_own: Vec<String>,
+    translate_own: Vec<String>,
+}
+
+impl Rules {
+    fn add(&mut self, family: Family, routing: &Routing) {
         let v = family.version();
         // nft 1.0.6 cannot look up `meta l4proto` in a set of intervals.
         let (ip, protocol) = match family {
             Family::V4 => ("ip", "ip protocol"),
             Family::V6 => ("ip6", "ip6 nexthdr"),
         };
-        let key_type = format!("typeof {ip} daddr . meta l4proto . th dport");
-        sets.extend([
-            format!("map targets-{v} {{ {key_type} : {ip} daddr . th dport; }}"),
-            format!("map host-targets-{v} {{ {key_type} : {ip} daddr . th dport; }}"),
-            format!("map marks-{v} {{ {key_type} : meta mark; }}"),
-            format!("set local-{v} {{ {key_type}; }}"),
-            format!("set restricted-{v} {{ {key_type}; }}"),
-            format!("set sources-{v} {{ typeof {ip} daddr . {protocol} . th dport . {ip} saddr; flags interval; }}"),
-        ]);
         let key = format!("{ip} daddr . meta l4proto . th dport");
         let source = format!("{ip} daddr . {protocol} . th dport . {ip} saddr");
+        let random = format!("{key} . numgen random mod {}", Exposure::SLOTS);
+        let by_client = format!(
+            "{key} . ({ip} saddr & {})",
+            slot_address(family, Exposure::SLOTS - 1)
+        );
+        self.sets.extend([
+            format!("map targets-{v} {{ typeof {key} : {ip} daddr . th dport; }}"),
+            format!("map host-targets-{v} {{ typeof {key} : {ip} daddr . th dport; }}"),
+            format!("map spread-{v} {{ typeof {random} : {ip} daddr . th dport; }}"),
+            format!("map sticky-{v} {{ typeof {key} . {ip} saddr : {ip} daddr . th dport; }}"),
+            format!("map marks-{v} {{ typeof {key} : meta mark; }}"),
+            format!("set local-{v} {{ typeof {key}; }}"),
+            format!("set restricted-{v} {{ typeof {key}; }}"),
+            format!("set sources-{v} {{ typeof {source}; flags interval; }}"),
+            format!("set addresses-{v} {{ typeof {ip} daddr; }}"),
+        ]);
+        let restrict =
+            format!("ct direction original {key} @restricted-{v} {source} != @sources-{v} drop");
         let mark = format!("ct direction original meta mark set {key} map @marks-{v}");
-        let dnat = |map: &str| {
+        let clients = routing.clients.iter().filter(|(c, _)| c.family() == family);
+        self.filter.extend(clients.map(|(client, through_host)| {
+            let mark = if *through_host { SERVICE_MARK } else { 0 };
+            format!(
+                "{ip} saddr {client} ct direction original {key} @local-{v} meta mark set {mark:#x}"
+            )
+        }));
+        self.filter.extend([restrict.clone(), mark.clone()]);
+        self.mark_own.extend([restrict, mark]);
+        let dnat = |key: &str, map: &str| {
             format!("meta l4proto {{ tcp, udp, sctp }} dnat {ip} to {key} map @{map}-{v}")
         };
-        filter.extend([
-            format!("ct direction original {key} @restricted-{v} {source} != @sources-{v} drop"),
-            format!("ct direction original {key} @local-{v} meta mark set {SERVICE_MARK:#x}"),
-            mark.clone(),
+        self.translate.extend([
+            dnat(&random, "spread"),
+            dnat(&by_client, "sticky"),
+            dnat(&key, "targets"),
         ]);
-        translate.push(dnat("targets"));
-        mark_own.push(mark);
-        translate_own.extend([dnat("host-targets"), dnat("targets")]);
+        self.translate_own
+            .extend([dnat(&key, "host-targets"), dnat(&key, "targets")]);
+        // Other traffic for an external address would return to the router that sent it, and loop. Traffic from OVN also enters
+        // and leaves through one interface, but has a masquerade address.
+        let subnets = routing
+            .masquerade_subnets
+            .iter()
+            .filter(|s| s.family() == family);
+        self.untranslated.extend(subnets.map(|subnet| {
+            format!("{ip} daddr @addresses-{v} {ip} saddr != {subnet} ct state new ct status & dnat == 0 fib daddr . iif oif exists drop")
+        }));
     }
+}
+
+/// The address whose last bits are `slot`.
+fn slot_address(family: Family, slot: u8) -> IpAddr {
+    match family {
+        Family::V4 => Ipv4Addr::from_bits(slot.into()).into(),
+        Family::V6 => Ipv6Addr::from_bits(slot.into()).into(),
+    }
+}
+
+pub(crate) fn table(routing: &Routing) -> ElementTable {
+    let mut rules = Rules::default();
+    for family in Family::ALL {
+        rules.add(family, routing);
+    }
+    // A client chooses its segment size for the route to the frontend, which can have a larger MTU than that to the cluster IP.
+    rules
+        .filter
+        .extend(routing.service_cidrs.iter().map(|range| {
+            let (ip, headers) = match range.family() {
+                Family::V4 => ("ip", 40),
+                Family::V6 => ("ip6", 60),
+            };
+            let size = routing.mtu.saturating_sub(headers);
+            format!("{ip} saddr {range} tcp flags syn tcp option maxseg size set {size}")
+        }));
+    // An ICMP error matches no frontend, but must take its connection's path.
+    let mark = format!("{SERVICE_MARK:#x}");
+    rules.filter.extend([
+        format!("meta mark {mark} ct state new ct mark set {mark}"),
+        format!("ct state related ct direction original ct mark {mark} meta mark set {mark}"),
+    ]);
+    let Rules {
+        sets,
+        filter,
+        translate,
+        untranslated,
+        mark_own,
+        translate_own,
+    } = rules;
     let chain = |name, hook, rules| BaseChain { name, hook, rules };
     ElementTable {
         name: "noverlay-services",
@@ -59,6 +163,11 @@ pub(crate) fn table() -> ElementTable {
                 translate,
             ),
             chain(
+                "untranslated",
+                "type filter hook prerouting priority 0",
+                untranslated,
+            ),
+            chain(
                 "mark-output",
                 "type route hook output priority -150",
                 mark_own,
@@ -72,6 +181,17 @@ pub(crate) fn table() -> ElementTable {
     }
 }
 
+/// The elements for the addresses that are routed to this node. Services may share them, so `exposures` must be complete.
+pub(crate) fn addresses<'a>(exposures: impl Iterator<Item = &'a Exposure>) -> Elements {
+    let routed = exposures.filter(|exposure| !exposure.is_node_address);
+    let routed: BTreeSet<IpAddr> = routed.map(|exposure| exposure.frontend.ip).collect();
+    let element = |ip: IpAddr| {
+        let set = format!("addresses-{}", Family::of(ip).version());
+        ((set, ip.to_string()), String::new())
+    };
+    routed.into_iter().map(element).collect()
+}
+
 pub(crate) fn elements<'a>(exposures: impl Iterator<Item = &'a Exposure>) -> Elements {
     let mut elements = Elements::new();
     for exposure in exposures {
@@ -83,6 +203,14 @@ pub(crate) fn elements<'a>(exposures: impl Iterator<Item = &'a Exposure>) -> Ele
         };
         let target = |target: SocketAddr| format!("{} . {}", target.ip(), target.port());
         add("targets", &key, target(exposure.target));
+        for (slot, to) in (0..Exposure::SLOTS).zip(exposure.spread.iter().cycle()) {
+            if exposure.sticky.is_some() {
+                let client = slot_address(Family::of(ip), slot);
+                add("sticky", &format!("{key} . {client}"), target(*to));
+            } else {
+                add("spread", &format!("{key} . {slot}"), target(*to));
+            }
+        }
         if let Some(own) = exposure.host_target {
             add("host-targets", &key, target(own));
         }

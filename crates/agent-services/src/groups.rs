@@ -27,8 +27,8 @@ const SHARDS: u8 = 16;
 pub(crate) fn monitor() -> [MonitorTable; 3] {
     [
         MonitorTable::new(GROUP, &["name", MEMBERS]),
-        MonitorTable::new(SWITCH, &["name", ATTACHED]),
-        MonitorTable::new(ROUTER, &["name", ATTACHED]),
+        MonitorTable::new(SWITCH, &["name", ATTACHED, "copp"]),
+        MonitorTable::new(ROUTER, &["name", ATTACHED, "copp"]),
     ]
 }
 
@@ -101,7 +101,40 @@ pub(crate) fn attach(replica: &Replica, networks: &Networks) -> Result<Attachmen
             transaction = transaction.insert(GROUP, id, Row::new().with("name", name));
         }
     }
-    let obsolete = obsolete(groups, networks)?;
+    let declared = networks.built.keys().chain(networks.primary.values());
+    let obsolete = obsolete(groups, declared.collect())?;
+    transaction = link(replica, transaction, &mut wanted, obsolete)?;
+    if !transaction.is_empty() {
+        transaction = transaction.comment("noverlay: load balancer groups");
+    }
+    let is_complete = networks.default_network().is_some_and(|built| {
+        !wanted.contains_key(&(SWITCH, built.switch.as_str()))
+            && !wanted.contains_key(&(ROUTER, built.gateway_router.as_str()))
+    });
+    Ok(Attachment {
+        transaction,
+        is_complete,
+    })
+}
+
+/// Detaches and deletes all groups.
+pub(crate) fn delete_all(replica: &Replica) -> Result<Transaction, AccessError> {
+    let all = obsolete(replica.table(GROUP)?, BTreeSet::new())?;
+    link(
+        replica,
+        Transaction::new(ovn::north::DATABASE),
+        &mut BTreeMap::new(),
+        all,
+    )
+}
+
+/// Attaches the `wanted` groups and deletes the `obsolete` ones. The datapaths that remain in `wanted` do not exist.
+fn link<'a>(
+    replica: &'a Replica,
+    mut transaction: Transaction,
+    wanted: &mut BTreeMap<(&'a str, &'a str), BTreeSet<Uuid>>,
+    obsolete: BTreeSet<Uuid>,
+) -> Result<Transaction, AccessError> {
     for table in [SWITCH, ROUTER] {
         for (id, record) in replica.table(table)? {
             let attached: BTreeSet<Uuid> = record.get(ATTACHED)?;
@@ -119,29 +152,14 @@ pub(crate) fn attach(replica: &Replica, networks: &Networks) -> Result<Attachmen
     for id in obsolete {
         transaction = transaction.delete(GROUP, vec![Condition::uuid(id)]);
     }
-    if !transaction.is_empty() {
-        transaction = transaction.comment("noverlay: load balancer groups");
-    }
-    let is_complete = networks.default_network().is_some_and(|built| {
-        !wanted.contains_key(&(SWITCH, built.switch.as_str()))
-            && !wanted.contains_key(&(ROUTER, built.gateway_router.as_str()))
-    });
-    Ok(Attachment {
-        transaction,
-        is_complete,
-    })
+    Ok(transaction)
 }
 
 /// The groups of networks that no longer exist. A network that is declared but not built keeps its groups.
 fn obsolete(
     groups: &BTreeMap<Uuid, Record>,
-    networks: &Networks,
+    declared: BTreeSet<&NetworkName>,
 ) -> Result<BTreeSet<Uuid>, AccessError> {
-    let declared: BTreeSet<&NetworkName> = networks
-        .built
-        .keys()
-        .chain(networks.primary.values())
-        .collect();
     let kept = declared
         .into_iter()
         .flat_map(|network| all(network, &PLACEMENTS));

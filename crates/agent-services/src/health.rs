@@ -1,4 +1,7 @@
-//! Serves `spec.healthCheckNodePort`: status 200 if this node has a ready endpoint of the Service, and 503 otherwise.
+//! Answers the health checks of external load balancers with status 200 or 503. All fail if the node cannot program Services.
+//!
+//! `spec.healthCheckNodePort` also needs a ready endpoint on this node. On port 10256, `/healthz` also fails while the node is being
+//! deleted, and `/livez` does not.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,26 +12,83 @@ use std::time::Duration;
 
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Response, StatusCode, header, http};
+use hyper::{Request, Response, StatusCode, header, http};
 use hyper_util::rt::TokioIo;
 use model::ObjectKey;
 use plan_services::HealthCheck;
 use serde_json::json;
 use socket2::{Domain, Socket, Type};
-use telemetry::WarnOnce;
+use telemetry::{Readiness, WarnOnce};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::task::{AbortHandle, JoinSet};
 
+use crate::node::NodeReceiver;
+
+/// The port that cloud load balancers probe for Services with `externalTrafficPolicy: Cluster`.
+const NODE_HEALTH_PORT: u16 = 10256;
+/// The conditions of `/readyz` that Services depend on.
+const CONDITIONS: [&str; 3] = ["services", "node-ports", "flows"];
 const RETRY: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_REQUEST_BYTES: usize = 8192;
 /// Per port. Further clients wait in the listen queue, so they cannot use up the agent's file descriptors.
 const MAX_CONNECTIONS: usize = 32;
 
+type Reply = http::Result<Response<String>>;
+
+/// The health of this node as a service proxy.
+#[derive(Clone)]
+pub(crate) struct Proxy {
+    readiness: Readiness,
+    node: NodeReceiver,
+}
+
+impl Proxy {
+    pub(crate) fn new(readiness: &Readiness, node: &NodeReceiver) -> Self {
+        Self {
+            readiness: readiness.clone(),
+            node: node.clone(),
+        }
+    }
+
+    fn is_healthy(&self) -> bool {
+        let missing = self.readiness.missing();
+        !CONDITIONS.iter().any(|name| missing.contains(name))
+            && self
+                .node
+                .borrow()
+                .as_ref()
+                .is_some_and(|node| !node.is_ovn_impaired)
+    }
+
+    /// Serves port 10256, or waits for it if another process has it.
+    pub(crate) async fn serve(self) {
+        let what = "the node's health check on port".to_owned();
+        serve(what, NODE_HEALTH_PORT, move |path| self.response(path)).await;
+    }
+
+    fn response(&self, path: &str) -> Reply {
+        let is_healthy = self.is_healthy();
+        let is_eligible = self
+            .node
+            .borrow()
+            .as_ref()
+            .is_some_and(|node| !node.is_leaving);
+        let status = match path {
+            "/healthz" => status(is_healthy && is_eligible),
+            "/livez" => status(is_healthy),
+            _ => StatusCode::NOT_FOUND,
+        };
+        Response::builder()
+            .status(status)
+            .header(header::CONTENT_TYPE, "application/json")
+            .body(json!({"healthy": is_healthy, "nodeEligible": is_eligible}).to_string())
+    }
+}
+
 /// The running servers, by Service.
-#[derive(Debug, Default)]
-pub(crate) struct HealthChecks(BTreeMap<ObjectKey, Server>);
+pub(crate) struct HealthChecks(BTreeMap<ObjectKey, Server>, Proxy);
 
 #[derive(Debug)]
 struct Server {
@@ -44,6 +104,10 @@ impl Drop for Server {
 }
 
 impl HealthChecks {
+    pub(crate) fn new(proxy: Proxy) -> Self {
+        Self(BTreeMap::new(), proxy)
+    }
+
     pub(crate) fn services(&self) -> impl Iterator<Item = ObjectKey> {
         self.0.keys().cloned()
     }
@@ -62,7 +126,11 @@ impl HealthChecks {
             return;
         }
         let endpoints = Arc::new(AtomicUsize::new(local_endpoints));
-        let task = tokio::spawn(serve(key.clone(), port, Arc::clone(&endpoints))).abort_handle();
+        let (name, count, proxy) = (key.clone(), Arc::clone(&endpoints), self.1.clone());
+        let respond =
+            move |_: &str| response(&name, count.load(Ordering::Relaxed), proxy.is_healthy());
+        let what = format!("Service/{key}'s spec.healthCheckNodePort");
+        let task = tokio::spawn(serve(what, port, respond)).abort_handle();
         self.0.insert(
             key.clone(),
             Server {
@@ -74,31 +142,25 @@ impl HealthChecks {
     }
 }
 
-async fn serve(key: ObjectKey, port: u16, endpoints: Arc<AtomicUsize>) {
+async fn serve(what: String, port: u16, respond: impl Fn(&str) -> Reply + Clone + Send + 'static) {
     let mut warned = WarnOnce::default();
     loop {
-        let Err(error) = accept(&key, port, &endpoints).await;
-        let message =
-            format!("Service/{key}: cannot serve spec.healthCheckNodePort {port}: {error}");
+        let Err(error) = accept(port, respond.clone()).await;
+        let message = format!("cannot serve {what} {port}: {error}");
         warned.warn((), message);
         tokio::time::sleep(RETRY).await;
     }
 }
 
 async fn accept(
-    key: &ObjectKey,
     port: u16,
-    endpoints: &AtomicUsize,
+    respond: impl Fn(&str) -> Reply + Clone + Send + 'static,
 ) -> io::Result<std::convert::Infallible> {
     let listener = listen(port)?;
     let mut connections = JoinSet::new();
     loop {
         let (stream, _) = listener.accept().await?;
-        connections.spawn(answer(
-            stream,
-            key.clone(),
-            endpoints.load(Ordering::Relaxed),
-        ));
+        connections.spawn(answer(stream, respond.clone()));
         // This also collects finished connections.
         if connections.len() >= MAX_CONNECTIONS {
             connections.join_next().await;
@@ -125,9 +187,10 @@ fn listen(port: u16) -> io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
-/// Answers one request for any path.
-async fn answer(stream: impl AsyncRead + AsyncWrite + Unpin, key: ObjectKey, endpoints: usize) {
-    let service = service_fn(move |_| std::future::ready(response(&key, endpoints)));
+/// Answers one request.
+async fn answer(stream: impl AsyncRead + AsyncWrite + Unpin, respond: impl Fn(&str) -> Reply) {
+    let service =
+        service_fn(move |request: Request<_>| std::future::ready(respond(request.uri().path())));
     let connection = http1::Builder::new()
         .keep_alive(false)
         .half_close(true)
@@ -138,15 +201,19 @@ async fn answer(stream: impl AsyncRead + AsyncWrite + Unpin, key: ObjectKey, end
     drop(tokio::time::timeout(REQUEST_TIMEOUT, connection).await);
 }
 
-fn response(key: &ObjectKey, endpoints: usize) -> http::Result<Response<String>> {
-    let status = if endpoints > 0 {
+fn status(is_ok: bool) -> StatusCode {
+    if is_ok {
         StatusCode::OK
     } else {
         StatusCode::SERVICE_UNAVAILABLE
-    };
+    }
+}
+
+fn response(key: &ObjectKey, endpoints: usize, is_healthy: bool) -> Reply {
+    let status = status(is_healthy && endpoints > 0);
     let service = json!({"namespace": key.namespace, "name": key.name});
     let body =
-        json!({"service": service, "localEndpoints": endpoints, "serviceProxyHealthy": true});
+        json!({"service": service, "localEndpoints": endpoints, "serviceProxyHealthy": is_healthy});
     Response::builder()
         .status(status)
         .header(header::CONTENT_TYPE, "application/json")
@@ -160,14 +227,48 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
+    use crate::node::NodeState;
 
     async fn reply(request: &str, endpoints: usize) -> String {
         let (mut client, server) = tokio::io::duplex(1 << 16);
         client.write_all(request.as_bytes()).await.unwrap();
-        answer(server, ObjectKey::new("shop", "web"), endpoints).await;
+        answer(server, |_| {
+            response(&ObjectKey::new("shop", "web"), endpoints, true)
+        })
+        .await;
         let mut reply = String::new();
         client.read_to_string(&mut reply).await.unwrap();
         reply
+    }
+
+    #[test]
+    fn health_follows_readiness_ovn_and_the_nodes_deletion() {
+        for (unready, is_ovn_impaired, is_leaving, expected) in [
+            ("pods", false, false, [200, 200, 200]),
+            ("pods", false, true, [503, 200, 200]),
+            ("pods", true, false, [503, 503, 503]),
+            ("services", false, false, [503, 503, 503]),
+        ] {
+            let readiness = Readiness::default();
+            readiness.set(unready, false);
+            let state = NodeState {
+                is_leaving,
+                is_ovn_impaired,
+                ..NodeState::default()
+            };
+            let (_, node) = tokio::sync::watch::channel(Some(Arc::new(state)));
+            let proxy = Proxy::new(&readiness, &node);
+            let service = response(&ObjectKey::new("shop", "web"), 1, proxy.is_healthy());
+            let replies = [
+                proxy.response("/healthz"),
+                proxy.response("/livez"),
+                service,
+            ];
+            assert_eq!(
+                replies.map(|reply| reply.unwrap().status().as_u16()),
+                expected
+            );
+        }
     }
 
     #[tokio::test(start_paused = true)]

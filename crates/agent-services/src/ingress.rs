@@ -11,7 +11,7 @@ use std::time::Duration;
 use agent_core::readiness::Check;
 use agent_core::resync::Resync;
 use host::nft::NftError;
-use host::nft::elements::ElementTable;
+use host::nft::elements::{ElementTable, Elements};
 use host::{BridgeControl, FlowError};
 use model::ObjectKey;
 use model::ovs::Flow;
@@ -21,7 +21,7 @@ use reconcile::Backoff;
 use telemetry::{Chain, WarnOnce};
 use tokio::sync::Notify;
 
-use crate::filter;
+use crate::filter::{self, Routing};
 use crate::metrics::Metrics;
 
 /// The interval between comparisons with the bridge and nftables. While flows are missing, the host forwards their traffic.
@@ -35,6 +35,8 @@ struct Pending {
     changes: Mutex<Exposures>,
     /// Whether all Services are planned. Until then, unknown entries may belong to one of the others, and are kept.
     is_complete: AtomicBool,
+    /// Set if the rules must be replaced.
+    routing: Mutex<Option<Routing>>,
     wake: Notify,
 }
 
@@ -42,6 +44,7 @@ struct Pending {
 pub(crate) struct Ingress {
     /// `None` until the first update.
     desired: Option<BTreeMap<ObjectKey, Arc<[Exposure]>>>,
+    routing: Routing,
     pending: Arc<Pending>,
 }
 
@@ -53,12 +56,14 @@ impl Ingress {
             current: Exposures::new(),
             control,
             bridge,
-            table: filter::table(),
+            table: filter::table(&Routing::default()),
+            addresses: Elements::new(),
             metrics,
         };
         (
             Self {
                 desired: None,
+                routing: Routing::default(),
                 pending,
             },
             writer,
@@ -67,6 +72,20 @@ impl Ingress {
 
     pub(crate) fn services(&self) -> impl Iterator<Item = ObjectKey> {
         self.desired.iter().flatten().map(|(key, _)| key.clone())
+    }
+
+    pub(crate) fn set_routing(&mut self, routing: Routing) {
+        if routing != self.routing {
+            self.routing = routing.clone();
+            *self
+                .pending
+                .routing
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner) = Some(routing);
+            if self.desired.is_some() {
+                self.pending.wake.notify_one();
+            }
+        }
     }
 
     /// Sets the entries of some Services in one step, since a frontend may move between them.
@@ -120,6 +139,8 @@ pub(crate) struct Writer {
     control: BridgeControl,
     bridge: String,
     table: ElementTable,
+    /// The elements that Services share.
+    addresses: Elements,
     metrics: Metrics,
 }
 
@@ -133,10 +154,12 @@ impl Writer {
             // Read first: the changes that completed the state are then among those taken.
             let prune = self.pending.is_complete.load(Ordering::SeqCst);
             let (old, new) = self.take_changes();
-            let result = if compare_all {
+            let addresses = filter::addresses(all(&self.current));
+            let old_addresses = std::mem::replace(&mut self.addresses, addresses);
+            let result = if self.take_routing() || compare_all {
                 check.during(self.sync_all(prune)).await
             } else {
-                self.update(&old, &new).await
+                self.update((&old, old_addresses), &new).await
             };
             if let Err(error) = result {
                 let message = format!(
@@ -171,10 +194,33 @@ impl Writer {
         (old.collect(), new)
     }
 
-    async fn update(&self, old: &Exposures, new: &Exposures) -> Result<(), Error> {
-        let elements = [old, new].map(|exposures| filter::elements(all(exposures)));
-        let [old_elements, new_elements] = &elements;
-        let filter = self.table.update(old_elements, new_elements).await;
+    /// Returns whether the rules changed.
+    fn take_routing(&mut self) -> bool {
+        let routing = &self.pending.routing;
+        let Some(routing) = routing
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take()
+        else {
+            return false;
+        };
+        self.table = filter::table(&routing);
+        true
+    }
+
+    fn elements(&self, exposures: &Exposures) -> Elements {
+        let mut elements = filter::elements(all(exposures));
+        elements.extend(self.addresses.clone());
+        elements
+    }
+
+    async fn update(
+        &self,
+        (old, mut old_elements): (&Exposures, Elements),
+        new: &Exposures,
+    ) -> Result<(), Error> {
+        old_elements.extend(filter::elements(all(old)));
+        let filter = self.table.update(&old_elements, &self.elements(new)).await;
         self.control
             .update(&self.bridge, &flows(old), &flows(new))
             .await?;
@@ -186,10 +232,7 @@ impl Writer {
     }
 
     async fn sync_all(&self, prune: bool) -> Result<(), Error> {
-        let filter = self
-            .table
-            .sync(&filter::elements(all(&self.current)), prune)
-            .await;
+        let filter = self.table.sync(&self.elements(&self.current), prune).await;
         let flows: Vec<Flow> = flows(&self.current).into_iter().collect();
         let wrote_flows = self
             .control
@@ -219,12 +262,24 @@ fn flows(exposures: &Exposures) -> BTreeSet<Flow> {
 }
 
 /// A UDP frontend and its DNAT targets.
-type UdpTarget = (SocketAddr, SocketAddr, Option<SocketAddr>);
+type UdpTarget = (
+    SocketAddr,
+    SocketAddr,
+    Option<SocketAddr>,
+    Box<[SocketAddr]>,
+);
 
 fn udp_targets(exposures: &Exposures) -> BTreeSet<UdpTarget> {
     let udp = all(exposures).filter(|exposure| exposure.frontend.protocol == Protocol::Udp);
-    udp.map(|e| (e.frontend.address(), e.target, e.host_target))
-        .collect()
+    udp.map(|e| {
+        (
+            e.frontend.address(),
+            e.target,
+            e.host_target,
+            e.spread.clone(),
+        )
+    })
+    .collect()
 }
 
 /// The host translates only the first packet of a flow, so a UDP client that keeps sending would never get a new target.

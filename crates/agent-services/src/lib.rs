@@ -4,13 +4,14 @@
 //! and only differences are written after that. The decisions are in `plan-services`.
 //!
 //! ```text
-//!  Services, EndpointSlices, pods --> caches --> controller --> north: Load_Balancer rows and groups
+//!  Services, EndpointSlices, pods --> caches --> controller --> north: Load_Balancer rows and groups, ACLs, meters
 //!                                                    |--> ingress:  bridge flows and nftables elements
-//!                                                    |--> health:   healthCheckNodePort listeners
+//!                                                    |--> health:   healthCheckNodePort and port 10256
 //!                                                    |--> stale:    conntrack entries that predate a UDP VIP
 //!                                                    '--> problems: events and log lines
 //! ```
 
+mod acls;
 mod caches;
 mod controller;
 pub mod decode;
@@ -18,23 +19,30 @@ mod filter;
 mod groups;
 mod health;
 mod ingress;
+mod meters;
 mod metrics;
+mod node;
 mod north;
 mod object;
 mod problems;
+mod remove;
 mod stale;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use agent_core::Context;
 use agent_core::readiness::Check;
 use host::BridgeControl;
 use model::ovs::INTEGRATION_BRIDGE;
+pub use plan_services::Cluster;
 
 use crate::controller::Controller;
 use crate::ingress::Ingress;
 use crate::metrics::Metrics;
+pub use crate::node::{NodeReceiver, NodeState};
 pub use crate::object::{ServiceObject, ServiceStatus};
+pub use crate::remove::remove;
 
 /// Where the component finds Open vSwitch.
 #[derive(Debug, Clone)]
@@ -50,13 +58,26 @@ pub trait Task: Future<Output = ()> + Send + 'static {}
 
 impl<F: Future<Output = ()> + Send + 'static> Task for F {}
 
-/// Starts the watches, and returns two tasks that never end: one writes the load balancers, and one does everything else.
+/// Calls [`start_on`] for a healthy node without a zone or known peers.
 ///
 /// # Errors
 /// If the metrics cannot be registered.
 pub fn start(
     context: &Context,
     options: Options,
+) -> Result<(impl Task + use<>, impl Task + use<>), prometheus::Error> {
+    let (_, node) = tokio::sync::watch::channel(Some(Arc::default()));
+    start_on(context, options, node)
+}
+
+/// Starts the watches, and returns two tasks that never end: one writes the load balancers, and one does everything else.
+///
+/// # Errors
+/// If the metrics cannot be registered.
+pub fn start_on(
+    context: &Context,
+    options: Options,
+    node: NodeReceiver,
 ) -> Result<(impl Task + use<>, impl Task + use<>), prometheus::Error> {
     let metrics = Metrics::new(&context.registry)?;
     let socket = options
@@ -65,13 +86,19 @@ pub fn start(
     let control = BridgeControl::new(options.ovs_rundir);
     let (ingress, writer) = Ingress::new(control, options.bridge, metrics.clone());
     let problems = problems::Problems::new(context);
-    let north = context.connect_north(north::monitor());
+    let north = context.connect_north(controller::monitor());
     let (new_vips, flusher) = stale::flusher(north.clone(), socket);
-    let controller = Controller::new(context, north, (ingress, problems, new_vips), metrics);
+    let proxy = health::Proxy::new(&context.readiness, &node);
+    let controller = Controller::new(
+        context,
+        (north, node),
+        (ingress, problems, new_vips),
+        metrics,
+    );
     let services = Check::new("services", &context.readiness);
     let node_ports = Check::new("node-ports", &context.readiness);
     let host = async move {
-        tokio::join!(writer.run(node_ports), flusher);
+        tokio::join!(writer.run(node_ports), flusher, proxy.serve());
     };
     Ok((controller.run(services), host))
 }

@@ -6,27 +6,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use agent_core::COMPONENT;
 use model::ObjectKey;
 use model::network::Network;
 use ovsdb::{
     AccessError, Atom, Condition, Datum, MonitorTable, Mutation, Operation, Record, Replica, Row,
-    Transaction, Uuid,
+    Schema, Transaction, Uuid,
 };
-use plan_services::{Frontend, LoadBalancer, Protocol};
+use plan_services::{Frontend, LoadBalancer, PodFilter, Protocol, keep_positions};
+use pod_network::NodeNetwork;
 use sha2::{Digest, Sha256};
 
+use crate::acls::{self, ACL, MARKER};
 use crate::groups;
 
 pub(crate) const LOAD_BALANCER: &str = "Load_Balancer";
-const MARKER: (&str, &str) = (COMPONENT, "services");
 
 pub(crate) fn monitor() -> Vec<MonitorTable> {
-    let managed = Condition::includes("external_ids", Datum::map([MARKER]));
     let columns = ["vips", "protocol", "selection_fields", "options"];
-    let balancers = MonitorTable::new(LOAD_BALANCER, &columns).or(managed);
+    let balancers = MonitorTable::new(LOAD_BALANCER, &columns).or(acls::is_managed());
     let counters = MonitorTable::new("NB_Global", &["nb_cfg", "hv_cfg"]);
-    let tables = [balancers, counters].into_iter();
+    let tables = [balancers, counters, acls::monitor()].into_iter();
     tables.chain(groups::monitor()).collect()
 }
 
@@ -68,11 +67,79 @@ pub(crate) struct Batch {
     members: BTreeMap<Uuid, BTreeSet<Uuid>>,
     /// The rows and groups that the operations change.
     pub(crate) touched: BTreeSet<Uuid>,
+    /// The number of backends in the changed rows.
+    pub(crate) backends: usize,
     /// The UDP VIPs that get their first backend.
     pub(crate) new_udp: BTreeSet<Frontend>,
+    /// Whether `selection_fields` accepts `ipv6_src`.
+    hashes_ipv6: bool,
 }
 
 impl Batch {
+    pub(crate) fn new(schema: Option<&Schema>) -> Self {
+        // OVN 25.03 added both that value and this column.
+        let is_recent =
+            |schema: &Schema| schema.has_column("Logical_Router_Static_Route", "selection_fields");
+        Self {
+            hashes_ipv6: schema.is_some_and(is_recent),
+            ..Self::default()
+        }
+    }
+
+    /// Makes `planned` the only ACLs of a Service. A switch that does not exist yet gets none.
+    pub(crate) fn set_acls(
+        &mut self,
+        replica: &Replica,
+        key: &ObjectKey,
+        planned: Option<(&NodeNetwork, &PodFilter)>,
+    ) -> Result<(), AccessError> {
+        let id = ServiceId::new(key);
+        let mut existing: BTreeMap<&Uuid, &Record> = replica
+            .table(ACL)?
+            .range(id.uuid(0)..=id.uuid(u32::MAX))
+            .collect();
+        let switches = replica.table(groups::SWITCH)?;
+        if let Some((built, filter)) = planned {
+            let is_own = |switch: &Record| {
+                switch
+                    .get::<&str>("name")
+                    .is_ok_and(|name| name == built.switch)
+            };
+            let [high, low] = built.network.id.to_be_bytes();
+            for (priority, row) in acls::rows(filter) {
+                let uuid = id.uuid(u32::from_be_bytes([high, low, 0, priority]));
+                if let Some(record) = existing.remove(&uuid) {
+                    if row
+                        .columns()
+                        .all(|(name, value)| record.datum(name) == Some(value))
+                    {
+                        continue;
+                    }
+                    let (table, conditions) = (ACL.into(), vec![Condition::uuid(uuid)]);
+                    self.operations.push(Operation::Update {
+                        table,
+                        conditions,
+                        row,
+                    });
+                    self.touched.insert(uuid);
+                } else if let Some((switch, _)) = switches.iter().find(|(_, row)| is_own(row)) {
+                    self.operations
+                        .extend(acls::insert(*switch, uuid, row, &key.to_string()));
+                    self.touched.insert(uuid);
+                }
+            }
+        }
+        self.delete_acls(existing.into_keys());
+        Ok(())
+    }
+
+    fn delete_acls<'a>(&mut self, rows: impl Iterator<Item = &'a Uuid>) {
+        for uuid in rows {
+            self.touched.insert(*uuid);
+            self.operations.push(acls::delete(*uuid));
+        }
+    }
+
     /// Makes `planned` the only rows of a Service.
     pub(crate) fn set(
         &mut self,
@@ -108,8 +175,9 @@ impl Batch {
         replica: &Replica,
         known: &BTreeSet<ServiceId>,
     ) -> Result<(), AccessError> {
-        let rows = replica.table(LOAD_BALANCER)?.keys();
-        let mut orphans = rows.filter(|row| !known.contains(&ServiceId::of_row(**row)));
+        let is_orphan = |row: &&Uuid| !known.contains(&ServiceId::of_row(**row));
+        self.delete_acls(replica.table(ACL)?.keys().filter(is_orphan));
+        let mut orphans = replica.table(LOAD_BALANCER)?.keys().filter(is_orphan);
         orphans.try_for_each(|uuid| self.delete(replica, *uuid))
     }
 
@@ -131,16 +199,14 @@ impl Batch {
         balancer: &LoadBalancer,
         record: Option<&Record>,
     ) {
-        let vips = balancer.vips.iter().map(|(vip, backends)| {
-            let backends: Vec<String> = backends.iter().map(SocketAddr::to_string).collect();
-            (vip.to_string(), backends.join(","))
-        });
+        let fields = balancer.selection_fields;
+        let ipv6 = (self.hashes_ipv6 && !fields.is_empty()).then_some("ipv6_src");
         let columns = [
-            ("vips", Datum::map(vips)),
+            ("vips", vips(balancer, record)),
             ("protocol", Datum::from(balancer.protocol.name())),
             (
                 "selection_fields",
-                Datum::set(balancer.selection_fields.iter().copied()),
+                Datum::set(fields.iter().copied().chain(ipv6)),
             ),
             ("options", Datum::from(balancer.options.clone())),
         ];
@@ -154,6 +220,7 @@ impl Batch {
             return;
         }
         let table = LOAD_BALANCER.into();
+        self.backends += balancer.vips.values().map(BTreeSet::len).sum::<usize>();
         self.touched.insert(uuid);
         self.operations.push(if record.is_some() {
             let conditions = vec![Condition::uuid(uuid)];
@@ -219,4 +286,21 @@ impl Batch {
         }
         Some(transaction)
     }
+}
+
+/// Column `vips`. Backends are sorted, unless clients are hashed to their positions in `record`.
+fn vips(balancer: &LoadBalancer, record: Option<&Record>) -> Datum {
+    let record = record.filter(|_| !balancer.selection_fields.is_empty());
+    let old = record.and_then(|record| record.get::<BTreeMap<String, String>>("vips").ok());
+    let old = old.unwrap_or_default();
+    Datum::map(balancer.vips.iter().map(|(vip, backends)| {
+        let vip = vip.to_string();
+        let old = old.get(&vip).into_iter().flat_map(|list| list.split(','));
+        let old: Vec<SocketAddr> = old.filter_map(|text| text.parse().ok()).collect();
+        let backends = keep_positions(&old, backends);
+        (
+            vip,
+            Vec::from_iter(backends.iter().map(SocketAddr::to_string)).join(","),
+        )
+    }))
 }

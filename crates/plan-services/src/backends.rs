@@ -1,12 +1,14 @@
 //! Selects the endpoints that receive a port's traffic.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::{IpAddr, SocketAddr};
 
 use model::address::{Family, Prefix};
 use pod_network::NodeNetwork;
 
-use crate::input::{Endpoint, Port, Slice, TrafficPolicy};
+use crate::input::{Endpoint, Hints, Port, Protocol, Slice, TrafficPolicy};
+use crate::limits::MAX_SLICE_ENTRIES;
 use crate::plan::Inputs;
 
 pub(crate) type Backends = BTreeSet<SocketAddr>;
@@ -18,41 +20,100 @@ pub(crate) struct Selection {
     pub(crate) local: Backends,
 }
 
-impl Selection {
-    pub(crate) fn new(
-        inputs: &Inputs<'_>,
-        network: &NodeNetwork,
-        port: &Port,
-        family: Family,
-    ) -> Self {
-        Self::among(inputs.slices, port, family, |endpoint| {
-            address(inputs, network, endpoint)
-        })
-    }
+/// A Service's EndpointSlices and target ports, by the name and protocol of its ports.
+pub(crate) struct Targets<'a> {
+    by_port: BTreeMap<(&'a str, Protocol), Vec<(&'a Slice, u16)>>,
+    /// The combinations of port and endpoint. Those beyond [`MAX_SLICE_ENTRIES`] are ignored.
+    pub(crate) entries: usize,
+}
 
-    fn among(
-        slices: &[&Slice],
-        port: &Port,
-        family: Family,
-        address: impl Fn(&Endpoint) -> Option<IpAddr>,
-    ) -> Self {
-        let mut all = Vec::new();
-        for slice in slices {
-            let mut ports = slice.ports.iter();
-            let Some(target) = ports.find(|p| p.name == port.name && p.protocol == port.protocol)
-            else {
-                continue;
-            };
-            let endpoints = slice.endpoints.iter();
-            for endpoint in endpoints.filter(|endpoint| Family::of(endpoint.ip) == family) {
-                let ip = address(endpoint);
-                all.extend(ip.map(|ip| (SocketAddr::new(ip, target.port), endpoint)));
+impl<'a> Targets<'a> {
+    pub(crate) fn new(slices: &[&'a Slice]) -> Self {
+        let (mut by_port, mut entries) = (BTreeMap::<_, Vec<_>>::new(), 0_usize);
+        for slice in slices.iter().filter(|slice| !slice.endpoints.is_empty()) {
+            for port in &slice.ports {
+                entries = entries.saturating_add(slice.endpoints.len());
+                if entries <= MAX_SLICE_ENTRIES {
+                    by_port
+                        .entry((&*port.name, port.protocol))
+                        .or_default()
+                        .push((*slice, port.port));
+                }
             }
         }
-        Self {
-            cluster: usable(all.iter()),
+        Self { by_port, entries }
+    }
+
+    pub(crate) fn select(
+        &self,
+        port: &Port,
+        family: Family,
+        zone: Option<&str>,
+        address: impl Fn(&Endpoint) -> Option<IpAddr>,
+    ) -> Selection {
+        let mut all = Vec::new();
+        for (slice, target) in self
+            .by_port
+            .get(&(&*port.name, port.protocol))
+            .into_iter()
+            .flatten()
+        {
+            let endpoints = slice.endpoints.iter();
+            for endpoint in endpoints.filter(|endpoint| Family::of(endpoint.ip) == family) {
+                all.extend(address(endpoint).map(|ip| (SocketAddr::new(ip, *target), endpoint)));
+            }
+        }
+        let in_zone = |hints: &Hints| {
+            let zone = zone.filter(|_| !hints.zones.is_empty())?;
+            Some(hints.zones.iter().any(|hinted| **hinted == *zone))
+        };
+        let near = hinted(&all, |hints| hints.for_node).or_else(|| hinted(&all, in_zone));
+        Selection {
+            cluster: near.unwrap_or_else(|| usable(all.iter())),
             local: usable(all.iter().filter(|(_, endpoint)| endpoint.local)),
         }
+    }
+}
+
+/// The ready endpoints that one kind of hint assigns to this node. `None` if there are none, or if one lacks that kind of hint.
+fn hinted(
+    all: &[(SocketAddr, &Endpoint)],
+    is_assigned: impl Fn(&Hints) -> Option<bool>,
+) -> Option<Backends> {
+    let mut chosen = Backends::new();
+    for (address, endpoint) in all.iter().filter(|(_, endpoint)| endpoint.ready) {
+        if is_assigned(endpoint.hints.as_deref()?)? {
+            chosen.insert(*address);
+        }
+    }
+    (!chosen.is_empty()).then_some(chosen)
+}
+
+/// Orders backends so that as many as possible keep their positions in `old`. Open vSwitch hashes a client to a position.
+#[must_use]
+pub fn keep_positions(old: &[SocketAddr], new: &BTreeSet<SocketAddr>) -> Vec<SocketAddr> {
+    let mut unplaced = new.clone();
+    let kept = Vec::from_iter((0..new.len()).map(|index| unplaced.take(old.get(index)?)));
+    kept.into_iter()
+        .filter_map(|backend| backend.or_else(|| unplaced.pop_first()))
+        .collect()
+}
+
+impl Selection {
+    /// Keeps at most `limit` backends. Each node keeps other ones, so all endpoints get traffic. Returns whether any were dropped.
+    pub(crate) fn truncate(&mut self, limit: usize, node: &str) -> bool {
+        let mut dropped = false;
+        for backends in [&mut self.cluster, &mut self.local] {
+            if backends.len() > limit {
+                let mut ranked = Vec::from_iter(std::mem::take(backends));
+                ranked.sort_by_cached_key(|backend| {
+                    BuildHasherDefault::<DefaultHasher>::default().hash_one((node, backend.ip()))
+                });
+                backends.extend(ranked.into_iter().take(limit));
+                dropped = true;
+            }
+        }
+        dropped
     }
 
     pub(crate) fn of(&self, policy: TrafficPolicy) -> &Backends {
@@ -72,7 +133,20 @@ pub fn select_backends(
     policy: TrafficPolicy,
     address: impl Fn(&Endpoint) -> Option<IpAddr>,
 ) -> BTreeSet<SocketAddr> {
-    Selection::among(slices, port, family, address)
+    select_backends_in_zone(slices, port, family, (policy, None), address)
+}
+
+/// The same for a node that may have a zone.
+#[must_use]
+pub fn select_backends_in_zone(
+    slices: &[&Slice],
+    port: &Port,
+    family: Family,
+    (policy, zone): (TrafficPolicy, Option<&str>),
+    address: impl Fn(&Endpoint) -> Option<IpAddr>,
+) -> BTreeSet<SocketAddr> {
+    Targets::new(slices)
+        .select(port, family, zone, address)
         .of(policy)
         .clone()
 }
@@ -85,7 +159,11 @@ fn usable<'a>(endpoints: impl Iterator<Item = &'a (SocketAddr, &'a Endpoint)> + 
 }
 
 /// An endpoint's address on the Service's network. EndpointSlices list pods by their addresses on the default network.
-fn address(inputs: &Inputs<'_>, network: &NodeNetwork, endpoint: &Endpoint) -> Option<IpAddr> {
+pub(crate) fn address(
+    inputs: &Inputs<'_>,
+    network: &NodeNetwork,
+    endpoint: &Endpoint,
+) -> Option<IpAddr> {
     let network = &network.network;
     let Some(pod) = endpoint.pod.as_ref().filter(|_| !network.name.is_default()) else {
         return Some(endpoint.ip);

@@ -12,6 +12,10 @@ use crate::input::{DEFAULT_AFFINITY, Protocol, Service};
 /// The offset in the masquerade subnet of the source address of a pod that reaches itself.
 const HAIRPIN: u128 = 5;
 
+/// The most backends for Open vSwitch's default selection method. ovn-controller installs a very large group in parts, and with
+/// that method, Open vSwitch 3.5.0 then uses only the last part.
+const DATAPATH_HASH_BACKENDS: usize = 256;
+
 /// The datapaths of a network that a row applies to. Each has its own load balancer groups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Placement {
@@ -36,6 +40,8 @@ pub enum Role {
     LocalRouter,
     /// VIPs without backends on the switch and the router, if other VIPs have backends.
     Rejecting,
+    /// With session affinity: the VIPs on the router that receive traffic from the host.
+    FromHost,
 }
 
 impl Role {
@@ -45,7 +51,7 @@ impl Role {
         match self {
             Self::Common | Self::Rejecting => Placement::Both,
             Self::Switch => Placement::Switch,
-            Self::Router | Self::LocalRouter => Placement::Router,
+            Self::Router | Self::LocalRouter | Self::FromHost => Placement::Router,
         }
     }
 
@@ -56,6 +62,7 @@ impl Role {
             Self::Router => "router",
             Self::LocalRouter => "local_router",
             Self::Rejecting => "reject",
+            Self::FromHost => "host",
         }
     }
 }
@@ -108,6 +115,8 @@ impl<'a> Vips<'a> {
     ) {
         let rows = if switch == router && self.service.affinity.is_none() {
             [(Role::Common, switch), (Role::Router, None)]
+        } else if self.service.affinity.is_some() && self.service.cluster_ips.contains(&vip.ip()) {
+            [(Role::Switch, switch), (Role::FromHost, router)]
         } else {
             [(Role::Switch, switch), (Role::Router, router)]
         };
@@ -129,6 +138,13 @@ impl<'a> Vips<'a> {
                 vips,
                 selection_fields: &[],
             };
+            if row
+                .vips
+                .values()
+                .any(|to| to.len() > DATAPATH_HASH_BACKENDS)
+            {
+                row.selection_fields = &["ip_src", "tp_src"];
+            }
             set_affinity(&mut row, self.service.affinity);
             row
         };
@@ -143,7 +159,7 @@ impl<'a> Vips<'a> {
         for ((protocol, role), vips) in &mut self.rows {
             let target = match role {
                 Role::Common => Role::Rejecting,
-                Role::Router => Role::LocalRouter,
+                Role::Router | Role::FromHost => Role::LocalRouter,
                 Role::Switch | Role::LocalRouter | Role::Rejecting => continue,
             };
             if !rejects_all(vips) {
@@ -192,8 +208,9 @@ fn set_affinity(row: &mut LoadBalancer, timeout: Option<u32>) {
         (Some(seconds @ ..DEFAULT_AFFINITY), Role::Switch) => {
             row.options.insert("affinity_timeout", seconds.to_string());
         }
-        // `ip_src` covers only IPv4, and a pod's MAC address identifies it in both families.
-        (Some(_), Role::Switch) => row.selection_fields = &["eth_src", "ip_src"],
+        // `ip_src` covers only IPv4, and a pod's MAC address identifies it in both families. For traffic that the host
+        // forwards, the bridge puts a hash of the client's address there.
+        (Some(_), Role::Switch | Role::FromHost) => row.selection_fields = &["eth_src", "ip_src"],
         (Some(_), _) => row.selection_fields = &["ip_src"],
     }
 }

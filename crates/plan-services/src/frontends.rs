@@ -8,6 +8,7 @@ use model::address::Family;
 use pod_network::Networks;
 
 use crate::input::{Port, Protocol, Service};
+use crate::limits::{self, MAX_FRONTENDS};
 
 /// An address, protocol and port that clients connect to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,6 +63,9 @@ pub(crate) fn external<'a>(
         own.any(|own| Family::of(*own) == Family::of(*ip))
     };
     let mut frontends = BTreeMap::new();
+    if limits::frontends(service, networks) > MAX_FRONTENDS {
+        return frontends;
+    }
     for port in &service.ports {
         let on_node = port.node_port.into_iter().flat_map(|number| {
             let addresses = networks.host_addresses.iter();

@@ -1,10 +1,12 @@
 //! What the host needs for a Service's external frontends: address translation, bridge flows and the health check.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use model::address::{Family, Prefix};
 use model::ovs::Flow;
-use plan_node::bridge::{FROM_ROUTER, FROM_UPLINK, FRONTEND_TABLE, select_network};
+use plan_node::bridge::{
+    FROM_HOST, FROM_ROUTER, FROM_UPLINK, FRONTEND_TABLE, HASH_CLIENT, select_network,
+};
 
 use crate::frontends::Frontend;
 
@@ -35,9 +37,14 @@ pub struct Exposure {
     pub is_node_address: bool,
     /// The DNAT target for traffic that reaches the host.
     pub target: SocketAddr,
+    /// Replaces `target` if the host itself chooses among several endpoints. A target appears once for each endpoint behind it.
+    pub spread: Box<[SocketAddr]>,
+    /// The cluster IP, if the Service has session affinity.
+    pub sticky: Option<IpAddr>,
     /// The DNAT target for the host's own connections, if it differs.
     pub host_target: Option<SocketAddr>,
-    /// Whether forwarded traffic enters through the management port, which keeps its source address.
+    /// Whether forwarded traffic enters through the management port, which keeps its source address. In shared gateway
+    /// mode, this applies only to clients that the host reaches through another interface than the bridge.
     pub via_management_port: bool,
     /// The packet mark that selects a user-defined network.
     pub mark: Option<u32>,
@@ -48,11 +55,27 @@ pub struct Exposure {
 }
 
 impl Exposure {
+    /// The number of equally likely choices over which `spread` is repeated.
+    pub const SLOTS: u8 = 64;
+
     /// The external bridge's flows for this frontend.
     #[must_use]
     pub fn flows(&self) -> Vec<Flow> {
+        let hash = self.sticky.map(|cluster_ip| {
+            let to = if cluster_ip.is_ipv4() {
+                "ip,nw_dst"
+            } else {
+                "ipv6,ipv6_dst"
+            };
+            Flow::new(
+                FRONTEND_TABLE,
+                100,
+                format!("{FROM_HOST},{to}={cluster_ip}"),
+                HASH_CLIENT,
+            )
+        });
         let Some(network_id) = self.direct else {
-            return Vec::new();
+            return Vec::from_iter(hash);
         };
         let Frontend { ip, protocol, port } = self.frontend;
         let (suffix, fields) = match Family::of(ip) {
@@ -71,15 +94,6 @@ impl Exposure {
         // The node's plan already passes everything from its own addresses.
         matches.extend((!self.is_node_address).then_some(reply));
         let flow = |matches| Flow::new(FRONTEND_TABLE, 100, matches, select_network(network_id));
-        matches.into_iter().map(flow).collect()
+        matches.into_iter().map(flow).chain(hash).collect()
     }
-}
-
-/// The ranges of one family, without those that another one contains.
-pub(crate) fn disjoint(ranges: &[Prefix], family: Family) -> Box<[Prefix]> {
-    let mut sorted: Vec<Prefix> = ranges.to_vec();
-    sorted.retain(|range| range.family() == family);
-    sorted.sort_by_key(|range| (range.network(), range.bits()));
-    sorted.dedup_by(|later, earlier| earlier.contains(later));
-    sorted.into()
 }

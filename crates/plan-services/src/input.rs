@@ -110,6 +110,17 @@ pub struct Endpoint {
     pub local: bool,
     /// The pod in `targetRef`.
     pub pod: Option<Box<str>>,
+    /// `hints`, which the control plane derives from `spec.trafficDistribution` or the topology mode.
+    pub hints: Option<Box<Hints>>,
+}
+
+/// The clients that should use an endpoint.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Hints {
+    /// Whether `forNodes` lists this node, or `None` if it is empty.
+    pub for_node: Option<bool>,
+    /// `forZones`.
+    pub zones: Box<[Box<str>]>,
 }
 
 /// An EndpointSlice.

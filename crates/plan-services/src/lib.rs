@@ -1,6 +1,6 @@
 //! Plans one Kubernetes Service on one node: OVN load balancers, and the host's entries for its external frontends.
 //!
-//! A plan depends only on the Service, its EndpointSlices, the node's networks and [`Claims`], so its cost does not depend on
+//! A plan depends only on the Service, its EndpointSlices, the node's networks, [`Cluster`] and [`Claims`], so its cost does not depend on
 //! the number of Services. Nothing here performs I/O.
 //!
 //! ```text
@@ -10,20 +10,26 @@
 //!  anything else        -> nftables: DNAT to the ClusterIP -> as from the host
 //! ```
 
+mod aliases;
 mod backends;
 mod balancers;
 mod claims;
+mod cluster;
 mod frontends;
 mod host;
 mod input;
+pub mod limits;
 mod plan;
+mod sources;
 
-pub use backends::select_backends;
+pub use backends::{keep_positions, select_backends, select_backends_in_zone};
 pub use balancers::{LoadBalancer, Placement, Role};
 pub use claims::Claims;
+pub use cluster::Cluster;
 pub use frontends::Frontend;
 pub use host::{Exposure, HealthCheck, HostPlan};
 pub use input::{
-    DEFAULT_AFFINITY, Endpoint, Port, Protocol, Service, Slice, SlicePort, TrafficPolicy,
+    DEFAULT_AFFINITY, Endpoint, Hints, Port, Protocol, Service, Slice, SlicePort, TrafficPolicy,
 };
-pub use plan::{Inputs, Plan, plan};
+pub use plan::{Inputs, Plan, plan, plan_in};
+pub use sources::PodFilter;

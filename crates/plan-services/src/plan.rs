@@ -1,6 +1,6 @@
 //! Combines a Service's frontends and backends into its plan.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
 use model::ObjectKey;
@@ -10,12 +10,20 @@ use model::problem::Problem;
 use plan_node::Reserved;
 use pod_network::{Networks, NodeNetwork};
 
-use crate::backends::{self, Backends, Selection};
+use crate::aliases::{self, Aliases};
+use crate::backends::{self, Backends, Selection, Targets};
 use crate::balancers::{LoadBalancer, Role, Vips};
 use crate::claims::Claims;
+use crate::cluster::Cluster;
 use crate::frontends::{self, Frontend, Kind};
-use crate::host::{self, Exposure, HealthCheck, HostPlan};
+use crate::host::{Exposure, HealthCheck, HostPlan};
 use crate::input::{Port, Service, Slice, TrafficPolicy};
+use crate::limits::{self, MAX_BACKENDS, MAX_FRONTENDS, MAX_PROBLEMS, MAX_SLICE_ENTRIES};
+use crate::sources::{self, PodFilter};
+
+const TOO_LARGE: &str = "ServiceTooLarge";
+/// The start of Linux's default `ip_local_port_range`.
+const FIRST_EPHEMERAL_PORT: u16 = 32768;
 
 /// Everything that one Service's plan depends on.
 pub struct Inputs<'a> {
@@ -40,40 +48,56 @@ pub struct Plan {
     pub load_balancers: Vec<LoadBalancer>,
     /// Its entries on the host.
     pub host: HostPlan,
+    /// Its ACLs on the node switch.
+    pub pod_filter: PodFilter,
     /// The parts of it that are ignored, and why.
     pub problems: BTreeSet<Problem>,
 }
 
-/// Plans a Service on `network`, the primary network of its namespace.
+/// Plans a Service without zones, and without knowledge of the nodes' and the API server's addresses.
 #[must_use]
 pub fn plan(inputs: &Inputs<'_>, network: &NodeNetwork) -> Plan {
+    plan_in(inputs, network, &Cluster::default())
+}
+
+/// Plans a Service on `network`, the primary network of its namespace.
+#[must_use]
+pub fn plan_in(inputs: &Inputs<'_>, network: &NodeNetwork, cluster: &Cluster) -> Plan {
     let Inputs {
         service, networks, ..
     } = *inputs;
+    let external = frontends::external(service, networks);
+    let internal = limits::internal_frontends(service);
     let mut planner = Planner {
         inputs,
         network,
+        cluster,
+        targets: Targets::new(inputs.slices),
+        frontends: internal + external.len(),
         vips: Vips::new(service),
         plan: Plan::default(),
     };
     planner.check();
-    let mut external = frontends::external(service, networks);
-    external.retain(|frontend, (kind, _)| planner.owns(frontend, *kind));
-    let mut used: BTreeSet<u16> = service.ports.iter().map(|port| port.port).collect();
-    for port in &service.ports {
-        let needs_alias = service.internal_policy != service.external_policy;
-        let alias = needs_alias.then(|| free_port(port.port, &mut used));
+    planner.check_size();
+    if internal > MAX_FRONTENDS {
+        return planner.plan;
+    }
+    let mut by_port: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (frontend, (kind, port)) in external {
+        if planner.owns(&frontend, kind) {
+            let key = (port.protocol, port.port, Family::of(frontend.ip));
+            by_port.entry(key).or_default().push((frontend, kind));
+        }
+    }
+    for (port, aliases) in service.ports.iter().zip(aliases::allocate(service)) {
         for cluster_ip in &service.cluster_ips {
-            let family = Family::of(*cluster_ip);
-            let frontends = external
-                .iter()
-                .filter(|(frontend, (_, of))| *of == port && Family::of(frontend.ip) == family);
-            let frontends: Vec<_> = frontends.map(|(at, (kind, _))| (*at, *kind)).collect();
-            planner.port(port, (*cluster_ip, alias.flatten()), &frontends);
+            let frontends = by_port.remove(&(port.protocol, port.port, Family::of(*cluster_ip)));
+            planner.port(port, (*cluster_ip, aliases), &frontends.unwrap_or_default());
         }
     }
     let Planner { vips, mut plan, .. } = planner;
     plan.load_balancers = vips.into_rows(inputs.key, networks);
+    plan.pod_filter = sources::pod_filter(&plan.host.exposures, network);
     plan.host.health_check = service.health_check_port.map(|port| HealthCheck {
         port,
         local_endpoints: backends::local_ready(inputs, network),
@@ -81,26 +105,65 @@ pub fn plan(inputs: &Inputs<'_>, network: &NodeNetwork) -> Plan {
     plan
 }
 
-/// Reserves a second port on the cluster IP for `port`. If the traffic policies differ, the host sends external traffic there.
-fn free_port(port: u16, used: &mut BTreeSet<u16>) -> Option<u16> {
-    let first = port ^ 0x8000;
-    let mut candidates = (0..=u16::MAX).map(|offset| first.wrapping_add(offset));
-    candidates.find(|candidate| *candidate != 0 && used.insert(*candidate))
-}
-
 struct Planner<'a> {
     inputs: &'a Inputs<'a>,
     network: &'a NodeNetwork,
+    cluster: &'a Cluster,
+    targets: Targets<'a>,
+    /// The number of frontends, including cluster IPs.
+    frontends: usize,
     vips: Vips<'a>,
     plan: Plan,
 }
 
 impl Planner<'_> {
     fn report(&mut self, reason: &'static str, message: String) {
-        let subject = format!("Service/{}", self.inputs.key);
-        self.plan
-            .problems
-            .insert(Problem::new(subject, reason, message));
+        let problems = &mut self.plan.problems;
+        if problems.iter().filter(|p| p.reason == reason).count() < MAX_PROBLEMS {
+            let subject = format!("Service/{}", self.inputs.key);
+            problems.insert(Problem::new(subject, reason, message));
+        }
+    }
+
+    fn check_size(&mut self) {
+        let service = self.inputs.service;
+        let count = limits::frontends(service, self.inputs.networks);
+        if count > MAX_FRONTENDS {
+            let effect = if limits::internal_frontends(service) > MAX_FRONTENDS {
+                "the Service is ignored"
+            } else {
+                "only its cluster IPs work"
+            };
+            let message = format!(
+                "spec: {count} combinations of port, address and source range exceed the limit of {MAX_FRONTENDS}, so {effect}; split the Service"
+            );
+            self.report(TOO_LARGE, message);
+        }
+        if self.targets.entries > MAX_SLICE_ENTRIES {
+            let message = format!(
+                "its EndpointSlices have more than {MAX_SLICE_ENTRIES} combinations of port and endpoint, and the rest is ignored; split the Service"
+            );
+            self.report(TOO_LARGE, message);
+        }
+    }
+
+    fn select(&mut self, port: &Port, family: Family) -> Selection {
+        let address = |endpoint: &_| backends::address(self.inputs, self.network, endpoint);
+        let zone = self.cluster.zone.as_deref();
+        let mut selection = self.targets.select(port, family, zone, address);
+        let limit = self.backend_limit();
+        if selection.truncate(limit, self.inputs.networks.node.as_str()) {
+            let message = format!(
+                "its combinations of port, address and endpoint exceed the limit of {MAX_BACKENDS}, so each node uses only {limit} endpoints; use fewer ports or addresses"
+            );
+            self.report(TOO_LARGE, message);
+        }
+        selection
+    }
+
+    /// The most backends of one frontend.
+    fn backend_limit(&self) -> usize {
+        MAX_BACKENDS / self.frontends.max(1)
     }
 
     fn check(&mut self) {
@@ -124,7 +187,7 @@ impl Planner<'_> {
             if !ranges.iter().any(|range| range.contains_ip(*ip)) {
                 let ranges: Vec<String> = ranges.iter().map(ToString::to_string).collect();
                 let message = format!(
-                    "spec.clusterIPs: {ip} is outside [kubernetes] service-cidrs ({}), so hosts cannot reach it; set service-cidrs to the API server's Service CIDRs",
+                    "spec.clusterIPs: {ip} is outside [kubernetes] service-cidrs ({}), so hosts cannot reach it; set service-cidrs to the API server's Service CIDRs. ServiceCIDR objects are added unless they overlap pod or node addresses",
                     ranges.join(",")
                 );
                 self.report("ServiceOutOfRange", message);
@@ -134,6 +197,14 @@ impl Planner<'_> {
 
     fn owns(&mut self, frontend: &Frontend, kind: Kind) -> bool {
         let Inputs { claims, key, .. } = *self.inputs;
+        if let Some(user) = self.cluster.reserves(frontend, kind) {
+            let message = format!(
+                "{}: {frontend} is ignored because it is reserved for {user}; choose another address or port",
+                kind.field()
+            );
+            self.report("ReservedPort", message);
+            return false;
+        }
         let Some(owner) = claims.owner(frontend).filter(|owner| *owner != key) else {
             return true;
         };
@@ -149,28 +220,31 @@ impl Planner<'_> {
     fn port(
         &mut self,
         port: &Port,
-        (cluster_ip, alias): (IpAddr, Option<u16>),
+        (cluster_ip, aliases): (IpAddr, Aliases),
         frontends: &[(Frontend, Kind)],
     ) {
         let service = self.inputs.service;
-        let selection = Selection::new(self.inputs, self.network, port, Family::of(cluster_ip));
-        let internal = SocketAddr::new(cluster_ip, port.port);
+        let selection = self.select(port, Family::of(cluster_ip));
+        let [internal, external, from_host] = [port.port, aliases.external, aliases.cluster]
+            .map(|port| SocketAddr::new(cluster_ip, port));
         let backends = selection.of(service.internal_policy);
         let on_router = Some(self.for_router(backends));
         self.vips
             .add(port.protocol, internal, Some(backends.clone()), on_router);
-        let external = SocketAddr::new(cluster_ip, alias.unwrap_or(port.port));
-        if external != internal && !frontends.is_empty() {
-            let backends = selection.of(service.external_policy);
-            let on_switch = self.uses_management_port().then(|| backends.clone());
-            let on_router = Some(self.for_router(backends));
+        if frontends.is_empty() {
+            return;
+        }
+        if external != internal {
+            let mut backends = selection.of(service.external_policy).clone();
+            backends.retain(|backend| !self.is_left_to_host(backend));
+            let on_router = Some(self.for_router(&backends));
+            let on_switch = self.uses_management_port().then_some(backends);
             self.vips.add(port.protocol, external, on_switch, on_router);
         }
-        // Like pods, the host reaches all endpoints regardless of the external policy.
-        let from_host = match service.internal_policy {
-            TrafficPolicy::Cluster => internal,
-            TrafficPolicy::Local => external,
-        };
+        if from_host != internal && from_host != external {
+            let on_router = Some(self.for_router(&selection.cluster));
+            self.vips.add(port.protocol, from_host, None, on_router);
+        }
         for (frontend, kind) in frontends {
             self.expose(*frontend, *kind, &selection, (external, from_host));
         }
@@ -188,13 +262,8 @@ impl Planner<'_> {
         } = *self.inputs;
         let network = &self.network.network;
         let is_local = service.external_policy == TrafficPolicy::Local;
-        let on_host = |ip: IpAddr| networks.host_addresses.contains(&ip);
-        // Replies from the host do not pass through OVN, so only the host can keep the client's address for its own endpoints.
-        let mut local = selection.local.iter().copied();
-        let host_endpoint = local.find(|backend| is_local && on_host(backend.ip()));
-        let is_direct = networks.gateway_mode == GatewayMode::Shared
-            && host_endpoint.is_none()
-            && (self.on_bridge(frontend.ip) || !on_host(frontend.ip));
+        let targets = self.host_targets(&selection.local, external);
+        let is_direct = targets.is_empty() && self.can_bypass_host(&frontend, kind);
         let (protocol, vip) = (frontend.protocol, frontend.address());
         let on_router = (is_direct && !is_local).then(|| self.for_router(&selection.cluster));
         self.vips
@@ -203,25 +272,57 @@ impl Planner<'_> {
             self.vips
                 .insert(protocol, Role::LocalRouter, vip, selection.local.clone());
         }
-        let target = host_endpoint.unwrap_or(external);
+        let target = targets.first().copied().unwrap_or(external);
+        let enters_ovn = targets.is_empty() || targets.contains(&external);
+        let is_spread = targets.len() > 1 && self.backend_limit() >= Exposure::SLOTS.into();
         let ranges = service.source_ranges.as_ref();
         let ranges = ranges.filter(|_| kind == Kind::LoadBalancer);
         self.plan.host.exposures.push(Exposure {
             frontend,
-            is_node_address: on_host(frontend.ip),
+            is_node_address: networks.host_addresses.contains(&frontend.ip),
             target,
+            spread: if is_spread { targets } else { Box::default() },
+            sticky: service.affinity.map(|_| external.ip()),
             host_target: (from_host != target).then_some(from_host),
-            via_management_port: self.uses_management_port() && host_endpoint.is_none(),
+            via_management_port: self.uses_management_port() && enters_ovn,
             mark: (!network.name.is_default()).then(|| plan_node::kernel::mark(network.id)),
             direct: is_direct.then_some(network.id),
-            sources: ranges.map(|ranges| host::disjoint(ranges, Family::of(frontend.ip))),
+            sources: ranges.map(|ranges| sources::admitted(ranges, frontend.ip, networks)),
         });
     }
 
-    /// In local gateway mode, replies to a client's own address leave through the management port, so requests must enter there.
+    /// Whether the bridge may send a frontend's traffic from the uplink to the gateway router.
+    ///
+    /// Those flows are stateless, so on an ephemeral port of the node they would also capture replies to its own connections.
+    fn can_bypass_host(&self, frontend: &Frontend, kind: Kind) -> bool {
+        let networks = self.inputs.networks;
+        let is_safe = kind == Kind::NodePort || frontend.port < FIRST_EPHEMERAL_PORT;
+        let is_virtual =
+            kind == Kind::LoadBalancer && !self.cluster.internal_ips.contains(&frontend.ip);
+        networks.gateway_mode == GatewayMode::Shared
+            && (!networks.host_addresses.contains(&frontend.ip)
+                || self.on_bridge(frontend.ip) && (is_safe || is_virtual))
+    }
+
+    /// Replies from the host do not pass through OVN, so only the host can keep the client's address for its own endpoints.
+    fn is_left_to_host(&self, backend: &SocketAddr) -> bool {
+        self.inputs.service.external_policy == TrafficPolicy::Local
+            && self.inputs.networks.host_addresses.contains(&backend.ip())
+    }
+
+    /// The DNAT target for each local endpoint, or nothing if all are pods. `external` leads to the pods.
+    fn host_targets(&self, local: &Backends, external: SocketAddr) -> Box<[SocketAddr]> {
+        let mut targets: Vec<SocketAddr> = local.iter().copied().collect();
+        targets.retain(|backend| self.is_left_to_host(backend));
+        if !targets.is_empty() {
+            targets.resize(local.len().min(Exposure::SLOTS.into()), external);
+        }
+        targets.into()
+    }
+
+    /// If replies to a client's own address leave through the management port, its requests must enter there.
     fn uses_management_port(&self) -> bool {
-        self.inputs.networks.gateway_mode == GatewayMode::Local
-            && self.inputs.service.external_policy == TrafficPolicy::Local
+        self.inputs.service.external_policy == TrafficPolicy::Local
             && self.network.network.name.is_default()
     }
 

@@ -62,6 +62,17 @@ impl ElementTable {
         self.write(self.changes(old, new)).await
     }
 
+    /// Deletes the table. Returns whether it existed.
+    ///
+    /// # Errors
+    /// If nft cannot be run or rejects the change.
+    pub async fn delete(&self) -> Result<bool, NftError> {
+        match run(&["delete", "table", "inet", self.name], None).await {
+            Err(NftError::Failed(message)) if message.contains(NO_TABLE) => Ok(false),
+            result => result.map(|_| true),
+        }
+    }
+
     async fn write(&self, script: String) -> Result<bool, NftError> {
         if script.is_empty() {
             return Ok(false);

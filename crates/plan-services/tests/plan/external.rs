@@ -47,8 +47,8 @@ fn local_policy_skips_snat_on_the_shared_gateway() {
     let mut case = local_policy();
     let expected = [
         format!("TCP Common 10.96.0.5:80 {BOTH}"),
+        "TCP Common 10.96.0.5:32848 {10.128.1.3:8080}".to_owned(),
         format!("TCP Switch 172.30.0.1:30080 {BOTH}"),
-        "TCP Router 10.96.0.5:32848 {10.128.1.3:8080}".to_owned(),
         "TCP LocalRouter 172.30.0.1:30080 {10.128.1.3:8080}".to_owned(),
     ];
     assert_eq!(case.vips(), expected);

@@ -6,7 +6,9 @@ use std::net::IpAddr;
 use model::gateway::GatewayMode;
 use model::network::Network;
 use model::{NetworkName, NodeName, ObjectKey};
-use plan_services::{Claims, Endpoint, Inputs, Plan, Port, Protocol, Service, Slice, SlicePort};
+use plan_services::{
+    Claims, Cluster, Endpoint, Inputs, Plan, Port, Protocol, Service, Slice, SlicePort,
+};
 use pod_network::{Networks, NodeNetwork};
 use testkit::{mk_network, mk_user_network};
 
@@ -56,6 +58,7 @@ pub(crate) fn ready(ip: &str) -> Endpoint {
         ready: true,
         local: ip.starts_with("10.128.1.") || ip == "172.30.0.1",
         pod: None,
+        hints: None,
     }
 }
 
@@ -96,6 +99,7 @@ pub(crate) struct Case {
     pub(crate) slices: Vec<Slice>,
     pub(crate) pods: BTreeMap<&'static str, Box<[IpAddr]>>,
     pub(crate) claims: Claims,
+    pub(crate) cluster: Cluster,
 }
 
 impl Case {
@@ -112,6 +116,7 @@ impl Case {
             slices: vec![slice(endpoints)],
             pods: BTreeMap::new(),
             claims: Claims::default(),
+            cluster: Cluster::default(),
         }
     }
 
@@ -134,7 +139,11 @@ impl Case {
             pod_addresses: &|name| self.pods.get(name).cloned().unwrap_or_default().into(),
         };
         let network = self.networks.primary_of(&self.key.namespace);
-        plan_services::plan(&inputs, self.networks.built.get(&network).unwrap())
+        plan_services::plan_in(
+            &inputs,
+            self.networks.built.get(&network).unwrap(),
+            &self.cluster,
+        )
     }
 
     /// One line per VIP: protocol, role, VIP and backends.

@@ -8,4 +8,6 @@
 mod claims;
 mod external;
 mod fixture;
+mod limits;
 mod rows;
+mod selection;

@@ -116,7 +116,7 @@ fn affinity_hashes_the_client_unless_the_timeout_is_short() {
         };
         rows.iter().map(line).collect()
     };
-    let router = r#"Router ["ip_src"] None"#;
+    let router = r#"FromHost ["eth_src", "ip_src"] None"#;
     assert_eq!(
         settings(DEFAULT_AFFINITY),
         [r#"Switch ["eth_src", "ip_src"] None"#, router]

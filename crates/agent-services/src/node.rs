@@ -1,0 +1,20 @@
+//! What the node-agent tells the component in addition to the networks.
+
+use model::address::Prefix;
+use plan_services::Cluster;
+
+/// The node and its place in the cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NodeState {
+    /// The component adds the API server's endpoints itself.
+    pub cluster: Cluster,
+    /// Shared gateway mode: whether pods reach each prefix through the host. The longest one wins.
+    pub through_host: Vec<(Prefix, bool)>,
+    /// Whether the node is about to be deleted, so that load balancers should stop using it.
+    pub is_leaving: bool,
+    /// Whether OVN is down or stalled.
+    pub is_ovn_impaired: bool,
+}
+
+/// Holds `None` until the state is known. Nothing is written before that.
+pub type NodeReceiver = tokio::sync::watch::Receiver<Option<std::sync::Arc<NodeState>>>;
