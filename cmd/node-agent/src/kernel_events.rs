@@ -4,6 +4,7 @@
 //! look. Not here: following the kernel (`sources`), reading it (`importing`).
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use model::NetworkName;
@@ -21,7 +22,11 @@ struct Subscription {
 
 /// The buffers of all imports.
 #[derive(Debug, Default)]
-pub struct KernelEvents(Mutex<BTreeMap<NetworkName, Subscription>>);
+pub struct KernelEvents(
+    Mutex<BTreeMap<NetworkName, Subscription>>,
+    /// Whether routes other than those of BGP may have changed.
+    AtomicBool,
+);
 
 impl KernelEvents {
     fn with<T>(&self, f: impl FnOnce(&mut BTreeMap<NetworkName, Subscription>) -> T) -> T {
@@ -55,6 +60,10 @@ impl KernelEvents {
 
     /// Takes notice of a change. Returns the networks whose import has to look at it.
     pub fn note(&self, change: &Change) -> Vec<NetworkName> {
+        // The kernel silently removes routes with their link or address.
+        if change.other_routes || change.links || change.addresses {
+            self.1.store(true, Ordering::SeqCst);
+        }
         self.with(|all| {
             let reported = all.iter().filter(|(_, subscription)| {
                 let hints = match subscription.table {
@@ -67,8 +76,14 @@ impl KernelEvents {
         })
     }
 
+    /// Whether routes other than those of BGP may have changed since the last call.
+    pub(crate) fn take_host_routes_changed(&self) -> bool {
+        self.1.swap(false, Ordering::SeqCst)
+    }
+
     /// Everything has to be read again, links included: a subscription is new, or was lost.
     pub fn note_everything(&self) {
+        self.1.store(true, Ordering::SeqCst);
         self.with(|all| {
             for subscription in all.values() {
                 subscription.buffer.note_everything();

@@ -32,6 +32,8 @@ mod planned;
 mod pod_network;
 mod probing;
 mod refused_vrfs;
+mod service_facts;
+mod service_state;
 mod services;
 mod sources;
 mod spawn;
@@ -59,6 +61,7 @@ use crate::loops::api::Inputs;
 use crate::metrics::Metrics;
 use crate::planned::{Blocked, FactsChanged, NodeEntry, Planned};
 use crate::refused_vrfs::RefusedVrfs;
+use crate::service_facts::ServiceFacts;
 use crate::services::AllowedServices;
 use crate::sources::{Mode, Sources};
 use crate::world::World;
@@ -280,6 +283,12 @@ fn world(
         nodes,
         api_servers: sources::api_servers(kube, sources),
         services: AllowedServices::start(kube, &sources.settings.allowed_services, &sources.facts),
+        service_facts: ServiceFacts::start(
+            kube,
+            &sources.settings,
+            &sources.events,
+            sources.facts.clone(),
+        ),
         networks: sources::networks(kube, sources),
         refused_vrfs: sources.refused_vrfs.clone(),
         north: sources.north.clone(),

@@ -25,6 +25,8 @@ pub(crate) struct NodeEntry {
     pub(crate) release: Option<String>,
     /// Annotation `noverlay.io/uninstall` is there.
     pub(crate) uninstall: bool,
+    /// The Node is being deleted, or the cluster autoscaler is about to delete it.
+    pub(crate) is_leaving: bool,
 }
 
 /// The last plan, and what it rests on.
@@ -43,6 +45,8 @@ pub(crate) struct Planned {
     pub(crate) chassis: Option<String>,
     /// The input of the `[pod-network]` components; `None` if none is enabled, and until the node is known.
     pub(crate) networks: Option<Arc<pod_network::Networks>>,
+    /// The additional input of the Services component.
+    pub(crate) services: Option<agent_services::NodeState>,
 }
 
 impl Planned {

@@ -21,11 +21,18 @@ pub(crate) fn start(
     planned: PlannedReceiver,
 ) -> anyhow::Result<()> {
     let enabled = &sources.settings.pod_network;
+    if !enabled.services && !sources.is_beside() {
+        let north = databases::north(&sources.settings, &sources.node)?;
+        tokio::spawn(agent_services::remove(
+            north,
+            sources.metrics.transactions.clone(),
+        ));
+    }
     if !enabled.is_enabled() {
         return Ok(());
     }
     let (sender, networks) = watch::channel(None);
-    daemon.spawn_source("pod networks", publish(planned, sender));
+    daemon.spawn_source("pod networks", publish(planned.clone(), sender));
     let context = Context {
         node: sources.node.clone(),
         kube: kube.clone(),
@@ -41,7 +48,8 @@ pub(crate) fn start(
             ovs_rundir: sources.settings.ovs_rundir.clone(),
             bridge: sources.settings.gateway.interface.clone(),
         };
-        let (load_balancers, host) = agent_services::start(&context, options)?;
+        let node = crate::service_state::start(daemon, sources, planned);
+        let (load_balancers, host) = agent_services::start_on(&context, options, node)?;
         daemon.spawn_source("load balancers", load_balancers);
         daemon.spawn_source("node ports", host);
     }

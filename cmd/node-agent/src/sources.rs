@@ -239,7 +239,13 @@ pub(crate) fn networks(kube: &kube::Client, sources: &Sources) -> Networks {
 
 fn decode(object: &KubeNode, published: &[&str]) -> NodeEntry {
     let annotations = object.metadata.annotations.as_ref();
+    let mut taints = object
+        .spec
+        .iter()
+        .flat_map(|spec| spec.taints.iter().flatten());
     NodeEntry {
+        is_leaving: object.metadata.deletion_timestamp.is_some()
+            || taints.any(|taint| taint.key == "ToBeDeletedByClusterAutoscaler"),
         node: Arc::new(api::decode_node(object)),
         published: annotations
             .into_iter()
@@ -254,6 +260,7 @@ fn decode(object: &KubeNode, published: &[&str]) -> NodeEntry {
 
 /// Netlink: events are hints; each says only which loops have to look.
 async fn kernel(sources: Sources) {
+    let follows_routes = crate::service_facts::follows_routes(&sources.settings);
     let Sources {
         facts,
         events,
@@ -276,8 +283,8 @@ async fn kernel(sources: Sources) {
         reported = false;
         tracing::info!(buffer = watcher.granted, "watching kernel events");
         // What happened before the subscription is read by the passes that this brings.
-        facts.note();
         events.note_everything();
+        facts.note();
         queues.import.resync();
         queues.port.resync();
         loop {
@@ -296,7 +303,7 @@ async fn kernel(sources: Sources) {
                 queues.import.enqueue(network);
             }
             let is_fact = change.links || change.addresses || change.rules || change.lost;
-            if is_fact {
+            if is_fact || follows_routes && change.other_routes {
                 facts.note();
             }
             // The host's own routes to pods are routes too; those of BGP are not among them.

@@ -33,6 +33,7 @@ use crate::network_in_force::NetworkInForce;
 use crate::networks::Networks;
 use crate::planned::{Blocked, FactsChanged, NodeEntry, Planned, RETRY};
 use crate::refused_vrfs::RefusedVrfs;
+use crate::service_facts::{self, ServiceFacts};
 use crate::services::AllowedServices;
 
 /// Facts that change together are read together: within this time, and where reading and planning is dear, within so many times
@@ -72,6 +73,7 @@ pub(crate) struct World {
     /// By EndpointSlice of Service `default/kubernetes`.
     pub(crate) api_servers: Cache<BTreeSet<IpAddr>>,
     pub(crate) services: AllowedServices,
+    pub(crate) service_facts: Option<ServiceFacts>,
     pub(crate) networks: Networks,
     pub(crate) refused_vrfs: RefusedVrfs,
     pub(crate) north: Client,
@@ -104,10 +106,13 @@ impl World {
             let begun = Instant::now();
             let declared = self.networks.declared().clone();
             let overlays = self.overlays();
-            let (networks, undeclared, known) = match &self.adopt {
+            let (networks, undeclared, mut known) = match &self.adopt {
                 Some(adopt) => self.adopted_networks(adopt, &declared, overlays.as_ref()),
                 None => self.known_networks(&mut in_force, &declared),
             };
+            if let Some(facts) = &mut self.service_facts {
+                known &= facts.read(&mut memory).await;
+            }
             self.follow(&networks, &undeclared);
             let mut facts = self.read(networks, undeclared).await;
             if !known {
@@ -309,6 +314,7 @@ impl World {
             nodes: self.nodes.ready().then(|| self.nodes.with(names)),
             chassis: snapshot.machine.gateway.as_ref().map(|g| g.chassis.clone()),
             networks: self.pod_networks(snapshot),
+            services: service_facts::node_state(snapshot, &self.nodes),
         }
     }
 
