@@ -21,6 +21,7 @@ use super::service::{Balancer, SERVICE};
 use crate::diagnosis::Diagnosis;
 use crate::snapshot::{Kind, Snapshot};
 
+const OWN_NODE: &str = "connections from a pod's own node always pass";
 const SERVICE_INPUTS: [Kind; 3] = [Kind::Service, Kind::EndpointSlice, Kind::Pod];
 
 struct Tracer<'a> {
@@ -97,6 +98,12 @@ impl Tracer<'_> {
         addresses.find(|address| address.family() == family)
     }
 
+    fn is_own_node(&self, to: &Endpoint) -> bool {
+        self.source.is_host()
+            && self.source.node() == to.node()
+            && to.network().is_some_and(|n| n.is_default())
+    }
+
     fn routes(&self, to: &Endpoint) -> anyhow::Result<Answer> {
         explain::explain(self.snapshot, self.diagnosis, self.source, to)
     }
@@ -130,11 +137,8 @@ impl Tracer<'_> {
             };
             let address = SocketAddr::new(ip, self.port.number);
             let [egress, mut ingress] = self.checks(&to, [address; 2], client);
-            if self.source.is_host()
-                && self.source.node() == to.node()
-                && to.network().is_some_and(|n| n.is_default())
-            {
-                ingress = Check::allowed(INGRESS, "connections from a pod's own node always pass");
+            if self.is_own_node(&to) {
+                ingress = Check::allowed(INGRESS, OWN_NODE);
             }
             let checks = vec![egress.unless(doubt.clone()), ingress];
             outcomes.push(Outcome {
@@ -262,7 +266,12 @@ impl Tracer<'_> {
             self.checks(&to, [backend; 2], client)
         } else {
             let sent = SocketAddr::new(*vip, self.port.number);
-            self.checks(&to, [sent, backend], Prefix::all(client.family()))
+            let [egress, mut ingress] =
+                self.checks(&to, [sent, backend], Prefix::all(client.family()));
+            if self.is_own_node(&to) && source.node() == balancer.node {
+                ingress = Check::allowed(INGRESS, OWN_NODE);
+            }
+            [egress, ingress]
         };
         // The routes also show that other networks cannot reach the cluster IPs of a user-defined network.
         let is_private = frontend.entry == Entry::ClusterIp && !balancer.network.is_default();

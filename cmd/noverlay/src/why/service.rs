@@ -145,8 +145,12 @@ impl<'a> Balancer<'a> {
             return ready.map(|entry| (entry.ip, port.number).into()).collect();
         }
         let slices = Vec::from_iter(&self.slices);
+        let mut nodes = self.snapshot.nodes.iter();
+        let node = nodes.find(|node| node.metadata.name.as_deref() == self.node);
+        let zone = node.and_then(|node| node.labels().get("topology.kubernetes.io/zone"));
+        let scope = (policy, zone.map(String::as_str));
         let select = |port| {
-            plan_services::select_backends(&slices, port, family, policy, |entry| {
+            plan_services::select_backends_in_zone(&slices, port, family, scope, |entry| {
                 self.address(entry)
             })
         };
