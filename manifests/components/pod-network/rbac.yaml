@@ -22,6 +22,9 @@ rules:
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [list, watch]
+- apiGroups: [networking.k8s.io]
+  resources: [servicecidrs]
+  verbs: [get, list, watch]
 # The ClusterRole noverlay-node-agent already allows events in every namespace.
 ---
 apiVersion: rbac.authorization.k8s.io/v1
