@@ -1,11 +1,12 @@
 //! Services with packets from pods, hosts and an external client, in both families and over TCP and UDP.
 
 use std::net::IpAddr;
+use std::process::Command;
 
 use serde_json::{Value, json};
 
 use crate::cluster::{kubectl, must};
-use crate::harness::{Standing, able, wait};
+use crate::harness::{Standing, able, name, wait};
 use crate::services_traffic::{
     CHANGE, Server, both, endpoints, new_clients_get, pair, service, spread, steady_udp_clients_get,
 };
@@ -401,4 +402,39 @@ fn services_work_with_the_local_gateway() {
 #[test]
 fn services_work_over_geneve() {
     services_work(&["--transport", "geneve"]);
+}
+
+/// Runs `test/services/traffic`: the table of all paths through a Service, and the features beyond it.
+fn every_path_works(lab_options: &[&str], options: &[&str]) {
+    if !able() {
+        return;
+    }
+    let common = ["--pod-network", "--nodes", "2", "--families", "dual"];
+    let _lab = Standing::up(&[&common, lab_options].concat());
+    let mut command = Command::new("python3");
+    command.current_dir("../services");
+    command
+        .args(["-B", "-m", "traffic", "../../hack/lab", name()])
+        .args(options);
+    assert!(command.status().unwrap().success());
+}
+
+#[test]
+fn every_path_works_with_the_shared_gateway() {
+    every_path_works(&["--gateway-mode", "shared"], &[]);
+}
+
+#[test]
+fn every_path_works_with_the_local_gateway() {
+    every_path_works(&["--gateway-mode", "local"], &[]);
+}
+
+#[test]
+fn every_path_works_without_an_uplink() {
+    every_path_works(&["--gateway-mode", "local"], &["--no-uplink"]);
+}
+
+#[test]
+fn every_path_works_over_geneve() {
+    every_path_works(&["--transport", "geneve"], &[]);
 }

@@ -9,6 +9,7 @@ mod layer2;
 mod machine;
 mod networks_of_users;
 mod pods;
+mod services;
 mod vrf;
 mod vrf_devices;
 mod vrf_lite;

@@ -1,0 +1,88 @@
+"""Tests the Services of a lab from `hack/lab up --pod-network --nodes 2 --families dual`.
+
+Run it in test/services, as `python3 -m traffic ../../hack/lab NAME`. It changes the lab for good.
+"""
+
+import argparse
+import sys
+from contextlib import ExitStack
+from functools import partial
+
+from . import features, paths, table, variants
+from .lab import Lab, run
+from .objects import EXTERNAL_IPS, LOAD_BALANCER_IPS
+from .sockets import SILENCE, serve
+
+STEPS = {
+    step.__name__: step
+    for step in (
+        paths.one_way_udp,
+        paths.path_mtu,
+        paths.no_loop,
+        paths.second_mac,
+        paths.meters,
+        features.source_ranges,
+        features.topology,
+        features.affinity,
+        features.host_endpoints,
+        features.service_cidr,
+        features.reserved_ports,
+        features.node_health,
+        features.policies,
+        paths.host_addresses,
+        paths.host_routes,
+        paths.deleted_router,
+        paths.turn_off,
+    )
+}
+# ICMP errors are results here, so none may be suppressed.
+SETTINGS = """
+    sysctl -q net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
+    sysctl -q net.ipv4.icmp_ratemask=0 net.ipv6.icmp.ratemask=0
+"""
+
+
+def prepare(lab: Lab) -> None:
+    lab.route(lab.outside, LOAD_BALANCER_IPS, lab.host.addresses)
+    lab.route(lab.outside, EXTERNAL_IPS, lab.other_host.addresses)
+    lab.on("outside", SETTINGS)
+    for host in (lab.host, lab.other_host):
+        lab.on(host.name, SETTINGS)
+        lab.route(host, ("0.0.0.0/0", "::/0"), lab.outside.addresses)
+    for server in (lab.pod, lab.other_pod, lab.host):
+        serve(server)
+    for ip in lab.pod.addresses:
+        ask = partial(lab.other_pod.ask, ip, 8080, timeout=SILENCE)
+        lab.eventually("pods reach each other", ask, lab.pod.name)
+
+
+def main(stack: ExitStack) -> bool:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program", help="hack/lab, or the program that it runs")
+    parser.add_argument("name", help="the lab's name")
+    parser.add_argument("--only", nargs="+", choices=["table", *STEPS])
+    parser.add_argument("--no-uplink", action="store_true", help="needs local gateway mode")
+    parser.add_argument("--kube-proxy", help="a program to compare with; implies --no-uplink")
+    parser.add_argument("--every", type=int, default=1, help="sample the table; use a prime")
+    options = parser.parse_args()
+    lab = Lab(options.program, options.name)
+    stack.callback(lambda: [run("ip", "netns", "del", netns) for netns in lab.created])
+    if options.no_uplink or options.kube_proxy:
+        variants.remove_uplinks(lab)
+    if options.kube_proxy:
+        neighbor = variants.start_kube_proxy(lab, options.kube_proxy, stack)
+    else:
+        neighbor = lab.add_pod("neighbor", "n1")
+    prepare(lab)
+    for name in options.only or (["table"] if options.kube_proxy else ["table", *STEPS]):
+        if name == "table":
+            serve(external := lab.on_segment("server", 110))
+            table.check(lab, neighbor, external, 64 if options.kube_proxy else 8, options.every)
+        else:
+            STEPS[name](lab)
+        print(f"after {name}: {lab.failed} of {lab.checked} checks failed", flush=True)
+    return lab.failed == 0
+
+
+with ExitStack() as cleanup:
+    sys.exit(0 if main(cleanup) else 1)
