@@ -23,16 +23,14 @@ pub(crate) fn start(
     planned: PlannedReceiver,
 ) -> anyhow::Result<()> {
     let enabled = &sources.settings.pod_network;
-    if !enabled.network_policy && sources.settings.ovn.topology == settings::OvnTopology::Build {
-        let north = databases::north(&sources.settings, &sources.node)?;
-        let transactions = sources.metrics.transactions.clone();
-        tokio::spawn(agent_policy::remove_rows(north, transactions));
+    if !sources.is_beside() {
+        remove_disabled(sources)?;
     }
     if !enabled.is_enabled() {
         return Ok(());
     }
     let (sender, networks) = watch::channel(None);
-    daemon.spawn_source("pod networks", publish(planned, sender));
+    daemon.spawn_source("pod networks", publish(planned.clone(), sender));
     let context = Context {
         node: sources.node.clone(),
         kube: kube.clone(),
@@ -48,7 +46,8 @@ pub(crate) fn start(
             ovs_rundir: sources.settings.ovs_rundir.clone(),
             bridge: sources.settings.gateway.interface.clone(),
         };
-        let (load_balancers, host) = agent_services::start(&context, options)?;
+        let node = crate::service_state::start(daemon, sources, planned);
+        let (load_balancers, host) = agent_services::start_on(&context, options, node)?;
         daemon.spawn_source("load balancers", load_balancers);
         daemon.spawn_source("node ports", host);
     }
@@ -71,6 +70,20 @@ pub(crate) fn start(
         if enabled.services {
             daemon.spawn_source("host ports", host_ports::run(context.networks.clone()));
         }
+    }
+    Ok(())
+}
+
+/// Removes the rows and rules of the components that are off.
+fn remove_disabled(sources: &Sources) -> anyhow::Result<()> {
+    let enabled = &sources.settings.pod_network;
+    let north = || databases::north(&sources.settings, &sources.node);
+    let transactions = &sources.metrics.transactions;
+    if !enabled.network_policy {
+        tokio::spawn(agent_policy::remove_rows(north()?, transactions.clone()));
+    }
+    if !enabled.services {
+        tokio::spawn(agent_services::remove(north()?, transactions.clone()));
     }
     Ok(())
 }
