@@ -54,6 +54,19 @@ pub(super) fn restore(directories: &Directories, bridge: &str) -> bool {
             "warning: cannot restore the flows of {bridge}: {error:#}"
         )),
     }
+    // ovn-controller may already have installed newer flows, even those of another OVN version. It would never notice the saved
+    // ones on top of them, because it replaces the tables only when it connects.
+    if bridge == INTEGRATION_BRIDGE
+        && let Err(error) = output(
+            directories
+                .command("ovs-appctl --timeout=30 bridge/reconnect")
+                .arg(bridge),
+        )
+    {
+        log(&format!(
+            "warning: {bridge} may have outdated flows until ovn-controller restarts: {error:#}"
+        ));
+    }
     result.is_ok()
 }
 

@@ -93,6 +93,30 @@ fn a_successor_gets_the_bridge_with_its_flows_and_the_last_pod_removes_it() {
 }
 
 #[test]
+fn a_controller_that_connects_before_the_flows_are_restored_is_disconnected() {
+    use std::io::{Read, Write};
+    on_node(|node| {
+        let mut pod = node.start("first", "");
+        assert!(pod.becomes("active"));
+        node.ovs(
+            "cd $OVS_RUNDIR/noverlay && touch br-int.tlv-map br-int.groups && mkfifo br-int.flows &&
+             kill -KILL $(cat $OVS_RUNDIR/ovs-vswitchd.pid)",
+        );
+        // The restore has begun when this returns, and continues when the pipe is closed.
+        let saved = std::fs::File::create(node.path("run/noverlay/br-int.flows")).unwrap();
+        let socket = node.path("run/br-int.mgmt");
+        let mut controller = std::os::unix::net::UnixStream::connect(socket).unwrap();
+        let hello = [6, 0, 0, 8, 0, 0, 0, 0];
+        controller.write_all(&hello).unwrap();
+        controller.read_exact(&mut [0; 8]).unwrap();
+        drop(saved);
+        let deadline = Some(std::time::Duration::from_secs(30));
+        controller.set_read_timeout(deadline).unwrap();
+        controller.read_to_end(&mut Vec::new()).unwrap();
+    });
+}
+
+#[test]
 fn the_bridge_recovers_from_a_crash_a_dhcp_client_and_a_reboot() {
     on_node(|node| {
         let original = node.addressing("eth0");
