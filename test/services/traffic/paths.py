@@ -32,13 +32,13 @@ def host_routes(lab: Lab) -> None:
     storage, router = lab.behind(lab.host, "storage", 1), lab.on_segment("gw", 120)
     servers = [storage]
     # The first pair of routes also covers the pods' subnets.
-    for via, to, own in (
+    for via, prefixes, own in (
         (storage, ("10.0.0.0/8", "fd00::/8"), ("10.9.9.9", "fd09::9")),
         (router, ("10.8.0.0/16", "fd08::/64"), ("10.8.8.8", "fd08::8")),
     ):
         serve(via)
         lab.address(via, "lo", own, subnet=False)
-        lab.route(lab.host, to, via.addresses)
+        lab.route(lab.host, prefixes, via.addresses)
         servers.append(replace(via, addresses=own))
     local = Service(51, [Endpoint(lab.pod)], external="Local")
     create(lab, local, external := Service(52, [Endpoint(storage)]))
