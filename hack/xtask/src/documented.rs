@@ -10,7 +10,7 @@ use crate::top;
 
 /// Words in camel case that are no reasons, beside those that end in `List` and `Status`: kinds, operators and states of other programs,
 /// names of rows and of types, a word that every object replaces by its own.
-const NO_REASONS: [&str; 47] = [
+const NO_REASONS: [&str; 48] = [
     "AdminPolicyBasedExternalRoute",
     "AdvertisedNetwork",
     "BGPSessionState",
@@ -52,6 +52,7 @@ const NO_REASONS: [&str; 47] = [
     "OpenSent",
     "PodLinkWatcher",
     "PodNetwork",
+    "QoS",
     "RouteAdvertisements",
     "RouteImport",
     "UDNEnabledService",
@@ -218,7 +219,9 @@ const NO_METADATA: &[&str] = &[
     "noverlay.io/component",
     "noverlay.io/container-id",
     "noverlay.io/direct-path",
+    "noverlay.io/egress-kbps",
     "noverlay.io/ifname",
+    "noverlay.io/ingress-kbps",
     "noverlay.io/owner",
     "noverlay.io/peers",
     "noverlay.io/pod-name",
