@@ -33,10 +33,6 @@ const CONNECTION: &str = "a connection to the Northbound database";
 const REMOTE_PODS: &str = "the API server to list the pods of other nodes";
 const SOUTH_GLOBAL: &str = "SB_Global";
 
-/// How long writes wait for the pods of other nodes when a node gets its first address set. After that, policies take effect
-/// without them, and drop their traffic until they are listed.
-const PEER_WAIT: Duration = Duration::from_secs(5);
-
 /// Why a pass failed.
 #[derive(Debug, thiserror::Error)]
 enum PassError {
@@ -117,7 +113,7 @@ impl Controller {
             }
             let failure = self.failure.as_ref().filter(|_| missing.is_none());
             let awaited = missing.as_deref().or(failure.map(|f| f.awaited.as_str()));
-            let awaited = awaited.or(self.inputs.incomplete_since().map(|_| REMOTE_PODS));
+            let awaited = awaited.or((!self.inputs.is_complete()).then_some(REMOTE_PODS));
             check.record(awaited.map(|what| format!("waiting for {what}")).as_deref());
             for request in &self.pending {
                 request.waits_for(
@@ -126,7 +122,6 @@ impl Controller {
             }
             let timers = [
                 failure.map(|failure| failure.retry_at),
-                self.deferred_until(),
                 self.inputs.stop_at(),
             ];
             let retry_at = timers
@@ -142,7 +137,10 @@ impl Controller {
                     Ok(()) = self.context.networks.changed() => {}
                     Some(request) = self.requests.recv() => self.pending.push(request),
                     () = tokio::time::sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => {}
-                    () = resync.due() => self.tracker.invalidate_all(&self.planner),
+                    () = resync.due() => {
+                        self.planner.recheck_budgets();
+                        self.tracker.invalidate_all(&self.planner);
+                    }
                 }
             };
             check.during(event).await;
@@ -179,11 +177,6 @@ impl Controller {
             .for_each(Request::admit);
     }
 
-    fn deferred_until(&self) -> Option<Instant> {
-        let since = self.inputs.incomplete_since()?;
-        (!self.tracker.has_sets()).then_some(since + PEER_WAIT)
-    }
-
     fn fail(&mut self, error: &PassError) {
         let cause = Chain(error).to_string();
         let awaited = format!("the Northbound database to accept a write: {cause}");
@@ -207,12 +200,13 @@ impl Controller {
         };
         let mut transaction = transaction?;
         let retry_at = self.failure.as_ref().map(|failure| failure.retry_at);
-        if retry_at.max(self.deferred_until()) > Some(Instant::now()) {
+        if retry_at > Some(Instant::now()) {
             return Ok(());
         }
-        let is_complete = self.inputs.incomplete_since().is_none();
+        let is_complete = self.inputs.is_complete();
         let is_planned = |request: &Request| {
             self.tracker.has_ports(&request.ports)
+                && !self.tracker.holds(&request.key.namespace)
                 && (is_complete || !self.planner.needs_remote_pods_for(&request.key))
         };
         if self.pending.iter().any(is_planned) {
@@ -277,7 +271,7 @@ impl Controller {
         self.reporter
             .planned(&changes.policies, &self.planner, &self.inputs);
         self.inputs.adjust_remote(&mut self.planner);
-        let is_complete = self.inputs.incomplete_since().is_none();
+        let is_complete = self.inputs.is_complete();
         self.tracker.diff(replica, &self.planner, is_complete)
     }
 

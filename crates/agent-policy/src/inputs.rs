@@ -104,7 +104,6 @@ fn watch_pods(kube: &kube::Client, node_selector: &str, wake: &Arc<Notify>) -> P
 /// The pods of other nodes.
 struct Remote {
     pods: Pods,
-    started: Instant,
     /// Set while no policy needs them.
     stop_at: Option<Instant>,
 }
@@ -148,10 +147,10 @@ impl Inputs {
             .or_else(|| self.namespaces.missing("namespaces"))
     }
 
-    /// Since when the plan has lacked the pods of other nodes, if it needs them.
-    pub(crate) fn incomplete_since(&self) -> Option<Instant> {
-        let remote = self.remote.as_ref()?;
-        (!remote.pods.is_loaded && remote.stop_at.is_none()).then_some(remote.started)
+    /// Whether the plan has the pods of other nodes, or does not need them.
+    pub(crate) fn is_complete(&self) -> bool {
+        (self.remote.as_ref())
+            .is_none_or(|remote| remote.pods.is_loaded || remote.stop_at.is_some())
     }
 
     pub(crate) fn remote_pods(&self) -> usize {
@@ -175,7 +174,6 @@ impl Inputs {
                     &format!("spec.nodeName!={}", self.node),
                     &self.wake,
                 ),
-                started: now,
                 stop_at: None,
             });
             remote.stop_at = None;

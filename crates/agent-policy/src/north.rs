@@ -3,6 +3,7 @@
 //! Rows are recognized by their name, so a row whose `external_ids` were edited is repaired and not duplicated.
 
 mod diff;
+mod hold;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -64,6 +65,8 @@ struct Named {
     by_uuid: BTreeMap<Uuid, String>,
     /// The names whose rows may differ from the plan.
     dirty: BTreeSet<String>,
+    /// The dirty names that the last transaction left out.
+    postponed: BTreeSet<String>,
 }
 
 impl Named {
@@ -106,6 +109,8 @@ pub(crate) struct Tracker {
     addresses: BTreeMap<String, BTreeSet<IpAddr>>,
     /// The addresses of the last write, whose update from the server needs no full comparison either.
     echo: BTreeMap<String, BTreeSet<IpAddr>>,
+    /// The namespaces that the last transaction left out.
+    held: BTreeSet<String>,
 }
 
 impl Tracker {
@@ -184,9 +189,9 @@ impl Tracker {
         ports.iter().all(|port| self.ports.contains_key(port))
     }
 
-    /// Whether an earlier run has left address sets.
-    pub(crate) fn has_sets(&self) -> bool {
-        !self.sets.by_name.is_empty()
+    /// Whether the rows of a namespace wait for the pods of other nodes.
+    pub(crate) fn holds(&self, namespace: &str) -> bool {
+        self.held.contains(namespace)
     }
 
     /// Marks rows whose desired state changed.
@@ -219,7 +224,7 @@ impl Tracker {
 
     /// The transaction that makes the marked rows equal the plan. They stay marked until [`Self::written`].
     ///
-    /// Unless the plan `is_complete`, existing sets keep the addresses of unknown pods.
+    /// Unless the plan `is_complete`, existing sets keep the addresses of unknown pods, and no set is created or deleted.
     pub(crate) fn diff(
         &mut self,
         replica: &Replica,
@@ -227,10 +232,14 @@ impl Tracker {
         is_complete: bool,
     ) -> Result<Transaction, AccessError> {
         let mut transaction = Transaction::new("OVN_Northbound");
+        self.held.clear();
+        let mut decided = BTreeMap::new();
         if !is_complete {
-            for (name, decided) in planner.decided_addresses() {
-                self.addresses.entry(name).or_default().extend(decided);
-            }
+            self.held = hold::namespaces(planner, &self.groups, &self.sets);
+            decided = planner.decided_addresses();
+            self.sets
+                .dirty
+                .extend(decided.keys().map(|name| (*name).to_owned()));
         }
         let partial = self
             .addresses
@@ -239,15 +248,23 @@ impl Tracker {
         let mut unchanged = Vec::new();
         for name in self.sets.dirty.iter().chain(partial) {
             let actual = self.sets.row(replica.table(ADDRESS_SET)?, name);
-            let extent = match self.addresses.get(name) {
-                Some(addresses) if !is_complete => Extent::Only(addresses),
-                Some(addresses) if !self.sets.dirty.contains(name) => Extent::Expected(addresses),
+            let changed = self.addresses.get(name);
+            let certain = decided.get(name.as_str()).map(|known| {
+                BTreeSet::from_iter(known.iter().chain(changed.into_iter().flatten()).copied())
+            });
+            let extent = match (&certain, changed) {
+                (Some(addresses), _) => Extent::Only(addresses),
+                (None, Some(addresses)) if !self.sets.dirty.contains(name) => {
+                    Extent::Expected(addresses)
+                }
                 _ => Extent::All,
             };
-            let (desired, before) = (
-                planner.address_sets().get(name),
-                transaction.operations().len(),
-            );
+            let desired = planner.address_sets().get(name);
+            if !is_complete && desired.is_some() != actual.is_some() {
+                self.sets.postponed.insert(name.clone());
+                continue;
+            }
+            let before = transaction.operations().len();
             transaction = diff::address_set(transaction, name, desired, actual, extent)?;
             if transaction.operations().len() == before {
                 unchanged.push(name.clone());
@@ -260,6 +277,11 @@ impl Tracker {
         for name in &self.groups.dirty {
             let actual = self.groups.row(replica.table(PORT_GROUP)?, name);
             let desired = planner.port_groups().get(name);
+            let namespace = hold::namespace_of(desired, actual.map(|(_, row)| row));
+            if namespace.is_some_and(|namespace| self.holds(namespace)) {
+                self.groups.postponed.insert(name.clone());
+                continue;
+            }
             transaction =
                 diff::port_group(transaction, name, desired, actual, replica.table(ACL)?)?;
         }
@@ -267,8 +289,9 @@ impl Tracker {
     }
 
     pub(crate) fn written(&mut self) {
-        self.groups.dirty.clear();
-        self.sets.dirty.clear();
+        for named in [&mut self.groups, &mut self.sets] {
+            named.dirty = std::mem::take(&mut named.postponed);
+        }
         self.echo = std::mem::take(&mut self.addresses);
     }
 }

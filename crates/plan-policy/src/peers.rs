@@ -191,21 +191,29 @@ impl PeerIndex {
     }
 
     /// Each set's name, with the addresses of all known pods on its network.
-    pub(crate) fn decided_addresses(&self) -> BTreeMap<String, BTreeSet<IpAddr>> {
-        let mut decided = BTreeMap::new();
-        for (filter, group) in self.groups.values().flatten() {
-            let all = self.claims.0.keys().copied();
-            let owned: BTreeSet<_> = all
-                .filter(|address| self.owner(&filter.network, *address).is_some())
-                .collect();
+    pub(crate) fn decided_addresses(&self) -> BTreeMap<&str, Arc<BTreeSet<IpAddr>>> {
+        let (mut decided, mut by_network) = (BTreeMap::new(), BTreeMap::new());
+        for (Filter { network, .. }, group) in self.groups.values().flatten() {
+            let owned = by_network.entry(network).or_insert_with(|| {
+                let all = self.claims.0.keys().copied();
+                Arc::new(BTreeSet::from_iter(
+                    all.filter(|address| self.owner(network, *address).is_some()),
+                ))
+            });
             decided.extend(
                 group
                     .names
                     .values()
-                    .map(|name| (name.clone(), owned.clone())),
+                    .map(|name| (name.as_str(), Arc::clone(owned))),
             );
         }
         decided
+    }
+
+    /// A filter with a named port has no set until a known pod defines that port.
+    pub(crate) fn has_set(&self, scope: &Scope, filter: &Filter) -> bool {
+        let group = self.groups.get(scope).and_then(|groups| groups.get(filter));
+        group.is_some_and(|group| !group.names.is_empty())
     }
 
     /// Registers a policy as a user of the sets, and returns their names by port number.

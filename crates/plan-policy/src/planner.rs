@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::{NetworkName, ObjectKey};
+use model::{Family, NetworkName, ObjectKey};
 
 use crate::budget::{Budget, Cost};
 use crate::decision::{self, Connection, Decision};
@@ -147,6 +147,30 @@ impl Planner {
         self.applied.values().any(|applied| applied.has_peers)
     }
 
+    /// The port groups of the last plan that depend on the pods of other nodes, with their names.
+    pub fn groups_with_peers(&self) -> impl Iterator<Item = (&String, &PortGroup)> {
+        let users = self.applied.values().filter(|applied| applied.has_peers);
+        let names = users.flat_map(|applied| &applied.groups);
+        names.filter_map(|name| self.groups.get_key_value(name))
+    }
+
+    /// Whether a policy has a named egress port that no known pod defines, in any IP family.
+    #[must_use]
+    pub fn has_unresolved_port(&self, policy: &ObjectKey) -> bool {
+        let mut sets = self
+            .applied
+            .get(policy)
+            .into_iter()
+            .flat_map(|applied| &applied.sets);
+        sets.any(|(scope, filter)| {
+            let mut filters = Family::ALL.into_iter().map(|family| Filter {
+                family,
+                ..filter.clone()
+            });
+            filters.all(|filter| !self.index.has_set(scope, &filter))
+        })
+    }
+
     /// Whether the ACLs of a local pod in the last plan depend on the pods of other nodes.
     #[must_use]
     pub fn needs_remote_pods_for(&self, pod: &ObjectKey) -> bool {
@@ -162,13 +186,18 @@ impl Planner {
     /// `assumed` has the descriptions of existing sets. Named ports keep those sets' numbers, even if no known pod has them.
     pub fn rebuild_sets(&mut self, assumed: BTreeSet<String>) {
         self.index.clear_sets(assumed);
+        self.recheck_budgets();
+    }
+
+    /// Makes the next plan charge each policy for the pods that its peers select now.
+    pub fn recheck_budgets(&mut self) {
         let users = self.applied.iter().filter(|(_, applied)| applied.has_peers);
         self.stale.extend(users.map(|(key, _)| key.clone()));
     }
 
     /// For each address set, the addresses whose membership is certain even if only some pods are known.
     #[must_use]
-    pub fn decided_addresses(&self) -> BTreeMap<String, BTreeSet<IpAddr>> {
+    pub fn decided_addresses(&self) -> BTreeMap<&str, Arc<BTreeSet<IpAddr>>> {
         self.index.decided_addresses()
     }
 

@@ -15,6 +15,7 @@ const OWNER: (&str, &str) = (COMPONENT, "policy");
 
 /// The `external_ids` key for a set's description.
 pub(super) const PEERS: &str = "noverlay.io/peers";
+pub(super) const POLICY: &str = "noverlay.io/policy";
 
 /// The addresses to compare in an existing set.
 #[derive(Clone, Copy)]
@@ -134,7 +135,7 @@ pub(super) fn port_group(
     let policy = desired.policy.to_string();
     let ids = Ids::from([
         OWNER,
-        ("noverlay.io/policy", &policy),
+        (POLICY, &policy),
         ("k8s.ovn.org/network", desired.network.as_str()),
     ]);
     let ports: BTreeSet<Uuid> = desired

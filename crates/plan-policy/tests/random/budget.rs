@@ -74,3 +74,34 @@ fn a_policy_over_the_budget_allows_nothing_until_there_is_room() {
         assert_eq!(planner.problem(&new), None);
     }
 }
+
+#[test]
+fn a_recheck_follows_the_number_of_peers() {
+    let peers = vec![Peer::Pods(None, LabelSelector::default()); 600];
+    let policy = PolicySpec {
+        selector: LabelSelector::default(),
+        ingress: Some(vec![RuleSpec {
+            peers,
+            ports: Vec::new(),
+        }]),
+        egress: None,
+    };
+    let (mut planner, key) = (planner(), ObjectKey::new("a", "all"));
+    Change::Policy(key.clone(), Some(policy)).tell(&mut planner);
+    planner.plan();
+    let more = PodSpec {
+        labels: [].into(),
+        network: "default",
+        addresses: (0..2000)
+            .map(|n| Ipv4Addr::from_bits(9 << 24 | n).into())
+            .collect(),
+        attached_at: 0,
+        ports: Vec::new(),
+    };
+    for pod in [Some(more), None] {
+        Change::Pod(ObjectKey::new("a", "more"), pod.clone()).tell(&mut planner);
+        planner.recheck_budgets();
+        planner.plan();
+        assert_eq!(planner.problem(&key).is_some(), pod.is_some());
+    }
+}

@@ -83,11 +83,7 @@ fn only_policies_with_peers_depend_on_the_list_of_all_pods() {
     assert!(!fixture.passes(&Packet { pod: 11, ..PACKET }));
     assert_eq!(lists.count.load(SeqCst), 0);
 
-    // A new policy isolates its pods even if its peers stay unknown.
-    add_policy_with_peers(&fixture);
-    fixture.eventually(&PACKET, false);
-    lists.are_allowed.store(true, SeqCst);
-    fixture.eventually(&PACKET, true);
+    a_new_policy_holds_back_only_its_namespace(&fixture, &component, &lists);
     fixture.attach(&component, "shop", 12, "client");
     fixture.eventually(
         &Packet {
@@ -111,6 +107,40 @@ fn only_policies_with_peers_depend_on_the_list_of_all_pods() {
     assert!(lists.count.load(SeqCst) > before);
     drop(component);
     an_unreadable_policy_isolates_its_namespace(&fixture);
+}
+
+fn a_new_policy_holds_back_only_its_namespace(
+    fixture: &Fixture,
+    component: &Component,
+    lists: &Lists,
+) {
+    add_policy_with_peers(fixture);
+    let deny = json!({"podSelector": {"matchLabels": {"app": "web"}}});
+    fixture.policy("shop", "deny", &deny);
+    fixture.namespace("other", "sales");
+    fixture.attach(component, "other", 16, "web");
+    fixture.policy("other", "deny", &deny);
+    fixture.eventually(
+        &Packet {
+            namespace: "other",
+            pod: 16,
+            ..PACKET
+        },
+        false,
+    );
+    assert!(fixture.passes(&PACKET));
+    lists.are_allowed.store(true, SeqCst);
+    fixture.eventually(
+        &Packet {
+            peer: "10.0.0.99",
+            ..PACKET
+        },
+        false,
+    );
+    assert!(fixture.passes(&PACKET));
+    fixture
+        .api
+        .kubectl(&["delete", "networkpolicy", "-n", "shop", "deny"]);
 }
 
 fn a_restart_keeps_unlisted_peers(fixture: &Fixture) -> (Component, Arc<Lists>) {
