@@ -34,6 +34,8 @@ const MAX_PAGE_BYTES: usize = 16 << 20;
 /// How often a later page obeys `Retry-After` before the watch counts as broken.
 const THROTTLED_RETRIES: u32 = 10;
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(30);
+/// After a token expires, a list waits for a random part of the time that it has spent, up to this.
+const MAX_EXPIRED_PAUSE: Duration = Duration::from_secs(600);
 const WATCH_SECONDS: u32 = 60;
 /// The server should have ended a watch that is silent for this long.
 const SILENCE: Duration = Duration::from_secs(65);
@@ -52,6 +54,8 @@ pub(super) struct Collection {
 }
 
 enum State {
+    /// The token has expired. If many clients shared the server, they would all expire again unless some of them wait.
+    Expired,
     Start,
     /// With the token of the next page.
     Listing(Option<String>),
@@ -66,6 +70,8 @@ struct Source {
     limit: u32,
     version: String,
     unserved_since: Option<Instant>,
+    /// When the first of the unfinished lists began.
+    listing_since: Option<Instant>,
 }
 
 #[derive(Deserialize)]
@@ -92,6 +98,7 @@ impl Collection {
             limit: FIRST_PAGE,
             version: String::new(),
             unserved_since: None,
+            listing_since: None,
         };
         let next = |mut source: Source| async move { Some((source.next().await, source)) };
         futures::stream::unfold(source, next).boxed()
@@ -162,6 +169,12 @@ impl Source {
             }
             // A step that sets no other state causes a new list.
             match std::mem::replace(&mut self.state, State::Start) {
+                State::Expired => {
+                    let spent = self.listing_since.map_or(Duration::ZERO, |at| at.elapsed());
+                    let longest = spent.min(MAX_EXPIRED_PAUSE);
+                    let jittered = Backoff::new(longest, longest).with_jitter().pause();
+                    sleep(longest.saturating_sub(jittered) * 2).await;
+                }
                 State::Start => {
                     self.state = State::Listing(None);
                     return Ok(Event::Init);
@@ -181,9 +194,16 @@ impl Source {
                 return Ok(());
             }
             Err(error) => {
-                if matches!(code(&error), None | Some(429 | 500..)) {
-                    self.state = State::Listing(token);
-                }
+                self.state = match code(&error) {
+                    // An outage of the server is no reason to wait after it.
+                    None | Some(500..) => {
+                        self.listing_since = None;
+                        State::Listing(token)
+                    }
+                    Some(429) => State::Listing(token),
+                    Some(410) => State::Expired,
+                    Some(_) => State::Start,
+                };
                 return Err(Error::InitialListFailed(error));
             }
         };
@@ -196,11 +216,13 @@ impl Source {
         }
         self.queue.extend(items.into_iter().map(Event::InitApply));
         if let Some(token) = metadata.continue_.filter(|token| !token.is_empty()) {
+            self.listing_since.get_or_insert_with(Instant::now);
             self.state = State::Listing(Some(token));
             return Ok(());
         }
         self.advance(metadata.resource_version.unwrap_or_default())?;
         self.queue.push_back(Event::InitDone);
+        self.listing_since = None;
         (self.state, self.unserved_since) = (State::Listed, None);
         Ok(())
     }
