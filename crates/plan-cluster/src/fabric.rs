@@ -5,6 +5,7 @@
 
 pub mod as_number;
 pub mod awaited;
+pub mod inferred;
 pub(crate) mod layer2;
 pub mod members;
 pub mod roles;

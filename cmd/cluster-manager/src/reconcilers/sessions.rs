@@ -14,6 +14,7 @@ use kube_edge::untyped;
 use model::NodeName;
 use model::intent::Condition;
 use plan_cluster::fabric::awaited::{self, Reported, Waiting};
+use plan_cluster::fabric::inferred;
 use plan_cluster::fabric::roles::Awaited;
 use plan_cluster::sessions::{self, End, Trying};
 use plan_cluster::world::Evidence;
@@ -42,6 +43,8 @@ pub(crate) struct Watched {
     /// Since when what is waited for is reported: of reflectors by name, of the mesh.
     loaded: BTreeMap<NodeName, Instant>,
     meshed: Option<Instant>,
+    /// Since when the sessions of each frr-k8s reflector have shown that it reflects.
+    inferred: BTreeMap<NodeName, Instant>,
 }
 
 /// From the moment that a reflector has loaded its list, or that sessions are established, to the one at which all routes are
@@ -67,6 +70,7 @@ impl Watched {
             alarm: None,
             loaded: BTreeMap::new(),
             meshed: None,
+            inferred: BTreeMap::new(),
         }
     }
 
@@ -75,7 +79,21 @@ impl Watched {
         (self.state, self.waiting, self.waits_since) = (None, None, None);
         self.looked.clear();
         self.loaded.clear();
+        self.inferred.clear();
         self.meshed = None;
+    }
+
+    /// Records whether a reflector's sessions are sufficient evidence, and returns whether they have been for long enough.
+    fn has_settled(&mut self, node: &NodeName, suffice: bool) -> bool {
+        if !suffice {
+            self.inferred.remove(node);
+            return false;
+        }
+        let since = self
+            .inferred
+            .entry(node.clone())
+            .or_insert_with(Instant::now);
+        since.elapsed() >= inferred::SETTLING
     }
 
     /// Until the next look: longer the longer it waits.
@@ -108,7 +126,9 @@ impl ClusterReconciler {
                 ends.push(report.end.clone());
             }
         });
-        let evidence = self.evidence(world, awaited.flatten(), &ends).await;
+        let evidence = self
+            .evidence(world, awaited.flatten(), &ends, &polled)
+            .await;
         self.waits_for((world, &ends), awaited, fabric);
         let waits = awaited.flatten().is_some();
         if self.worlds.report(evidence) {
@@ -177,12 +197,14 @@ impl ClusterReconciler {
         world: &World,
         awaited: Option<&Awaited>,
         ends: &[End],
+        polled: &BTreeSet<NodeName>,
     ) -> Evidence {
         let (mut loaded, mut meshed) = (BTreeMap::new(), None);
         let mut looked = std::mem::take(&mut self.watched.looked);
-        looked.retain(
-            |name, _| matches!(awaited, Some(Awaited::Reflectors(all)) if all.contains(name)),
-        );
+        let is_awaited =
+            |name: &_| matches!(awaited, Some(Awaited::Reflectors(all)) if all.contains(name));
+        looked.retain(|name, _| is_awaited(name));
+        self.watched.inferred.retain(|name, _| is_awaited(name));
         match awaited {
             None => {}
             Some(Awaited::Mesh) if !sessions::meshed(world, ends) => {}
@@ -201,7 +223,11 @@ impl ClusterReconciler {
                     if looked.get(name).is_some_and(|(at, _)| at.elapsed() < pause) {
                         continue;
                     }
-                    let says = self.reported(world, name).await;
+                    let suffice = polled.contains(name) && inferred::sessions_suffice(world, name);
+                    let says = match self.watched.has_settled(name, suffice) {
+                        true => Reported::Reflects,
+                        false => self.reported(world, name).await,
+                    };
                     if says == Reported::Reflects {
                         loaded.insert(name.clone(), Instant::now());
                     }
@@ -284,4 +310,20 @@ fn existing_condition(existing: &Advertisement, kind: &'static str) -> Option<Co
         reason: existing.reason.clone(),
         message: existing.message.clone(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn sessions_count_only_after_an_uninterrupted_wait() {
+        let (mut watched, node) = (Watched::new(), NodeName::from("n1"));
+        for _ in 0..2 {
+            assert!(!watched.has_settled(&node, true));
+            tokio::time::advance(inferred::SETTLING).await;
+            assert!(watched.has_settled(&node, true));
+            assert!(!watched.has_settled(&node, false));
+        }
+    }
 }

@@ -380,3 +380,14 @@ fn with_auto_the_objects_that_stand_tell_the_topology_and_no_label() {
     assert_eq!(reflectors(&world).len(), 3);
     assert_eq!(neighbors(&world)["n09"].len(), 3);
 }
+
+#[test]
+fn sessions_confirm_only_a_configured_reflector_with_many_clients() {
+    for (nodes, expected) in [(9, false), (103, true)] {
+        let mut world = mk_cluster(FabricTopology::RouteReflector, nodes);
+        settle(&mut world);
+        let suffice = |name: &str| fabric::inferred::sessions_suffice(&world, &name.into());
+        assert_eq!(reflectors(&world), ["n01", "n02", "n03"]);
+        assert_eq!((suffice("n01"), suffice("n09")), (expected, false));
+    }
+}
