@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Node as KubeNode;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::core::DynamicObject;
 use kube_edge::cache::watch_labelled;
-use kube_edge::{Cache, untyped, watch};
+use kube_edge::{Cache, Installed, untyped, watch};
 use model::ObjectKey;
 use model::frr::Source;
 use model::node::Node;
@@ -28,7 +28,7 @@ pub(crate) struct Caches {
 
 impl Caches {
     pub(crate) fn start(
-        client: &kube::Client,
+        (client, installed): (&kube::Client, &Installed),
         namespace: &str,
         node: &str,
         queue: &WorkQueue<Configuration>,
@@ -39,7 +39,7 @@ impl Caches {
         };
         let nodes: kube::Api<KubeNode> = kube::Api::all(client.clone());
         Self {
-            sources: watch(
+            sources: installed.watch(
                 untyped::<FRRConfiguration>(client.clone(), Some(namespace)),
                 None,
                 decode,
@@ -79,11 +79,11 @@ pub(crate) struct State {
 
 /// Watches the node's FRRNodeState.
 pub(crate) fn watch_state(
-    client: &kube::Client,
+    (client, installed): (&kube::Client, &Installed),
     node: &str,
     queue: WorkQueue<Report>,
 ) -> Cache<State> {
-    watch(
+    installed.watch(
         untyped::<FRRNodeState>(client.clone(), None),
         Some(&format!("metadata.name={node}")),
         decode_state,

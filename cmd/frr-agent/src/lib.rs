@@ -150,8 +150,9 @@ impl Shared {
         let node = NodeName::from(node);
         let namespace = settings.managed.frr_namespace;
         let queues = Queues::default();
-        let caches = Caches::start(&client, &namespace, node.as_str(), &queues.configuration);
-        let state = watch_state(&client, node.as_str(), queues.reports.clone());
+        let api = (&client, &kube_edge::Installed::start(&client));
+        let caches = Caches::start(api, &namespace, node.as_str(), &queues.configuration);
+        let state = watch_state(api, node.as_str(), queues.reports.clone());
         Self {
             beside: Beside::new(node.clone(), state.clone()),
             writer: Writer::new(client.clone(), FIELD_MANAGER),

@@ -18,6 +18,10 @@ rules:
 - apiGroups: [frrk8s.metallb.io]
   resources: [frrnodestates/status]
   verbs: [patch]
+# Only their metadata, to notice when a CRD is deleted or replaced.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
