@@ -245,4 +245,7 @@ pub struct PathFailure {
     pub path: String,
     /// The most likely cause.
     pub cause: String,
+    /// The prefixes that non-BGP routes divert, if other addresses are unaffected.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub diverted: Vec<String>,
 }

@@ -71,6 +71,13 @@ impl<R: Copy + Ord> Importer<R> {
         })
     }
 
+    /// The prefixes of the non-BGP routes that the kernel uses for only a part of `subnet`.
+    pub fn diverted_parts(&self, subnet: Prefix) -> impl Iterator<Item = Prefix> {
+        let used = self.foreign_within(subnet).filter(|one| self.wins(one));
+        used.map(|one| one.route.prefix)
+            .filter(move |part| *part != subnet)
+    }
+
     /// The routes inside `subnet`, by prefix and then by metric.
     fn foreign_within(&self, subnet: Prefix) -> impl Iterator<Item = &ForeignRoute> {
         let first = self

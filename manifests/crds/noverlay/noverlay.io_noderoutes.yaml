@@ -275,6 +275,11 @@ spec:
                               cause:
                                 description: The most likely cause.
                                 type: string
+                              diverted:
+                                description: The prefixes that non-BGP routes divert, if other addresses are unaffected.
+                                items:
+                                  type: string
+                                type: array
                               node:
                                 description: Name of the other node.
                                 type: string

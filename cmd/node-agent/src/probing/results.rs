@@ -51,6 +51,8 @@ pub(crate) struct NetworkResults {
     /// What else is known about the first failure: the overriding route, the sysctls, or why probes cannot be sent.
     pub(crate) detail: Option<String>,
     pub(crate) reach: Reach,
+    /// For each subnet without another path, the prefixes that non-BGP routes divert.
+    pub(crate) diverted: Arc<BTreeMap<Prefix, BTreeSet<Prefix>>>,
     /// The subnets that answer on their paths, but not through the tunnel.
     pub(crate) failed_tunnels: Arc<BTreeSet<(NodeName, Prefix)>>,
     /// The nodes for which any kind of probe fails, each with whether only large packets are lost.
@@ -97,7 +99,11 @@ impl NetworkResults {
             ))
         });
         let with_node = |subnet| Some((plan.owners.get(&subnet)?.clone(), subnet));
+        let diverted = network.routes.overridden.iter();
+        let diverted = diverted.filter(|_| plan.routing == Routing::Single(PodPath::Host));
+        let diverted = diverted.map(|(subnet, route)| (*subnet, route.parts.clone()));
         Self {
+            diverted: Arc::new(diverted.collect()),
             failed_tunnels: Arc::new(failed_tunnels.filter_map(with_node).collect()),
             failing: Arc::new(failing.collect()),
             verdicts: Arc::new(verdicts),

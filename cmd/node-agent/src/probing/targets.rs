@@ -52,18 +52,7 @@ pub(super) fn all<'a>(
     let subnets = unverified
         .iter()
         .filter(|subnet| plan.owners.contains_key(subnet));
-    paths.chain(subnets.map(|subnet| {
-        // Without a fallback, a route that diverts some pods but not the probe is taken to lose their packets.
-        let is_diverted = plan.routing == Routing::Single(PodPath::Host)
-            && routes
-                .overridden
-                .get(subnet)
-                .is_some_and(|route| !route.affects_probes);
-        (
-            (*subnet, Kind::Pods),
-            is_diverted.then_some(Cause::ForeignRoute),
-        )
-    }))
+    paths.chain(subnets.map(|subnet| ((*subnet, Kind::Pods), None)))
 }
 
 /// The tunnels to subnets whose paths all work. The reply takes such a path, so only the tunnel can lose the probe.
@@ -136,26 +125,16 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_route_that_probes_miss_is_an_outage_only_without_a_tunnel() {
-        let foreign = Some(Cause::ForeignRoute);
-        for (routing, affects_probes, expected) in [
-            (Routing::Single(PodPath::Host), false, foreign),
-            (Routing::Single(PodPath::Host), true, None),
-            (Routing::Steered, false, None),
-        ] {
-            let (mut routes, route) = (PeerRoutes::default(), String::new());
-            routes.overridden.insert(
-                subnet(),
-                Override {
-                    route,
-                    affects_probes,
-                },
-            );
+    fn a_foreign_route_fails_the_path_and_leaves_reachability_to_probes() {
+        let (mut routes, route) = (PeerRoutes::default(), String::new());
+        let parts = ["10.128.2.200/32".parse().unwrap()].into();
+        routes
+            .overridden
+            .insert(subnet(), Override { route, parts });
+        for routing in [Routing::Single(PodPath::Host), Routing::Steered] {
             let (plan, found) = (plan(routing), [subnet()].into());
-            let causes: Vec<_> = all(&plan, &routes, &found)
-                .map(|(_, cause)| cause)
-                .collect();
-            assert_eq!(causes, [foreign, expected], "{routing:?}");
+            let causes = Vec::from_iter(all(&plan, &routes, &found).map(|(_, cause)| cause));
+            assert_eq!(causes, [Some(Cause::ForeignRoute), None], "{routing:?}");
         }
     }
 }

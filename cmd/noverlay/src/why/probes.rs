@@ -76,10 +76,37 @@ impl<'a> Walk<'a> {
     }
 
     /// The failed paths to the destination. A filtered direct path is not one, because the host path replaces it.
-    pub(super) fn failures(&self) -> impl Iterator<Item = &'a PathFailure> {
+    fn subnet_failures(&self) -> impl Iterator<Item = &'a PathFailure> {
         let subnets: Vec<String> = self.to.subnets.iter().map(ToString::to_string).collect();
         let failures = self.paths().into_iter().flat_map(|paths| &paths.failures);
         failures.filter(move |f| subnets.contains(&f.subnet) && !is_filtered(f))
+    }
+
+    /// The failed paths that the two endpoints depend on.
+    pub(super) fn failures(&self) -> impl Iterator<Item = &'a PathFailure> {
+        self.subnet_failures()
+            .filter(|f| f.diverted.is_empty() || self.is_diverted(f))
+    }
+
+    /// Whether an endpoint is in a diverted prefix. An endpoint without addresses stands for all pods of its node.
+    fn is_diverted(&self, failure: &PathFailure) -> bool {
+        let mut prefixes = failure
+            .diverted
+            .iter()
+            .filter_map(|p| p.parse::<Prefix>().ok());
+        prefixes.any(|prefix| {
+            self.ends()
+                .iter()
+                .any(|end| match &*end.endpoint.addresses {
+                    [] => end.subnets.iter().any(|subnet| subnet.contains(&prefix)),
+                    addresses => addresses.iter().any(|ip| prefix.contains_ip(*ip)),
+                })
+        })
+    }
+
+    /// Whether a non-BGP route diverts only other addresses of the two nodes. That can include those of the probes.
+    fn diverts_others(&self) -> bool {
+        self.subnet_failures().count() > self.failures().count()
     }
 
     /// Filtered direct paths come last, so a list that ends with one has all other failures.
@@ -104,8 +131,12 @@ impl<'a> Walk<'a> {
         let paths = self.paths().filter(|_| !self.is_probing())?;
         let has_failed = self.failures().next().is_some();
         let named = &paths.unreachable_nodes;
+        if self.failures().any(|failure| self.is_diverted(failure)) {
+            return Some(false);
+        }
         if named.iter().any(|node| node == self.to.name) {
-            return Some(self.fails_in_another_family(paths));
+            let is_evidence = !self.diverts_others() && !self.reversed().diverts_others();
+            return is_evidence.then(|| self.fails_in_another_family(paths));
         }
         let is_older = self.from.node.routes.is_some_and(|r| r.version.is_none());
         let is_cut = exceeds(paths.unreachable, named.len()) && !(1..NAMED).contains(&named.len());
@@ -219,6 +250,7 @@ impl<'a> Walk<'a> {
                     self.own_paths(paths)
                 ));
             }
+            _ if self.diverts_others() => "a non-BGP route may divert the probes".to_owned(),
             _ if self.is_probing() => format!("{from} has no probe results"),
             (_, Some(_)) => format!("the report of {from} does not name all paths that fail"),
             (_, None) if self.from.report.is_some() => format!("{from} does not probe the network"),

@@ -89,7 +89,10 @@ impl Walk<'_> {
             .failures()
             .find(|f| f.cause == Cause::ForeignRoute.name())
         {
-            let subnet = &failure.subnet;
+            let subnet = match failure.diverted.as_slice() {
+                [] => failure.subnet.clone(),
+                parts => listed(parts),
+            };
             let evidence = format!("a non-BGP route on {from} overrides the route to {subnet}");
             return step.failed(&failure.cause, evidence).on(from);
         }

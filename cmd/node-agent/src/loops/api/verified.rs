@@ -135,6 +135,9 @@ fn all_failures(results: &NetworkResults) -> impl Iterator<Item = PathFailure> {
         subnet: failure.subnet.to_string(),
         path: failure.path.to_string(),
         cause: failure.cause.as_str().to_owned(),
+        diverted: (results.diverted.get(&failure.subnet).into_iter().flatten())
+            .map(ToString::to_string)
+            .collect(),
     };
     let tunnels = results.failed_tunnels.iter();
     let tunnels = tunnels.map(|(node, subnet)| PathFailure {
@@ -142,6 +145,7 @@ fn all_failures(results: &NetworkResults) -> impl Iterator<Item = PathFailure> {
         subnet: subnet.to_string(),
         path: "tunnel".to_owned(),
         cause: TUNNEL_DOWN.to_owned(),
+        diverted: Vec::new(),
     });
     let all = &results.summary.failures;
     let (failed, filtered) =

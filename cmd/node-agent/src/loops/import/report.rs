@@ -4,14 +4,13 @@
 //! Not here: conditions and writes (`loops::api`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use api::node_routes::{NetworkRoutes, SkippedRoutes};
 use import::coverage::{self, Coverage};
 use import::decide::Skipped;
 use import::{Importer, Retained, budget};
-use model::path::{PodPath, probe_target};
+use model::path::PodPath;
 use model::route::ForeignRoute;
 use model::subnets::{Owners, Subnets};
 use model::{NetworkName, NodeName, Prefix};
@@ -102,15 +101,22 @@ pub(crate) struct PeerRoutes {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Override {
     pub(crate) route: String,
-    /// Whether it covers a probe's address. Otherwise probes cannot show its effect.
-    pub(crate) affects_probes: bool,
+    /// The diverted parts of the subnet. Empty if the route covers all of it, so that probes show its effect.
+    pub(crate) parts: BTreeSet<Prefix>,
 }
 
 impl Override {
-    fn new(route: &ForeignRoute, probe_address: Option<IpAddr>) -> Self {
+    fn new(route: &ForeignRoute, importer: &Importer<Uuid>, subnet: Prefix) -> Self {
+        let is_partial = !route.route.prefix.contains(&subnet);
+        let parts = importer.diverted_parts(subnet).filter(|_| is_partial);
+        let parts: BTreeSet<Prefix> = parts.collect();
         Self {
             route: route.to_string(),
-            affects_probes: probe_address.is_some_and(|ip| route.route.prefix.contains_ip(ip)),
+            parts: if parts.len() > NAMED {
+                [subnet].into()
+            } else {
+                parts
+            },
         }
     }
 }
@@ -129,10 +135,7 @@ impl PeerRoutes {
             .filter(|_| inputs.sets.is_none());
         let own = own.filter_map(|own| {
             let route = importer.overriding_own_route(own)?;
-            Some((
-                own.family(),
-                Override::new(route, PodPath::Host.probe_source(*own)),
-            ))
+            Some((own.family(), Override::new(route, importer, *own)))
         });
         let own: BTreeMap<_, _> = own.collect();
         for (subnet, _) in inputs.owners.iter() {
@@ -149,7 +152,7 @@ impl PeerRoutes {
                 routes.learned.insert(*subnet);
             }
             let route = importer.overriding_route(subnet, cluster);
-            let route = route.map(|route| Override::new(route, probe_target(*subnet)));
+            let route = route.map(|route| Override::new(route, importer, *subnet));
             if let Some(route) = route.or_else(|| own.get(&subnet.family()).cloned()) {
                 routes.overridden.insert(*subnet, route);
             }

@@ -74,6 +74,7 @@ fn one_node_among_a_thousand_is_named_alone() {
                 subnet: "10.128.0.0/24".to_owned(),
                 path: "direct".to_owned(),
                 cause: "NoReply".to_owned(),
+                diverted: Vec::new(),
             };
             paths.failures = paths.unreachable_nodes.iter().map(failure).collect();
         }

@@ -358,3 +358,19 @@ fn a_loss_that_only_one_node_reports_passes_neither_probe() {
         ["PPPPPPPU", "PPPPPPPF"]
     );
 }
+
+#[test]
+fn a_route_for_part_of_a_subnet_breaks_only_the_pods_in_it() {
+    let mut cluster = Cluster::managed("build");
+    cluster.network_fails(1, "PathsVerified", "ForeignRoute");
+    let paths = &mut cluster.report(1)["paths"];
+    paths["failed"] = 1.into();
+    paths["failures"] = serde_json::json!([{
+        "node": "n2", "subnet": "10.128.2.0/24", "path": "host", "cause": "ForeignRoute", "diverted": ["10.128.2.128/25"],
+    }]);
+    for (peer, state) in [("app/p2", Healthy), ("10.128.2.200", Broken)] {
+        for answer in [ask(&cluster, "app/p1", peer), ask(&cluster, peer, "app/p1")] {
+            assert_eq!(answer.state, state, "{answer:#?}");
+        }
+    }
+}
