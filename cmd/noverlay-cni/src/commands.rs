@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::agent::{Agent, unexpected};
 use crate::call::{Call, Command};
 use crate::veth::{self, Namespaces};
-use crate::{check, output};
+use crate::{check, host_clients, output};
 
 /// Longer than the node-agent's own timeouts, whose errors name the cause, and shorter than the kubelet's two minutes.
 const ADD_TIMEOUT: Duration = Duration::from_secs(90);
@@ -50,6 +50,14 @@ fn add(call: &Call, sandbox: &Sandbox, netns: &str, pod: &PodArgs) -> Result<Att
         sandbox: sandbox.clone(),
         pod: pod.clone(),
     })?)?;
+    if attachment.interfaces.len() > 1
+        && let Err(error) = host_clients::mark()
+    {
+        eprintln!(
+            "noverlay-cni: any host process can reach the pod's {}, because nft failed: {error}",
+            sandbox.ifname
+        );
+    }
     let connected =
         veth::create(&namespaces, &attachment).and_then(|()| agent.request(&Request::Connect));
     if connected.is_err() && !attachment.existing {

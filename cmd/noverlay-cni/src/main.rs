@@ -1,11 +1,12 @@
 //! The CNI plugin. It creates a pod's veth pairs, and asks the node-agent for the addresses and the ports.
 //!
-//! It keeps no state and starts no other program. Standard output carries the result or the error, as JSON.
+//! It keeps no state. Standard output carries the result or the error, as JSON.
 
 mod agent;
 mod call;
 mod check;
 mod commands;
+mod host_clients;
 mod netlink;
 mod offload;
 mod output;

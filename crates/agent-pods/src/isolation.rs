@@ -1,10 +1,11 @@
 //! Closes the default network's port of a pod whose primary network is a user-defined one.
 //!
-//! Only the management port, from which the kubelet probes, may connect to it. A port joins the port group in the
+//! Only the host's system services, such as the kubelet, may connect to it. A port joins the port group in the
 //! transaction that creates it.
 
 use std::collections::BTreeSet;
 
+use cni_protocol::UNTRUSTED_MARK_BIT;
 use model::address::Family;
 use ovsdb::{
     AccessError, Condition, MonitorTable, Mutation, Replica, Row, Transaction, Uuid, random_uuid,
@@ -124,7 +125,10 @@ fn acls(network: &NodeNetwork) -> BTreeSet<Acl> {
     };
     let mut all = BTreeSet::from(["inport", "outport"].map(|port| acl(port, DROP, "", "drop")));
     for ip in network.management.iter().map(|address| address.ip) {
-        let source = format!(" && {}.src == {ip}", Family::of(ip).ovn_protocol());
+        let source = format!(
+            " && {}.src == {ip} && pkt.mark[{UNTRUSTED_MARK_BIT}] == 0",
+            Family::of(ip).ovn_protocol()
+        );
         all.insert(acl("outport", ALLOW, &source, "allow-related"));
         if ip.is_ipv4() {
             let (to, from) = (

@@ -22,6 +22,10 @@ use serde::{Deserialize, Serialize};
 /// The default path of the node-agent's socket.
 pub const DEFAULT_SOCKET: &str = "/run/noverlay/cni.sock";
 
+/// The bit of the packet mark for the host's traffic that does not come from a system service, such as the kubelet. The plugin's
+/// rules set it, and the node-agent's ACLs test it.
+pub const UNTRUSTED_MARK_BIT: u8 = 21;
+
 /// The maximum length of a message, in bytes.
 pub const MAX_MESSAGE: u64 = 1 << 20;
 

@@ -32,6 +32,9 @@ holds outside pings red.a 172.30.0.100
 holds other-network silent blue.d $a
 holds default-network silent n2-pod $a
 holds probe pings n1 $(eth0 red.a)
+as() { LAB exec n1 setpriv --reuid $1 timeout 10 bash -c "exec 3<>/dev/tcp/$(eth0 red.a)/8080"; echo $?; }
+holds open-for-root test $(as 0) = 0
+holds locked-for-other-users test $(as 1000) = 124
 holds locked-for-local-pods silent n1-pod $(eth0 red.a)
 holds locked-for-remote-pods silent n2-pod $(eth0 red.a)
 holds locked-for-other-hosts silent n2 $(eth0 red.a)

@@ -1,0 +1,71 @@
+//! Marks the traffic of host-network pods, login sessions and unprivileged users, which may not reach a locked `eth0`.
+//!
+//! The node-agent cannot write these rules, because the kernel resolves them in the writer's cgroup namespace.
+//! They name the untrusted cgroups, which last until a reboot. The kubelet's own is replaced at each restart, and a rule that
+//! admitted only that one would then fail all probes.
+
+use std::io;
+use std::path::Path;
+use std::process::Command;
+
+use cni_protocol::UNTRUSTED_MARK_BIT;
+
+const TABLE: &str = "inet noverlay-host-clients";
+const UNTRUSTED: [&str; 4] = ["kubepods.slice", "kubepods", "user.slice", "machine.slice"];
+
+/// Replaces the rules atomically, with the host's `nft`.
+pub(crate) fn mark() -> io::Result<()> {
+    let own = std::fs::read_to_string("/proc/self/cgroup")?;
+    let exists = |name: &str| Path::new("/sys/fs/cgroup").join(name).exists();
+    let output = Command::new("nft").arg(script(&own, exists)).output()?;
+    if !output.status.success() {
+        return Err(io::Error::other(
+            String::from_utf8_lossy(&output.stderr).trim(),
+        ));
+    }
+    Ok(())
+}
+
+/// The plugin runs in the container runtime's cgroup, `own`. Its top level is trusted, because the kubelet may share it.
+fn script(own: &str, exists: impl Fn(&str) -> bool) -> String {
+    let own = own
+        .lines()
+        .find_map(|line| line.strip_prefix("0::/")?.split('/').next());
+    let cgroups = UNTRUSTED
+        .into_iter()
+        .filter(|name| exists(name) && own != Some(name));
+    let clients = cgroups.map(|name| format!("socket cgroupv2 level 1 \"{name}\""));
+    let mut lines = vec![
+        format!("add table {TABLE}"),
+        format!("add chain {TABLE} output {{ type filter hook output priority 300; }}"),
+        format!("flush chain {TABLE} output"),
+    ];
+    let mark = 1_u32 << UNTRUSTED_MARK_BIT;
+    lines.extend(clients.chain(["meta skuid != 0".to_owned()]).map(|client| {
+        format!(
+            "add rule {TABLE} output oifname ovn-k8s-mp0 {client} meta mark set meta mark | {mark}"
+        )
+    }));
+    lines.join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_existing_cgroups_without_the_runtime_are_marked() {
+        let marked = |own| {
+            let script = script(own, |name| ["kubepods", "user.slice"].contains(&name));
+            Vec::from_iter(script.split('"').skip(1).step_by(2)).join(" ")
+        };
+        assert_eq!(
+            marked("0::/system.slice/containerd.service\n"),
+            "kubepods user.slice"
+        );
+        assert_eq!(
+            marked("1:cpu:/\n0::/user.slice/session-1.scope\n"),
+            "kubepods"
+        );
+    }
+}
