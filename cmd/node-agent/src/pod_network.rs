@@ -1,6 +1,7 @@
 //! Starts the components that `[pod-network]` enables, and publishes the node's networks to them.
 
 mod host_ports;
+mod host_tables;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -81,6 +82,9 @@ fn remove_disabled(sources: &Sources) -> anyhow::Result<()> {
     let transactions = &sources.metrics.transactions;
     if !enabled.network_policy {
         tokio::spawn(agent_policy::remove_rows(north()?, transactions.clone()));
+    }
+    if !enabled.cni || !enabled.services {
+        tokio::spawn(host_tables::remove(enabled.cni));
     }
     if !enabled.services {
         tokio::spawn(agent_services::remove(north()?, transactions.clone()));

@@ -39,10 +39,7 @@ impl ElementTable {
     /// # Errors
     /// If nft cannot be run or rejects the change.
     pub async fn sync(&self, wanted: &Elements, prune: bool) -> Result<bool, NftError> {
-        let listing = match run(&["--numeric", "list", "table", "inet", self.name], None).await {
-            Err(NftError::Failed(message)) if message.contains(NO_TABLE) => String::new(),
-            listing => listing?,
-        };
+        let listing = self.list().await?;
         let rules: usize = self.chains.iter().map(|chain| chain.rules.len()).sum();
         let script = if listing.matches(&self.version()).count() == rules {
             let mut current = parse(&listing);
@@ -70,6 +67,21 @@ impl ElementTable {
         match run(&["delete", "table", "inet", self.name], None).await {
             Err(NftError::Failed(message)) if message.contains(NO_TABLE) => Ok(false),
             result => result.map(|_| true),
+        }
+    }
+
+    /// Deletes the table if [`Self::sync`] wrote it, with any definition. Returns whether it did.
+    ///
+    /// # Errors
+    /// If nft cannot be run or rejects the change.
+    pub async fn delete_if_synced(&self) -> Result<bool, NftError> {
+        Ok(self.list().await?.contains(" comment \"") && self.delete().await?)
+    }
+
+    async fn list(&self) -> Result<String, NftError> {
+        match run(&["--numeric", "list", "table", "inet", self.name], None).await {
+            Err(NftError::Failed(message)) if message.contains(NO_TABLE) => Ok(String::new()),
+            listing => listing,
         }
     }
 
