@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use model::NetworkName;
 use model::route::{Hints, TableId};
+use model::{NetworkName, Prefix};
 use netlink::Change;
 
 use crate::importing::EventBuffer;
@@ -26,6 +26,8 @@ pub struct KernelEvents(
     Mutex<BTreeMap<NetworkName, Subscription>>,
     /// Whether routes other than those of BGP may have changed.
     AtomicBool,
+    /// The prefixes within which BGP routes count as such a change.
+    Mutex<Vec<Prefix>>,
 );
 
 impl KernelEvents {
@@ -61,7 +63,7 @@ impl KernelEvents {
     /// Takes notice of a change. Returns the networks whose import has to look at it.
     pub fn note(&self, change: &Change) -> Vec<NetworkName> {
         // The kernel silently removes routes with their link or address.
-        if change.other_routes || change.links || change.addresses {
+        if self.changes_host_routes(change) || change.links || change.addresses {
             self.1.store(true, Ordering::SeqCst);
         }
         self.with(|all| {
@@ -74,6 +76,27 @@ impl KernelEvents {
             });
             reported.map(|(name, _)| name.clone()).collect()
         })
+    }
+
+    /// Makes BGP routes within `prefixes` count as host routes.
+    pub(crate) fn follow_bgp_within(&self, prefixes: Vec<Prefix>) {
+        let mut followed = self.2.lock().unwrap_or_else(PoisonError::into_inner);
+        // A route within a new prefix may have changed since the caller's dump.
+        self.1.fetch_or(*followed != prefixes, Ordering::SeqCst);
+        *followed = prefixes;
+    }
+
+    /// Whether a change affects the routes that pods follow in shared gateway mode.
+    pub(crate) fn changes_host_routes(&self, change: &Change) -> bool {
+        let followed = self.2.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_followed = |prefix| followed.iter().any(|wide| wide.contains(prefix));
+        change.other_routes
+            || match &change.hints {
+                Hints::Dump => true,
+                Hints::Events(events) => {
+                    events.iter().any(|event| is_followed(&event.route.prefix))
+                }
+            }
     }
 
     /// Whether routes other than those of BGP may have changed since the last call.

@@ -7,7 +7,8 @@ use agent_services::{Cluster, NodeState};
 use k8s_openapi::api::networking::v1::ServiceCIDR;
 use kube_edge::{Cache, watch};
 use model::gateway::GatewayMode;
-use model::route::MAIN_TABLE;
+use model::kernel::PROTOCOL;
+use model::route::{ForeignRoute, MAIN_TABLE, PROTOCOL_BGP};
 use model::{Family, ObjectKey, Prefix};
 use plan_node::{Memory, Snapshot};
 use settings::Settings;
@@ -62,7 +63,20 @@ impl ServiceFacts {
             let dump =
                 || netlink::dump::bgp_and_foreign_routes(MAIN_TABLE, &Family::ALL.map(Prefix::all));
             match tokio::task::spawn_blocking(dump).await {
-                Ok(Ok((_, routes))) => {
+                Ok(Ok((learned, mut routes))) => {
+                    let wide = routes.iter().filter(|found| found.protocol != PROTOCOL);
+                    let wide = wide.map(|found| found.route.prefix);
+                    let wide = Vec::from_iter(
+                        wide.filter(|p| !p.is_default() && *p != Prefix::host(p.network())),
+                    );
+                    let within = learned
+                        .into_iter()
+                        .filter(|route| wide.iter().any(|p| p.contains(&route.prefix)));
+                    routes.extend(within.map(|route| ForeignRoute {
+                        protocol: PROTOCOL_BGP,
+                        route,
+                    }));
+                    events.follow_bgp_within(wide);
                     memory.set_host_routes(routes);
                     self.has_current_routes = true;
                     self.warned.clear(&());

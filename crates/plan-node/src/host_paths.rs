@@ -1,7 +1,8 @@
 //! The addresses and routes of the host that pods use in addition to the gateway's.
 //!
 //! In shared gateway mode, pod traffic bypasses the host's routing table, so OVN needs a copy of its routes. Default routes and
-//! BGP routes are not copied: `[gateway] next-hop` and the route import cover those.
+//! BGP routes are not copied: `[gateway] next-hop` and the route import cover those. A BGP route only makes an
+//! exception to a wider route through another interface.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -9,7 +10,7 @@ use std::net::IpAddr;
 use model::address::{Family, Prefix};
 use model::kernel::{LinkFact, PROTOCOL};
 use model::names::is_management_device;
-use model::route::{ForeignRoute, KernelRoute, RouteKind};
+use model::route::{ForeignRoute, KernelRoute, PROTOCOL_BGP, RouteKind};
 
 /// The most routes that are copied. Directly connected networks come first.
 pub const MAX_ROUTES: usize = 256;
@@ -55,7 +56,10 @@ impl HostPaths {
         routes: &[ForeignRoute],
         internal: &[Prefix],
     ) -> Self {
-        let routes = routes.iter().filter(|found| found.protocol != PROTOCOL);
+        let learned = routes.iter().filter(|found| found.protocol == PROTOCOL_BGP);
+        let routes = routes
+            .iter()
+            .filter(|found| ![PROTOCOL, PROTOCOL_BGP].contains(&found.protocol));
         let mut routes: Vec<&KernelRoute> = routes.map(|found| &found.route).collect();
         routes.retain(|route| {
             let prefix = route.prefix;
@@ -72,10 +76,21 @@ impl HostPaths {
             .filter_map(|route| Some((route.prefix, exit(route, links, bridge)?)));
         let mut routes: BTreeMap<Prefix, Exit> = exits.by_ref().take(MAX_ROUTES).collect();
         routes.extend(internal.iter().map(|range| (*range, Exit::Unchanged)));
+        let is_diverted = |route: &&KernelRoute| {
+            let longest = routes
+                .iter()
+                .rfind(|(outer, _)| outer.contains(&route.prefix));
+            longest.is_some_and(|(outer, exit)| *exit == Exit::Host && *outer != route.prefix)
+                && exit(route, links, bridge).is_some_and(|exit| exit != Exit::Host)
+        };
+        let exceptions = learned.map(|found| &found.route).filter(is_diverted);
+        let mut exceptions =
+            Vec::from_iter(exceptions.map(|route| (route.prefix, Exit::Unchanged))).into_iter();
+        routes.extend(exceptions.by_ref().take(MAX_ROUTES));
         Self {
             addresses: unpublished(links, bridge),
             routes,
-            skipped: exits.count(),
+            skipped: exits.count() + exceptions.len(),
         }
     }
 }

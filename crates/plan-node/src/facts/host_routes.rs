@@ -10,7 +10,7 @@ use super::Memory;
 use crate::host_paths::{HostPaths, MAX_ROUTES};
 
 impl Memory {
-    /// Sets the routes of the main table that BGP did not install. Only shared gateway mode uses them.
+    /// Sets the routes of the main table that BGP did not install, and those of BGP within them. Only shared gateway mode uses them.
     pub fn set_host_routes(&mut self, routes: Vec<ForeignRoute>) {
         if self.config.mode == GatewayMode::Shared {
             self.host_routes = routes;
@@ -43,7 +43,7 @@ impl Memory {
     pub(super) fn skipped_routes(&self) -> Option<Problem> {
         let skipped = self.node.as_ref()?.host_paths.skipped;
         let message = format!(
-            "pods ignore {skipped} of the host's routes, because shared gateway mode follows at most {MAX_ROUTES} that are not from BGP; aggregate them, or set [gateway] mode = local"
+            "pods ignore {skipped} of the host's routes, because shared gateway mode follows at most {MAX_ROUTES} that are not from BGP, and as many BGP routes within those; aggregate them, or set [gateway] mode = local"
         );
         let subject = format!("Node/{}", self.config.node);
         (skipped > 0).then(|| Problem::new(subject, "TooManyHostRoutes", message))
