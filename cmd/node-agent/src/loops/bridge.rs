@@ -114,7 +114,7 @@ impl BridgeReconciler {
             if let Some(uplink) = uplink
                 && !self.control.serves(&self.bridge, uplink).await?
             {
-                let host = bridge::host_stage(uplink);
+                let host = bridge::plain_stage(&[uplink]);
                 self.control.replace(&self.bridge, &host).await?;
             }
             return Err(error);

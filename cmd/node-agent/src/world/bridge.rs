@@ -32,7 +32,10 @@ impl World {
         if let Some(fact) = &snapshot.machine.ports {
             let read = |replica: &_| ovn::switch::vlan_settings(replica, bridge);
             let instead = match self.switch.with_replica(read) {
-                Some(Ok(vlans)) => plan_node::bridge::unsupported(bridge, &fact.ports, &vlans),
+                Some(Ok(vlans)) => {
+                    plan.flows.apply_vlan(bridge, &fact.ports, &vlans);
+                    plan_node::bridge::unsupported(bridge, &fact.ports, &vlans)
+                }
                 Some(Err(_)) | None => Some(FlowTable::Unknown {
                     why: format!("cannot read the VLAN settings of bridge {bridge}"),
                 }),

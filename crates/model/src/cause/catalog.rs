@@ -172,7 +172,7 @@ catalog! {
     TransportNotSupported = "TransportNotSupported", Node, Network, Routing, UNBUILT,
         "Use Geneve for this network, or Layer 3 for no-overlay mode.";
     BridgeNotSupported = "BridgeNotSupported", Node, Network, Routing, UNBUILT,
-        "Leave one uplink on the external bridge, and remove its VLAN settings and other ports.";
+        "Leave one uplink on the external bridge, make it carry the host's VLAN, and remove the other ports.";
     LayoutNotSupported = "LayoutNotSupported", Node, Network, Routing, UNBUILT,
         "Correct defaultGatewayIPs or infrastructureSubnets, so that the gateway and management port get the first two addresses.";
     VrfNameTaken = "VrfNameTaken", Node, Network, Routing, UNBUILT,

@@ -1,4 +1,4 @@
-//! A step for build labs: the external bridge gets a VLAN tag and an additional internal port.
+//! A step for build labs: the external bridge gets an uplink in another VLAN and an additional internal port.
 //! In: a healthy lab. Out: a failure if the node-agent replaces existing flows or does not name the port.
 //! Not here: the other unsupported settings, which the planner's tests cover.
 
@@ -32,16 +32,16 @@ pub(crate) fn is_refused_and_keeps_its_flows(lab: &Standing, deadline: Duration)
     run(&format!(
         "ovs-ofctl add-flow {bridge} priority=777,in_port=storage,actions=NORMAL"
     ));
-    run("ovs-vsctl set port br-ex tag=100");
+    run("ovs-vsctl set port eth0 tag=100");
     assert!(
-        wait(deadline, || is_named("port br-ex has tag=100")),
+        wait(deadline, || is_named("port eth0 has tag=100")),
         "the tag is not named"
     );
     assert!(has_own_flow(), "the administrator's flow was removed");
     pods_ping(lab, deadline);
 
     // Open vSwitch restarts with an empty table in fail mode secure.
-    run("ovs-vsctl clear port br-ex tag");
+    run("ovs-vsctl clear port eth0 tag");
     run(&format!("ovs-ofctl del-flows {bridge}"));
     let is_switched = || test_node.flows().contains("in_port=LOCAL actions=NORMAL");
     assert!(wait(deadline, is_switched), "the host stays disconnected");

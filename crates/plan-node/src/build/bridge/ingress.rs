@@ -35,6 +35,8 @@ pub const FROM_HOST: &str = "reg1=0x2";
 /// The action for such a packet that keeps a hash of the client's address, which SNAT then hides. The gateway router receives it in
 /// the source MAC address.
 pub const HASH_CLIENT: &str = "multipath(nw_src,0,modulo_n,65535,0,NXM_OF_ETH_DST[0..15])";
+/// The action for such a packet that omits the SNAT.
+pub const KEEP_CLIENT: &str = "set_field:0x1->reg4";
 
 /// The actions of a flow in [`FRONTEND_TABLE`] that assigns a packet to a network.
 #[must_use]

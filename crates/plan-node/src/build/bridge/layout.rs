@@ -1,12 +1,12 @@
 //! Whether the planned flows can serve all ports of the external bridge.
 //! In: the bridge's interfaces and the VLAN columns of its ports. Out: a refusal that names the ports.
-//! Invariant: the planned flows connect only the bridge's own port, the uplink and OVN's patch ports, and never use the NORMAL
-//! action, which alone applies VLAN settings. A bridge that needs more is refused.
+//! Invariant: the planned flows connect only the bridge's own port, the uplink and OVN's patch ports, in one VLAN. A bridge that
+//! needs more is refused.
 //! Not here: several uplinks (`bridge::plan`).
 
 use model::ovs::{INTEGRATION_BRIDGE, PortFact};
 
-use super::{FlowTable, plain_stage};
+use super::{FlowTable, plain_stage, vlan};
 
 /// The most ports that a message names.
 const NAMED: usize = 5;
@@ -18,9 +18,10 @@ pub fn unsupported(
     ports: &[PortFact],
     vlans: &[(String, &str, String)],
 ) -> Option<FlowTable> {
+    let is_refused = vlan::carriage(bridge, ports, vlans).is_none();
     let vlans = vlans
         .iter()
-        .filter(|(_, column, value)| affects_untagged_traffic(column, value))
+        .filter(|_| is_refused)
         .map(|(port, column, value)| format!("port {port} has {column}={value}"));
     let others = ports.iter().filter(|port| port.name != bridge);
     let unserved = others.clone().filter_map(|port| {
@@ -39,22 +40,13 @@ pub fn unsupported(
     found.truncate(NAMED);
     found.extend((more > 0).then(|| format!("and {more} more")));
     let why = format!(
-        "bridge {bridge} is not supported, so its existing flows are left unchanged: {}; allowed: the bridge's own port, one uplink and the patch ports of noverlay's networks, all without VLAN settings",
+        "bridge {bridge} is not supported, so its existing flows are left unchanged: {}; allowed: the bridge's own port, one uplink and the patch ports of noverlay's networks; the bridge's own port may be an access port of a VLAN that the uplink carries",
         found.join(", ")
     );
     let switched = others.filter(|port| !is_gateway_patch(bridge, &port.name));
     let switched: Vec<u32> = switched.filter_map(|port| port.ofport).collect();
     let flows = plain_stage(&switched);
     Some(FlowTable::Unsupported { flows, why })
-}
-
-/// VLAN 0 is untagged traffic. Without a tag or trunks, every mode but `dot1q-tunnel` passes it unchanged.
-fn affects_untagged_traffic(column: &str, value: &str) -> bool {
-    match column {
-        "tag" => value != "0",
-        "vlan_mode" => value == "dot1q-tunnel",
-        _ => true,
-    }
 }
 
 /// Whether the name has the form of [`model::ovs::patch_port`], for any network: a deleted network's port outlives its plan.
@@ -104,9 +96,9 @@ mod tests {
     }
 
     #[test]
-    fn a_vlan_setting_on_any_port_is_refused_by_name() {
+    fn a_vlan_setting_that_disconnects_the_host_is_refused_by_name() {
         for (port, column, value) in [
-            ("br-ex", "tag", "100"),
+            ("br-ex", "trunks", "100"),
             ("eth0", "tag", "100"),
             ("eth0", "trunks", "100,200"),
             ("eth0", "vlan_mode", "dot1q-tunnel"),

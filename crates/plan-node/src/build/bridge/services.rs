@@ -31,6 +31,8 @@ use crate::snapshot::{NodeView, Reserved};
 pub(super) const HOST_ZONE: u16 = 64001;
 /// Conntrack zone of what OVN sends to the host (OVN-Kubernetes: 64002).
 const OVN_ZONE: u16 = 64002;
+/// Translates the connections that the host forwards.
+const FORWARDED_TABLE: u8 = 15;
 
 /// What the flows are made of beside the networks; one for each family.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -207,11 +209,19 @@ impl Maker<'_> {
     /// Gives a connection that the host forwards another address, so that NetworkPolicies can distinguish the two.
     ///
     /// The source field is not set, so that a connection that already has the host's address keeps it.
-    fn masquerade_forwarded(&self) -> Option<String> {
-        let source = self.services.masquerade.nth(Reserved::Forwarded as u128)?;
-        let commit = self.commit(HOST_ZONE, &format!("src={source}"), 2);
-        let actions = format!("set_field:0x2->reg1,resubmit(,{FRONTEND_TABLE}),{commit}");
-        self.services.load_balancers.then_some(actions)
+    fn masquerade_forwarded(&self, flows: &mut Vec<Flow>) -> Option<String> {
+        let source = self.services.masquerade.nth(Reserved::Forwarded as u128);
+        let source = source.filter(|_| self.services.load_balancers)?;
+        let (ip, ..) = self.words();
+        let translate = self.commit(HOST_ZONE, &format!("src={source}"), 2);
+        let keep = self.commit(HOST_ZONE, "", 2);
+        flows.extend([
+            Flow::new(FORWARDED_TABLE, 10, format!("{ip},reg4=0x1"), keep),
+            Flow::new(FORWARDED_TABLE, 0, ip, translate),
+        ]);
+        Some(format!(
+            "set_field:0x2->reg1,resubmit(,{FRONTEND_TABLE}),resubmit(,{FORWARDED_TABLE})"
+        ))
     }
 
     /// Reverses both translations. Rejections come from ovn-controller, and such packets cannot recirculate behind a patch port.
@@ -243,7 +253,7 @@ impl Maker<'_> {
             let as_it_is = format!("{ip},in_port=LOCAL,{source}={masquerade},{to}");
             let commit = self.commit(HOST_ZONE, "", 2);
             flows.push(Flow::new(0, 550, as_it_is, commit));
-            let forwarded = self.masquerade_forwarded();
+            let forwarded = self.masquerade_forwarded(flows);
             if forwarded.is_some() {
                 let own = self
                     .input
@@ -323,6 +333,13 @@ impl Maker<'_> {
 
     fn default_network(&self, network: &BridgeNetwork, flows: &mut Vec<Flow>) {
         let (ip, source, destination) = self.words();
+        if self.services.load_balancers && self.input.mode == GatewayMode::Shared {
+            // Replies to the clients whose addresses were kept.
+            flows.extend(self.services.ranges.iter().map(|range| {
+                let reply = format!("{ip},in_port={},{source}={range}", network.patch);
+                Flow::new(0, 480, reply, self.reply_to_host())
+            }));
+        }
         for address in &self.services.allowed {
             let to = format!("{ip},{destination}={address}");
             flows.push(Flow::new(2, 300, to, to_patch(self.input, network)));
