@@ -104,7 +104,7 @@ impl Rules {
             .iter()
             .filter(|s| s.family() == family);
         self.untranslated.extend(subnets.map(|subnet| {
-            format!("{ip} daddr @addresses-{v} {ip} saddr != {subnet} ct state new ct status & dnat == 0 fib daddr . iif oif exists drop")
+            format!("{ip} daddr @addresses-{v} {ip} saddr != {subnet} ct state new ct status & dnat == 0 fib daddr type != local fib daddr . iif oif exists drop")
         }));
     }
 }

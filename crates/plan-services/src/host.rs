@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use model::address::{Family, Prefix};
 use model::ovs::Flow;
 use plan_node::bridge::{
-    FROM_HOST, FROM_ROUTER, FROM_UPLINK, FRONTEND_TABLE, HASH_CLIENT, select_network,
+    FROM_HOST, FROM_ROUTER, FROM_UPLINK, FRONTEND_TABLE, HASH_CLIENT, KEEP_CLIENT, select_network,
 };
 
 use crate::frontends::Frontend;
@@ -46,6 +46,8 @@ pub struct Exposure {
     /// Whether forwarded traffic enters through the management port, which keeps its source address. In shared gateway
     /// mode, this applies only to clients that the host reaches through another interface than the bridge.
     pub via_management_port: bool,
+    /// The target, if any, for which other forwarded traffic enters through the bridge without SNAT.
+    pub keeps_client: Option<SocketAddr>,
     /// The packet mark that selects a user-defined network.
     pub mark: Option<u32>,
     /// The ID of the network whose gateway router receives traffic directly from the uplink.
@@ -74,15 +76,21 @@ impl Exposure {
                 HASH_CLIENT,
             )
         });
-        let Some(network_id) = self.direct else {
-            return Vec::from_iter(hash);
-        };
         let Frontend { ip, protocol, port } = self.frontend;
         let (suffix, fields) = match Family::of(ip) {
             Family::V4 => ("", "nw"),
             Family::V6 => ("6", "ipv6"),
         };
         let protocol = format!("{}{suffix}", protocol.name());
+        let keep = self.keeps_client.map(|target| {
+            let (ip, port) = (target.ip(), target.port());
+            let matches = format!("{protocol},{FROM_HOST},{fields}_dst={ip},tp_dst={port}");
+            Flow::new(FRONTEND_TABLE, 101, matches, KEEP_CLIENT)
+        });
+        let forwarded = hash.into_iter().chain(keep);
+        let Some(network_id) = self.direct else {
+            return forwarded.collect();
+        };
         let request = format!("{protocol},{FROM_UPLINK},{fields}_dst={ip},tp_dst={port}");
         let reply = format!("{protocol},{FROM_ROUTER},{fields}_src={ip},tp_src={port}");
         let mut matches = match &self.sources {
@@ -94,6 +102,6 @@ impl Exposure {
         // The node's plan already passes everything from its own addresses.
         matches.extend((!self.is_node_address).then_some(reply));
         let flow = |matches| Flow::new(FRONTEND_TABLE, 100, matches, select_network(network_id));
-        matches.into_iter().map(flow).chain(hash).collect()
+        matches.into_iter().map(flow).chain(forwarded).collect()
     }
 }

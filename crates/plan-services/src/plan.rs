@@ -22,8 +22,8 @@ use crate::limits::{self, MAX_BACKENDS, MAX_FRONTENDS, MAX_PROBLEMS, MAX_SLICE_E
 use crate::sources::{self, PodFilter};
 
 const TOO_LARGE: &str = "ServiceTooLarge";
-/// The start of Linux's default `ip_local_port_range`.
-const FIRST_EPHEMERAL_PORT: u16 = 32768;
+/// The lowest start of `ip_local_port_range` that Linux allows by default.
+const FIRST_EPHEMERAL_PORT: u16 = 1024;
 
 /// Everything that one Service's plan depends on.
 pub struct Inputs<'a> {
@@ -234,10 +234,15 @@ impl Planner<'_> {
         if frontends.is_empty() {
             return;
         }
+        let keeps_client = external != internal && self.forwards_from_uplink(frontends, &selection);
         if external != internal {
             let mut backends = selection.of(service.external_policy).clone();
             backends.retain(|backend| !self.is_left_to_host(backend));
-            let on_router = Some(self.for_router(&backends));
+            if keeps_client {
+                self.vips
+                    .insert(port.protocol, Role::LocalRouter, external, backends.clone());
+            }
+            let on_router = (!keeps_client).then(|| self.for_router(&backends));
             let on_switch = self.uses_management_port().then_some(backends);
             self.vips.add(port.protocol, external, on_switch, on_router);
         }
@@ -246,8 +251,23 @@ impl Planner<'_> {
             self.vips.add(port.protocol, from_host, None, on_router);
         }
         for (frontend, kind) in frontends {
-            self.expose(*frontend, *kind, &selection, (external, from_host));
+            let mut exposure = self.expose(*frontend, *kind, &selection, (external, from_host));
+            exposure.keeps_client = keeps_client.then_some(external);
+            self.plan.host.exposures.push(exposure);
         }
+    }
+
+    /// Whether the host forwards clients on the uplink to pods that must see their addresses. In shared gateway mode, pods reply
+    /// to them through the gateway router, so the requests must enter there.
+    fn forwards_from_uplink(&self, frontends: &[(Frontend, Kind)], selection: &Selection) -> bool {
+        let on_host = |backend: &SocketAddr| self.is_left_to_host(backend);
+        let needs_host = |(frontend, kind): &(Frontend, Kind)| {
+            self.arrives_on_uplink(frontend.ip) && !self.can_bypass_host(frontend, *kind)
+        };
+        self.inputs.networks.gateway_mode == GatewayMode::Shared
+            && self.uses_management_port()
+            && !selection.local.iter().all(on_host)
+            && (selection.local.iter().any(on_host) || frontends.iter().any(needs_host))
     }
 
     fn expose(
@@ -256,7 +276,7 @@ impl Planner<'_> {
         kind: Kind,
         selection: &Selection,
         (external, from_host): (SocketAddr, SocketAddr),
-    ) {
+    ) -> Exposure {
         let Inputs {
             service, networks, ..
         } = *self.inputs;
@@ -277,7 +297,7 @@ impl Planner<'_> {
         let is_spread = targets.len() > 1 && self.backend_limit() >= Exposure::SLOTS.into();
         let ranges = service.source_ranges.as_ref();
         let ranges = ranges.filter(|_| kind == Kind::LoadBalancer);
-        self.plan.host.exposures.push(Exposure {
+        Exposure {
             frontend,
             is_node_address: networks.host_addresses.contains(&frontend.ip),
             target,
@@ -285,10 +305,11 @@ impl Planner<'_> {
             sticky: service.affinity.map(|_| external.ip()),
             host_target: (from_host != target).then_some(from_host),
             via_management_port: self.uses_management_port() && enters_ovn,
+            keeps_client: None,
             mark: (!network.name.is_default()).then(|| plan_node::kernel::mark(network.id)),
             direct: is_direct.then_some(network.id),
             sources: ranges.map(|ranges| sources::admitted(ranges, frontend.ip, networks)),
-        });
+        }
     }
 
     /// Whether the bridge may send a frontend's traffic from the uplink to the gateway router.
@@ -299,9 +320,16 @@ impl Planner<'_> {
         let is_safe = kind == Kind::NodePort || frontend.port < FIRST_EPHEMERAL_PORT;
         let is_virtual =
             kind == Kind::LoadBalancer && !self.cluster.internal_ips.contains(&frontend.ip);
+        let is_shared =
+            self.on_bridge(frontend.ip) || self.cluster.node_addresses.contains(&frontend.ip);
         networks.gateway_mode == GatewayMode::Shared
-            && (!networks.host_addresses.contains(&frontend.ip)
-                || self.on_bridge(frontend.ip) && (is_safe || is_virtual))
+            && self.arrives_on_uplink(frontend.ip)
+            && (!is_shared || is_safe || is_virtual)
+    }
+
+    /// Whether the address is the bridge's, or routed to it.
+    fn arrives_on_uplink(&self, ip: IpAddr) -> bool {
+        self.on_bridge(ip) || !self.inputs.networks.host_addresses.contains(&ip)
     }
 
     /// Replies from the host do not pass through OVN, so only the host can keep the client's address for its own endpoints.

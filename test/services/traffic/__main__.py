@@ -32,6 +32,7 @@ STEPS = {
         paths.host_addresses,
         paths.host_routes,
         paths.deleted_router,
+        paths.vlan,
         paths.turn_off,
     )
 }

@@ -88,10 +88,14 @@ def host_endpoints(lab: Lab) -> None:
     serve(second := replace(lab.host, name="second"), 8081)
     endpoints = [Endpoint(lab.host), Endpoint(second, 8081), Endpoint(lab.pod)]
     sticky = Service(46, endpoints, external="Local", spec={"sessionAffinity": "ClientIP"})
-    create(lab, service := Service(45, endpoints, external="Local"), sticky)
+    spec = {"externalIPs": lab.host.addresses, "ports": [{"name": "tcp", "port": 51820}]}
+    ephemeral = Service(67, [Endpoint(lab.pod)], external="Local", spec=spec)
+    create(lab, service := Service(45, endpoints, external="Local"), sticky, ephemeral)
+    expect(lab, lab.outside, direct(lab.host, 51820), sees(lab.pod, lab.outside))
     names = {to.peer.name for to in endpoints}
-    for ip in service.balancer.addresses:
-        lab.check(f"endpoints of {ip}", _servers(lab.outside, ip, 80), names)
+    for ip, client in zip(service.balancer.addresses, lab.outside.addresses, strict=True):
+        seen = {lab.outside.ask(ip, 80) for _ in range(40)}
+        lab.check(f"endpoints of {ip}", seen, {f"{name} {client}" for name in names})
     for ip in sticky.balancer.addresses:
         lab.check(f"endpoints of {ip}", len(_servers(lab.outside, ip, 80, 12) & names), 1)
 

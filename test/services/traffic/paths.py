@@ -2,6 +2,7 @@
 
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from itertools import product
 
 from .features import direct, expect, sees
@@ -18,12 +19,14 @@ def host_addresses(lab: Lab) -> None:
     for server, device in ((cache, "nodelocaldns"), (loopback, "lo")):
         lab.address(lab.host, device, server.addresses, subnet=False)
     lab.ip(lab.host, "link set nodelocaldns up")
-    create(lab, service := Service(50, [Endpoint(loopback, 53)]))
+    spec = {"externalIPs": loopback.addresses}
+    create(lab, service := Service(50, [Endpoint(loopback, 53)], spec=spec))
     for server in (cache, loopback):
         serve(server, 53, wildcard=False)
         expect(lab, lab.pod, direct(server, 53), sees(server, lab.pod))
     for client in (lab.pod, lab.host):
-        expect(lab, client, service.cluster_ip, loopback.name)
+        for to in (service.cluster_ip, direct(loopback, 53)):
+            expect(lab, client, to, loopback.name)
     lab.ip(lab.host, "link del nodelocaldns")
 
 
@@ -50,6 +53,13 @@ def host_routes(lab: Lab) -> None:
         expect(lab, client, to, sees(lab.pod, client))
     for client in (lab.pod, lab.host, lab.outside):
         expect(lab, client, external.node_port, storage.name)
+    # A BGP route within the first pair keeps the replies on the uplink.
+    learned = ("10.7.7.7", "fd07::7")
+    lab.address(lab.outside, "lo", learned, subnet=False)
+    for own, via, ip in zip(learned, lab.outside.addresses, local.balancer.addresses, strict=True):
+        lab.ip(lab.host, f"route add {own} via {via} proto bgp metric 20")
+        ask = partial(lab.outside.ask, ip, 80, source=own, timeout=SILENCE)
+        lab.eventually(f"{own} to {ip}", ask, f"{lab.pod.name} {own}")
     lab.ip(lab.host, "link del storage")
 
 
@@ -132,13 +142,30 @@ def deleted_router(lab: Lab) -> None:
     expect(lab, lab.outside, service.node_port, lab.other_pod.name)
 
 
+def vlan(lab: Lab) -> None:
+    """The nodes move to a tagged VLAN and back. The outside host stays untagged."""
+    if not lab.has_uplink:
+        return
+    create(lab, service := Service(66, [Endpoint(lab.pod)]))
+    for tag, from_outside in (("100", "timeout"), ("[]", lab.pod.name)):
+        for node in NODES:
+            lab.on(node, f"ovs-vsctl set port br-ex 'tag={tag}'")
+        for to in (service.node_port, service.other_node_port):
+            ask = partial(lab.outside.ask, to.addresses[0], to.port, timeout=SILENCE)
+            lab.eventually(f"tag {tag}: outside to {to.node}", ask, from_outside)
+        for client, to in product((lab.other_pod, lab.other_host), service.exposed):
+            for ip in to.addresses:
+                ask = partial(client.ask, ip, to.port, size=LARGE)
+                lab.eventually(f"tag {tag}: {client.name} to {ip}", ask, lab.pod.name)
+
+
 def turn_off(lab: Lab) -> None:
     """Nothing of the Services remains."""
     script = """
         for table in Load_Balancer Load_Balancer_Group Copp Meter; do ovn-nbctl list $table; done
         ovn-nbctl find ACL 'external_ids:"noverlay.io/component"=services'
         ovs-ofctl --no-stats dump-flows br-ex table=8
-        (nft list tables; ip rule; ip route) | grep -E 'noverlay-services|^30:|^10.254' || true
+        (nft list tables; ip rule; ip route) | grep -E 'noverlay-(serv|host)|^30:|^10.254' || true
     """
     for node in NODES:
         with lab.reconfigured(node, "services = true", "services = false"):

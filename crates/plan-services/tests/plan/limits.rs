@@ -57,7 +57,7 @@ fn an_ephemeral_port_of_the_node_gets_no_stateless_flow() {
     let mut case = Case::cluster_ip(&[ready("10.128.2.3")]);
     case.service.external_ips = ips(&["172.30.0.1"]);
     assert_eq!(case.flows().len(), 1);
-    case.service.ports = [port("", Tcp, 40000, None)].into();
+    case.service.ports = [port("", Tcp, 1024, None)].into();
     assert_eq!(
         (case.flows().len(), case.plan().host.exposures.len()),
         (0, 1)
