@@ -7,6 +7,7 @@ import re
 import shlex
 import signal
 import sys
+from pathlib import Path
 
 from . import checks, cluster, host, images, machine, scenarios
 from .setups import SETUPS
@@ -36,6 +37,8 @@ def parse_arguments() -> argparse.Namespace:
     up.add_argument("--overlay", choices=("cni-routed", "cni", "none"), default="cni-routed")
     for name, default in zip(NAMES, ("networkd-dhcp", "nm-dhcp"), strict=True):
         up.add_argument(f"--{name}", choices=SETUPS, default=default, help=f"default: {default}")
+    up.add_argument("--for-e2e", action="store_true", help="dual stack, no taint and no workload")
+    add("load-image", help="import an image archive").add_argument("archive", type=Path)
     add("check", help="check pods, DNS, Services and image pulls again")
     execute = add("exec", help="run a command, or a shell, on a machine")
     execute.add_argument("machine", choices=NAMES)
@@ -84,8 +87,12 @@ def main() -> None:
     match arguments.command:
         case "up":
             machines = cluster.boot([arguments.n1, arguments.n2])
-            if arguments.overlay != "none":
+            if arguments.for_e2e:
+                scenarios.install_for_e2e(machines, arguments.overlay)
+            elif arguments.overlay != "none":
                 scenarios.install(machines, {"cni-routed": arguments.overlay})
+        case "load-image":
+            cluster.load_image(machine.load(), arguments.archive)
         case "check":
             checks.everything_works(machine.load(), "the last change")
         case "exec":

@@ -39,11 +39,15 @@ def status() -> str:
     ).stdout
 
 
-def _has_converged(machines: Sequence[Machine]) -> None:
+def is_healthy(machines: Sequence[Machine]) -> None:
     hosts_work(machines)
     daemons_are_ready(machines)
     verdict = status()
     host.require(verdict.startswith("Healthy"), verdict)
+
+
+def _has_converged(machines: Sequence[Machine]) -> None:
+    is_healthy(machines)
     for deployment in ("deployment/coredns -n kube-system", "deployment/web"):
         kubectl(f"rollout status {deployment} --timeout=10s")
     workload.check(machines)
@@ -113,6 +117,30 @@ def pods_follow_host_routes(machine: Machine, namespace: str) -> None:
     machine.shell(f"ip route del unreachable {REMOTE}")
     workload.expect(machine, namespace, {f"http,{REMOTE},80": machine.address})
     host.say(f"ok: pods in namespace {namespace} follow the host's routes")
+
+
+def eth0_admits_only_system_services(machine: Machine, namespace: str) -> None:
+    """The kubelet's probes pass, also after its restart. A host-network pod does not."""
+    locked = get(f"pod -n {namespace} {machine.name}")["status"]["podIP"]
+    unlocked = workload.servers()[machine.name].addresses[0]
+    script = (
+        f"for a in {locked} {unlocked}; do wget -qO/dev/null -T 10 $a 2>/dev/null; echo $?; done"
+    )
+    container = {
+        "name": "intruder",
+        "image": "busybox",
+        "command": ["sh", "-c", f"{script}; echo done; sleep 600"],
+        "readinessProbe": {"tcpSocket": {"host": locked, "port": 80}, "timeoutSeconds": 10},
+    }
+    spec = {"nodeName": machine.name, "hostNetwork": True, "containers": [container]}
+    machine.shell("systemctl restart kubelet")
+    kubectl(f"run intruder --image=busybox --overrides='{json.dumps({'spec': spec})}'")
+    kubectl("wait pod intruder --for=condition=Ready --timeout=3m")
+    host.until("the pod", lambda: host.require("done" in kubectl("logs intruder"), "not done"))
+    seen = kubectl("logs intruder").split()
+    host.require(seen == ["1", "0", "done"], f"wget {locked} and {unlocked} exited with {seen}")
+    kubectl("delete pod intruder --grace-period=1")
+    host.say("ok: a locked eth0 admits the kubelet, and no host-network pod")
 
 
 def stream_loses_nothing(sender: Machine, receiver: Machine) -> None:

@@ -79,6 +79,12 @@ def upload(machines: Sequence[Machine], release: Path | None = None) -> None:
     machines[0].shell("rm -rf manifests; tar -x", stdin=manifests.read_bytes())
 
 
+def load_image(machines: Sequence[Machine], archive: Path) -> None:
+    host.require(archive.is_file(), f"{archive} is not a file")
+    host.each(lambda m: m.upload(archive, "extra.tar"), machines)
+    _run_on(machines, "ctr -n k8s.io images import extra.tar; rm extra.tar")
+
+
 def commands(page: str, heading: str) -> list[str]:
     """The lines of a section's code blocks."""
     section = (host.CHECKOUT / page).read_text().partition(f"# {heading}\n")[2].partition("\n#")[0]

@@ -130,17 +130,41 @@ def user_defined_network(machines: Machines) -> None:
     host.say("ok: a user-defined network carries traffic and is isolated")
 
 
-def dual_stack(machines: Machines) -> None:
-    """Tries `cni` on DHCP nodes, and then follows its advice. kubeadm has its own ranges."""
+def prepare_dual_stack(machines: Machines) -> dict[str, str]:
+    """Returns the edits that the quick start needs."""
     for m in machines:
         option = f"--node-ip={m.address},{m.address_v6}"
         m.shell(f"sed -i 's/$/ {option}/' /etc/default/kubelet")
         m.shell("sysctl -w net.ipv6.conf.default.forwarding=1")
     ranges = "--pod-network-cidr=10.32.0.0/16,fd32::/56 --service-cidr=10.33.0.0/16,fd33::/112"
+    return {"kubeadm init": f"kubeadm init {ranges}"}
+
+
+def slow_down_bfd(machines: Machines, overlay: str) -> None:
+    """A busy host pauses the machines for longer than BFD's default detection time."""
+    bfd = "[bgp-managed]\nbfd-interval = 5000\n"
+    machines[0].shell(f"cat >>manifests/overlays/{overlay}/noverlay.conf", stdin=bfd)
+
+
+def install_for_e2e(machines: Machines, overlay: str) -> None:
+    """A dual-stack cluster without workloads, in which both nodes run pods."""
+    edits = prepare_dual_stack(machines) | {"cni-routed": overlay}
+    cluster.upload(machines)
+    slow_down_bfd(machines, overlay)
+    ranges = "[kubernetes]\nuse-kubeadm-subnets = true\n"
+    machines[0].shell("cat >>manifests/overlays/cni/noverlay.conf", stdin=ranges)
+    cluster.follow(machines, [x for x in cluster.quick_start() if " web " not in x], edits)
+    kubectl("taint node n1 node-role.kubernetes.io/control-plane-")
+    host.until("the pod network", lambda: checks.is_healthy(machines))
+
+
+def dual_stack(machines: Machines) -> None:
+    """Tries `cni` on DHCP nodes, and then follows its advice. kubeadm has its own ranges."""
+    edits = prepare_dual_stack(machines)
     lines = cluster.quick_start()
     apply = next(n for n, line in enumerate(lines) if line.startswith("kubectl apply"))
     cluster.upload(machines)
-    cluster.follow(machines, lines[:apply], {"kubeadm init": f"kubeadm init {ranges}"})
+    cluster.follow(machines, lines[:apply], edits)
     before = [m.shell(NIC_STATE) for m in machines]
     cni_refuses_dhcp(machines)
     uninstall(machines, "cni")
@@ -153,6 +177,7 @@ def dual_stack(machines: Machines) -> None:
         prefixes = [address[:5] for address in server.addresses]
         host.require(prefixes == ["10.32", "fd32:"], f"{server} is outside kubeadm's ranges")
     user_defined_network(machines)
+    checks.eth0_admits_only_system_services(machines[1], "red")
     for namespace in ("default", "red"):
         checks.pods_follow_host_routes(machines[1], namespace)
     uninstall(machines, "cni-routed")
@@ -182,9 +207,7 @@ def upgrade(machines: Machines) -> None:
     host.until("the old release", lambda: checks.daemons_are_ready(machines))
     old_pods, old_servers, old_schemas = pods(), workload.servers(), schemas()
     cluster.upload(machines)
-    # A busy host pauses the machines for longer than BFD's default detection time.
-    bfd = "[bgp-managed]\nbfd-interval = 5000\n"
-    machines[0].shell("cat >>manifests/overlays/cni/noverlay.conf", stdin=bfd)
+    slow_down_bfd(machines, "cni")
     cluster.follow(machines, [x for x in lines if x.startswith(("ctr", "kubectl apply"))], CNI)
     kubectl("rollout status daemonsets,deployments -n noverlay-system --timeout=10m")
     checks.everything_works(machines, f"an upgrade from {RELEASE}")

@@ -13,7 +13,7 @@ kubernetes_programs=(kubelet kube-scheduler kube-controller-manager)
 # Libraries of runc, and what the portmap plugin calls.
 kubelet_packages=(libseccomp2 iptables)
 # What the tests run inside their pods.
-conformance_packages=(bind9-dnsutils curl netcat-openbsd)
+conformance_packages=(bind9-dnsutils curl netcat-openbsd wget)
 
 kubelets_dir=$cache/tools/kubelets-$kubernetes_minor-$(cat "$here"/tools.d/kubelets/*/go.sum | sha256sum | cut -c1-8)
 # Images are made again when this file changes.
@@ -121,12 +121,12 @@ make_lab_images() {
 make_test_images() {
     local dir=$kubelets_dir/conformance root=$work/tests program
     busybox_root "$root"
-    # Debian's busybox shell prefers its own commands to those in the PATH, and the tests need the real nc.
-    rm "$root/bin/sh" "$root/bin/nc"
+    # Debian's busybox shell prefers its own commands to those in the PATH, and the tests need the real nc and wget.
+    rm "$root/bin/sh" "$root/bin/nc" "$root/bin/wget"
     add_program "$root" /bin/dash /bin/sh
     add_program "$root" /bin/bash /bin/bash
     add_program "$root" /bin/nc.openbsd /usr/bin/nc
-    for program in dig nslookup curl getent; do add_program "$root" "/usr/bin/$program" "/usr/bin/$program"; done
+    for program in dig nslookup curl getent wget; do add_program "$root" "/usr/bin/$program" "/usr/bin/$program"; done
     add_program "$root" "$dir/agnhost" /agnhost
     add_program "$root" "$kubelets_dir/bin/coredns" /coredns
     mkdir "$root/uploads"
