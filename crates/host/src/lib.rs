@@ -54,7 +54,7 @@ pub enum FlowError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BridgeControl {
     rundir: PathBuf,
-    excluded: Option<u8>,
+    excluded: Vec<u8>,
 }
 
 impl BridgeControl {
@@ -63,14 +63,15 @@ impl BridgeControl {
     pub fn new(rundir: PathBuf) -> Self {
         Self {
             rundir,
-            excluded: None,
+            excluded: Vec::new(),
         }
     }
 
-    /// Makes [`Self::holds`], [`Self::replace`] and [`Self::watch`] ignore a table that has its own writer.
+    /// Makes [`Self::holds`], [`Self::replace`] and [`Self::watch`] ignore one more table, which has its own writer.
     #[must_use]
-    pub fn except_table(self, excluded: Option<u8>) -> Self {
-        Self { excluded, ..self }
+    pub fn except_table(mut self, excluded: Option<u8>) -> Self {
+        self.excluded.extend(excluded);
+        self
     }
 
     fn target(&self, bridge: &str) -> String {
@@ -87,7 +88,7 @@ impl BridgeControl {
     pub async fn holds(&self, bridge: &str, flows: &[Flow]) -> Result<bool, FlowError> {
         let differences = self.differences(bridge, flows).await?;
         let mut lines = differences.lines();
-        Ok(lines.all(|line| !line.starts_with(['+', '-']) || is_excluded(line, self.excluded)))
+        Ok(lines.all(|line| !line.starts_with(['+', '-']) || is_excluded(line, &self.excluded)))
     }
 
     /// The output of `ovs-ofctl diff-flows`.
@@ -132,8 +133,8 @@ impl BridgeControl {
     /// # Errors
     /// When the bridge cannot be reached or refuses a flow; then nothing was changed.
     pub async fn replace(&self, bridge: &str, flows: &[Flow]) -> Result<(), FlowError> {
-        if let Some(excluded) = self.excluded {
-            let tables = (0..=LAST_TABLE).filter(|table| *table != excluded);
+        if !self.excluded.is_empty() {
+            let tables = (0..=LAST_TABLE).filter(|table| !self.excluded.contains(table));
             let deletions: String = tables.map(|t| format!("delete table={t}\n")).collect();
             return self.bundle(bridge, deletions + &lines(flows)).await;
         }
@@ -216,7 +217,7 @@ impl BridgeControl {
         FlowWatch {
             socket: self.rundir.join(format!("{bridge}.mgmt")),
             target: self.target(bridge),
-            excluded: self.excluded,
+            excluded: self.excluded.clone(),
             monitor: None,
             wait: AGAIN,
             backoff: Backoff::new(AGAIN * 2, SELDOM).with_jitter(),
@@ -228,8 +229,10 @@ fn lines(flows: &[Flow]) -> String {
     flows.iter().map(|flow| format!("{flow}\n")).collect()
 }
 
-fn is_excluded(line: &str, excluded: Option<u8>) -> bool {
-    excluded.is_some_and(|table| flow_table::is_in_table(line, table))
+fn is_excluded(line: &str, excluded: &[u8]) -> bool {
+    excluded
+        .iter()
+        .any(|table| flow_table::is_in_table(line, *table))
 }
 
 fn failed(verb: &'static str, bridge: &str, said: String) -> FlowError {
@@ -254,7 +257,7 @@ pub enum FlowEvent {
 pub struct FlowWatch {
     socket: PathBuf,
     target: String,
-    excluded: Option<u8>,
+    excluded: Vec<u8>,
     monitor: Option<Monitor>,
     /// Until the next process that follows; grows while they end without a word.
     wait: Duration,
@@ -272,8 +275,8 @@ struct Monitor {
 }
 
 impl Monitor {
-    fn is_change(&self, line: &str, excluded: Option<u8>) -> bool {
-        if excluded.is_some() && self.has_reported {
+    fn is_change(&self, line: &str, excluded: &[u8]) -> bool {
+        if !excluded.is_empty() && self.has_reported {
             line.contains(" event=") && !is_excluded(line, excluded)
         } else {
             line.contains(MESSAGE)
@@ -312,7 +315,7 @@ impl FlowWatch {
                 line = monitor.later.next_line() => line,
             };
             match line {
-                Ok(Some(line)) if monitor.is_change(&line, self.excluded) => {
+                Ok(Some(line)) if monitor.is_change(&line, &self.excluded) => {
                     monitor.has_reported = true;
                     self.wait = AGAIN;
                     self.backoff.reset();

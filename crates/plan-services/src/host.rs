@@ -5,9 +5,10 @@ use std::net::{IpAddr, SocketAddr};
 use model::address::{Family, Prefix};
 use model::ovs::Flow;
 use plan_node::bridge::{
-    FROM_HOST, FROM_ROUTER, FROM_UPLINK, FRONTEND_TABLE, HASH_CLIENT, KEEP_CLIENT, select_network,
+    FROM_HOST, FROM_ROUTER, FROM_UPLINK, FRONTEND_TABLE, KEEP_CLIENT, select_network,
 };
 
+use crate::affinity;
 use crate::frontends::Frontend;
 
 /// A Service's entries outside OVN. It is empty for a Service that has only cluster IPs.
@@ -41,6 +42,8 @@ pub struct Exposure {
     pub spread: Box<[SocketAddr]>,
     /// The cluster IP, if the Service has session affinity.
     pub sticky: Option<IpAddr>,
+    /// The idle time after which the bridge ends that affinity, if it does.
+    pub sticky_seconds: Option<u32>,
     /// The DNAT target for the host's own connections, if it differs.
     pub host_target: Option<SocketAddr>,
     /// Whether forwarded traffic enters through the management port, which keeps its source address. In shared gateway
@@ -63,19 +66,9 @@ impl Exposure {
     /// The external bridge's flows for this frontend.
     #[must_use]
     pub fn flows(&self) -> Vec<Flow> {
-        let hash = self.sticky.map(|cluster_ip| {
-            let to = if cluster_ip.is_ipv4() {
-                "ip,nw_dst"
-            } else {
-                "ipv6,ipv6_dst"
-            };
-            Flow::new(
-                FRONTEND_TABLE,
-                100,
-                format!("{FROM_HOST},{to}={cluster_ip}"),
-                HASH_CLIENT,
-            )
-        });
+        let hash = self
+            .sticky
+            .map(|ip| affinity::flows(ip, self.sticky_seconds));
         let Frontend { ip, protocol, port } = self.frontend;
         let (suffix, fields) = match Family::of(ip) {
             Family::V4 => ("", "nw"),
@@ -87,7 +80,7 @@ impl Exposure {
             let matches = format!("{protocol},{FROM_HOST},{fields}_dst={ip},tp_dst={port}");
             Flow::new(FRONTEND_TABLE, 101, matches, KEEP_CLIENT)
         });
-        let forwarded = hash.into_iter().chain(keep);
+        let forwarded = hash.into_iter().flatten().chain(keep);
         let Some(network_id) = self.direct else {
             return forwarded.collect();
         };

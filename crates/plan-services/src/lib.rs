@@ -10,6 +10,7 @@
 //!  anything else        -> nftables: DNAT to the ClusterIP -> as from the host
 //! ```
 
+mod affinity;
 mod aliases;
 mod backends;
 mod balancers;

@@ -17,7 +17,7 @@ use crate::claims::Claims;
 use crate::cluster::Cluster;
 use crate::frontends::{self, Frontend, Kind};
 use crate::host::{Exposure, HealthCheck, HostPlan};
-use crate::input::{Port, Service, Slice, TrafficPolicy};
+use crate::input::{DEFAULT_AFFINITY, Port, Service, Slice, TrafficPolicy};
 use crate::limits::{self, MAX_BACKENDS, MAX_FRONTENDS, MAX_PROBLEMS, MAX_SLICE_ENTRIES};
 use crate::sources::{self, PodFilter};
 
@@ -283,7 +283,11 @@ impl Planner<'_> {
         let network = &self.network.network;
         let is_local = service.external_policy == TrafficPolicy::Local;
         let targets = self.host_targets(&selection.local, external);
-        let is_direct = targets.is_empty() && self.can_bypass_host(&frontend, kind);
+        let sticky_seconds = service
+            .affinity
+            .filter(|seconds| *seconds < DEFAULT_AFFINITY && !is_local);
+        let is_direct =
+            targets.is_empty() && sticky_seconds.is_none() && self.can_bypass_host(&frontend, kind);
         let (protocol, vip) = (frontend.protocol, frontend.address());
         let on_router = (is_direct && !is_local).then(|| self.for_router(&selection.cluster));
         self.vips
@@ -303,6 +307,7 @@ impl Planner<'_> {
             target,
             spread: if is_spread { targets } else { Box::default() },
             sticky: service.affinity.map(|_| external.ip()),
+            sticky_seconds,
             host_target: (from_host != target).then_some(from_host),
             via_management_port: self.uses_management_port() && enters_ovn,
             keeps_client: None,

@@ -24,6 +24,7 @@ STEPS = {
         features.source_ranges,
         features.topology,
         features.affinity,
+        features.affinity_timeout,
         features.host_endpoints,
         features.service_cidr,
         features.reserved_ports,

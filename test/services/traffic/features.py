@@ -84,6 +84,26 @@ def affinity(lab: Lab) -> None:
                 lab.check(f"{source} to {port} moved", now - old - {"p8081"}, set())
 
 
+def affinity_timeout(lab: Lab) -> None:
+    """A client is pinned until the bridge forgets it."""
+    serve(second := replace(lab.pod, name="p8084"), 8084)
+    config = {"clientIP": {"timeoutSeconds": 600}}
+    spec = {"sessionAffinity": "ClientIP", "sessionAffinityConfig": config}
+    endpoints = [Endpoint(lab.other_pod), Endpoint(second, 8084)]
+    create(lab, service := Service(68, endpoints, spec=spec))
+
+    def after_expiry(ip: str) -> set[str]:
+        lab.on("n1", "ovs-ofctl del-flows br-ex table=16; ovs-appctl revalidator/purge")
+        seen = _servers(lab.outside, ip, 80, 6)
+        lab.check(f"the client of {ip} is pinned: {seen}", len(seen), 1)
+        return seen
+
+    for ip, pod in product(service.balancer.addresses, (lab.other_pod, second)):
+        lab.eventually(f"{ip} selects {pod.name}", partial(after_expiry, ip), {pod.name})
+    learned = lab.on("n1", "ovs-ofctl dump-flows br-ex table=16")
+    lab.check(learned, "idle_timeout=600" in learned, True)
+
+
 def host_endpoints(lab: Lab) -> None:
     serve(second := replace(lab.host, name="second"), 8081)
     endpoints = [Endpoint(lab.host), Endpoint(second, 8081), Endpoint(lab.pod)]

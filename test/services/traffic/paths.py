@@ -56,10 +56,10 @@ def host_routes(lab: Lab) -> None:
     # A BGP route within the first pair keeps the replies on the uplink.
     learned = ("10.7.7.7", "fd07::7")
     lab.address(lab.outside, "lo", learned, subnet=False)
-    for own, via, ip in zip(learned, lab.outside.addresses, local.balancer.addresses, strict=True):
-        lab.ip(lab.host, f"route add {own} via {via} proto bgp metric 20")
-        ask = partial(lab.outside.ask, ip, 80, source=own, timeout=SILENCE)
-        lab.eventually(f"{own} to {ip}", ask, f"{lab.pod.name} {own}")
+    for far, hop, ip in zip(learned, lab.outside.addresses, local.balancer.addresses, strict=True):
+        lab.ip(lab.host, f"route add {far} via {hop} proto bgp metric 20")
+        ask = partial(lab.outside.ask, ip, 80, source=far, timeout=SILENCE)
+        lab.eventually(f"{far} to {ip}", ask, f"{lab.pod.name} {far}")
     lab.ip(lab.host, "link del storage")
 
 

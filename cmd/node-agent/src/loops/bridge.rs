@@ -24,6 +24,7 @@ pub(crate) fn control(settings: &Settings) -> BridgeControl {
     let services = settings.pod_network.services;
     BridgeControl::new(settings.ovs_rundir.clone())
         .except_table(services.then_some(bridge::FRONTEND_TABLE))
+        .except_table(services.then_some(bridge::AFFINITY_TABLE))
 }
 
 /// Reconciles them.

@@ -29,7 +29,8 @@ use model::ovs::{Flow, PortFact, patch_port};
 use crate::snapshot::{NetworkView, Snapshot};
 
 pub use ingress::{
-    FROM_HOST, FROM_ROUTER, FROM_UPLINK, FRONTEND_TABLE, HASH_CLIENT, KEEP_CLIENT, select_network,
+    AFFINITY_TABLE, FROM_HOST, FROM_ROUTER, FROM_UPLINK, FRONTEND_TABLE, HASH_CLIENT, KEEP_CLIENT,
+    select_network,
 };
 pub use layout::unsupported;
 pub use services::ServiceInput;

@@ -19,6 +19,8 @@ use crate::north::marks::UNANSWERED;
 
 /// The table of node ports and external addresses. The node's plan has no flow in it.
 pub const FRONTEND_TABLE: u8 = 8;
+/// The table in which Open vSwitch learns the clients of Services whose session affinity expires.
+pub const AFFINITY_TABLE: u8 = 16;
 const REPLY_TABLE: u8 = 6;
 const DISPATCH_TABLE: u8 = 7;
 const LATE_SNAT_TABLE: u8 = 9;
