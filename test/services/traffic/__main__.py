@@ -30,6 +30,7 @@ STEPS = {
         features.reserved_ports,
         features.node_health,
         features.policies,
+        features.policy_ports,
         paths.host_addresses,
         paths.host_routes,
         paths.deleted_router,

@@ -6,7 +6,7 @@ from itertools import product
 
 from .lab import Lab, Object
 from .objects import Endpoint, Frontend, Service, create
-from .sockets import SILENCE, TIMEOUT, Pair, Peer, serve
+from .sockets import LARGE, SILENCE, SMALL, TIMEOUT, Pair, Peer, protocols, serve
 
 
 def expect(lab: Lab, client: Peer, to: Frontend, expected: str | Pair) -> None:
@@ -173,6 +173,23 @@ def policies(lab: Lab) -> None:
     if not lab.is_overlay:
         for to in (direct(hook), service.balancer):
             expect(lab, lab.other_host, to, sees(hook, lab.other_host))
+    lab.kubectl("delete networkpolicy traffic")
+
+
+def policy_ports(lab: Lab) -> None:
+    """A port rule admits only its protocol, also through a Service and in fragments."""
+    serve(hook := lab.add_pod("ports", "n1"))
+    create(lab, service := Service(69, [Endpoint(hook)]))
+    size = SMALL if lab.is_userspace else LARGE
+    for allowed in protocols():
+        rule = {"ports": [{"protocol": allowed, "port": 8080}]}
+        spec = {"podSelector": {"matchLabels": {"app": "ports"}}, "ingress": [rule]}
+        lab.apply([_networking("NetworkPolicy", spec)])
+        for protocol, ip in product(protocols(), service.cluster_ip.addresses):
+            own = lab.other_pod.addresses[":" in ip]
+            ask = partial(lab.other_pod.ask, ip, 80, protocol, size, source=own, timeout=SILENCE)
+            expected = hook.name if protocol == allowed else "timeout"
+            lab.eventually(f"{protocol} to {ip} with a rule for {allowed}", ask, expected)
     lab.kubectl("delete networkpolicy traffic")
 
 
