@@ -6,6 +6,7 @@
 mod additions;
 mod clock;
 pub mod file;
+mod filters;
 mod forwarding;
 mod program;
 pub mod pulse;

@@ -15,7 +15,7 @@ use crate::program::{self, Output, ProgramError};
 use crate::refusal::{self, Refusal};
 use crate::scratch::Scratch;
 use crate::vty::{VtyError, says_gone};
-use crate::{additions, forwarding, surplus};
+use crate::{additions, filters, forwarding, surplus};
 
 /// A check reads one file and starts nothing.
 const CHECK_DEADLINE: Duration = Duration::from_secs(20);
@@ -151,32 +151,35 @@ impl Frr {
         if !corrections.is_empty() {
             self.batch(None, &corrections).await?;
         }
-        self.evaluate(&output).await?;
-        self.complete_filters().await?;
+        let evaluated = self.evaluate(&output).await;
+        let completed = match evaluated {
+            Ok(()) | Err(ReloadError::Refused(_)) => self.complete_filters(&wanted).await,
+            Err(_) => Ok(()),
+        };
+        evaluated.and(completed)?;
         self.apply_filters().await?;
         Ok(self.clear_unused_filters(&wanted).await?)
     }
 
-    /// Gives bgpd the file if it lacks a filter that another daemon has, as after an interrupted reload. The tool sees only their union.
-    async fn complete_filters(&self) -> Result<(), ProgramError> {
-        let Ok(running) = self.ask("bgpd", "show running-config").await else {
+    /// Gives bgpd the file if it lacks a filter, and fails if it still does. Its sessions would be up and exchange no routes.
+    async fn complete_filters(&self, wanted: &str) -> Result<(), ReloadError> {
+        if self.incomplete_filter(wanted).await?.is_none() {
             return Ok(());
-        };
-        let present: std::collections::BTreeSet<&str> = running.lines().collect();
-        let others = self.host_config().await.unwrap_or_default();
-        let is_filter = |line: &&str| {
-            ["ip prefix-list ", "ipv6 prefix-list ", "route-map "]
-                .iter()
-                .any(|start| line.starts_with(start))
-        };
-        if others
-            .lines()
-            .filter(is_filter)
-            .any(|line| !present.contains(line))
-        {
-            self.fill(&["bgpd"]).await?;
         }
-        Ok(())
+        self.fill(&["bgpd"]).await?;
+        match self.incomplete_filter(wanted).await? {
+            None => Ok(()),
+            Some(filter) => Err(ReloadError::Program(ProgramError::Failed {
+                program: "vtysh -d bgpd".to_owned(),
+                words: format!("bgpd did not load `{filter}`"),
+            })),
+        }
+    }
+
+    async fn incomplete_filter(&self, wanted: &str) -> Result<Option<String>, VtyError> {
+        let bgpd = self.configs_of(&["bgpd"]).await?;
+        let others = self.configs_of(&["mgmtd", "zebra", "bfdd"]).await?;
+        Ok(filters::incomplete(wanted, &bgpd, &others).pop_first())
     }
 
     /// Deletes the route-maps and prefix-lists that mgmtd or zebra still has although the file does not.
@@ -264,8 +267,13 @@ impl Frr {
 
     /// The running configuration of the daemons that show the host's forwarding.
     async fn host_config(&self) -> Result<String, VtyError> {
+        self.configs_of(&["mgmtd", "zebra"]).await
+    }
+
+    /// The running configurations of those daemons that run.
+    async fn configs_of(&self, daemons: &[&str]) -> Result<String, VtyError> {
         let mut running = String::new();
-        for daemon in ["mgmtd", "zebra"] {
+        for daemon in daemons {
             match self.ask(daemon, "show running-config").await {
                 Ok(text) => running.push_str(&text),
                 Err(VtyError::Io { source, .. }) if says_gone(&source) => {}

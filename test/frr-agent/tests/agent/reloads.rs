@@ -65,6 +65,23 @@ fn a_new_prefix_waits_for_neither_the_tool_nor_the_route_map_timer() {
     });
 }
 
+#[test]
+fn bgpd_gets_the_prefix_lists_that_only_bfdd_has() {
+    if lacks_tools() {
+        return;
+    }
+    let mut fixture = Fixture::start("");
+    fixture.own_tool();
+    let sockets = fixture.frr.dir().to_owned();
+    fixture.tool_after(&format!(
+        "import os, subprocess, sys
+subprocess.run(['vtysh', '--vty_socket', {sockets:?}, '--config_dir', os.path.dirname(sys.argv[-1]), '-d', 'bfdd', '-f', sys.argv[-1]], capture_output=True)"
+    ));
+    advertise(&fixture, "10.2.0.0/24");
+    fixture.start_agent();
+    peer_learns(&fixture, "10.2.0.0/24");
+}
+
 fn neighbors(fixture: &Fixture, count: u8, asn: u32) {
     let neighbor = |n| format!("{{address: 10.22.0.{n}, asn: {asn}, password: s3cret-{n}}}");
     let neighbors: Vec<String> = (1..=count).map(neighbor).collect();
