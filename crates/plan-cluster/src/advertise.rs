@@ -24,6 +24,7 @@ mod maker;
 mod members;
 mod message;
 mod neighbors;
+mod node_address;
 mod raw;
 mod select;
 mod unreachable;

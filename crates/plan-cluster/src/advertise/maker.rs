@@ -17,7 +17,7 @@ use model::{Network, NetworkName, ObjectKey, Prefix, Problem};
 
 use super::draft::{Draft, Facts};
 use super::select::{Selection, Served};
-use super::{Refusal, pending, wrong};
+use super::{Refusal, node_address, pending, wrong};
 use crate::GENERATED_PREFIX;
 use crate::fabric;
 use crate::generated::{self, Generated, is_generated};
@@ -387,6 +387,11 @@ impl<'a, 'f> Maker<'a, 'f> {
                 self.draft
                     .left_out
                     .source(key, &format!("on some nodes it {why}"));
+            }
+        }
+        for source in &self.sources {
+            if let Some(why) = node_address::problem(source, self.world.beside) {
+                self.draft.left_out.source(&source.key, &why);
             }
         }
         self.name_unrouted();

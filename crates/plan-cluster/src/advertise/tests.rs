@@ -73,6 +73,44 @@ fn with_user_ra(mut world: World) -> World {
 }
 
 #[test]
+fn an_annotated_source_advertises_each_nodes_address_and_makes_it_the_preferred_source() {
+    let planned = |value: &str| {
+        let mut world = with_user_ra(mk_world());
+        let mut source = mk_source("src", &["172.30.0.9"]);
+        let key = "noverlay.io/advertise-node-address".to_owned();
+        source.annotations.insert(key, value.to_owned());
+        add(&mut world, source);
+        plan(&world, "user")
+    };
+    let on = planned("true");
+    assert!(
+        on.conditions.iter().all(|c| c.status),
+        "{:?}",
+        on.conditions
+    );
+    let n2 = LabelSelector::label("kubernetes.io/hostname", "n2");
+    let object = on.desired.values().find(|o| o.node_selector == n2).unwrap();
+    let advertised = &object.routers[0].neighbors[0].advertise.prefixes;
+    assert_eq!(advertised[1..], ["172.30.0.2/32".parse().unwrap()]);
+    assert!(
+        object
+            .raw
+            .as_ref()
+            .unwrap()
+            .config
+            .contains("set src 172.30.0.2\n")
+    );
+    let mistyped = planned("yes");
+    assert_eq!(mistyped.desired, planned("false").desired);
+    assert_ne!(mistyped.desired, on.desired);
+    assert!(
+        mistyped.conditions[1]
+            .message
+            .contains("allowed: true, false")
+    );
+}
+
+#[test]
 fn every_node_peers_with_all_others_and_never_with_itself() {
     let world = mk_managed();
     let plan = plan(&world, &managed_ra(&world));

@@ -12,7 +12,7 @@ use model::selector::{LabelSelector, Labels};
 use model::{Family, Network, NetworkName, ObjectKey, Prefix};
 
 use super::super::select::Served;
-use super::super::{neighbors, raw};
+use super::super::{neighbors, node_address, raw};
 use super::{Announced, Maker, sorted};
 use crate::fabric;
 use crate::generated::{self, DEFAULT_VRF, vrf_of};
@@ -50,7 +50,9 @@ impl<'a> Maker<'a, '_> {
             let prefixes = networks
                 .iter()
                 .filter_map(|s| announced.get(&s.network.name));
-            let prefixes = sorted(prefixes.flatten().copied().collect());
+            let mut own = node_address::prefixes(source, node);
+            own.retain(|_| vrf == DEFAULT_VRF && !self.world.beside);
+            let prefixes = sorted(prefixes.flatten().chain(&own).copied().collect());
             let neighbors = match self.neighbors(source, &router, node, &networks, &prefixes) {
                 Ok(neighbors) => neighbors,
                 Err(why) => {
@@ -61,6 +63,7 @@ impl<'a> Maker<'a, '_> {
             routed.extend(networks.iter().map(|s| &s.network.name));
             if !neighbors.is_empty() {
                 raws.push(raw::allowas_in(router.asn, &vrf, &neighbors));
+                raws.push(node_address::preferred_sources(&own));
             }
             let (auto, target) = (
                 self.ra.target_vrf == TargetVrf::Auto,
