@@ -12,6 +12,7 @@ use model::{NetworkName, Prefix};
 use netlink::Change;
 
 use crate::importing::EventBuffer;
+use crate::routed_links::RoutedLinks;
 
 /// An import's buffer, and the table that it follows: all of them before it said which, none where there is none.
 #[derive(Debug, Default)]
@@ -28,6 +29,7 @@ pub struct KernelEvents(
     AtomicBool,
     /// The prefixes within which BGP routes count as such a change.
     Mutex<Vec<Prefix>>,
+    RoutedLinks,
 );
 
 impl KernelEvents {
@@ -78,6 +80,10 @@ impl KernelEvents {
         })
     }
 
+    pub(crate) fn routed_links(&self) -> &RoutedLinks {
+        &self.3
+    }
+
     /// Makes BGP routes within `prefixes` count as host routes.
     pub(crate) fn follow_bgp_within(&self, prefixes: Vec<Prefix>) {
         let mut followed = self.2.lock().unwrap_or_else(PoisonError::into_inner);
@@ -106,6 +112,7 @@ impl KernelEvents {
 
     /// Everything has to be read again, links included: a subscription is new, or was lost.
     pub fn note_everything(&self) {
+        self.3.note(&Hints::Dump);
         self.1.store(true, Ordering::SeqCst);
         self.with(|all| {
             for subscription in all.values() {

@@ -32,6 +32,7 @@ mod planned;
 mod pod_network;
 mod probing;
 mod refused_vrfs;
+mod routed_links;
 mod service_facts;
 mod service_state;
 mod services;
@@ -289,6 +290,7 @@ fn world(
             &sources.events,
             sources.facts.clone(),
         ),
+        events: Arc::clone(&sources.events),
         networks: sources::networks(kube, sources),
         refused_vrfs: sources.refused_vrfs.clone(),
         north: sources.north.clone(),

@@ -191,7 +191,8 @@ impl Task {
             }
             network.renew_neighbors(losing.contains(name)).await;
             network.announce_mac(self.identifier).await;
-            bridge = bridge.or(network.plan.bridge.filter(|_| losing.contains(name)));
+            let is_captured = losing.contains(name) && !network.plan.has_other_links;
+            bridge = bridge.or(network.plan.bridge.filter(|_| is_captured));
         }
         if bridge != self.bridge.as_ref().map(|(index, _)| *index) {
             self.bridge = None;

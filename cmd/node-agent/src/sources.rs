@@ -303,7 +303,8 @@ async fn kernel(sources: Sources) {
                 queues.import.enqueue(network);
             }
             let is_fact = change.links || change.addresses || change.rules || change.lost;
-            if is_fact || follows_routes && events.changes_host_routes(&change) {
+            let has_new_link = events.routed_links().note(&change.hints);
+            if is_fact || has_new_link || follows_routes && events.changes_host_routes(&change) {
                 facts.note();
             }
             // The host's own routes to pods are routes too; those of BGP are not among them.

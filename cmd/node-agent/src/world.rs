@@ -27,6 +27,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::adopt::Controller;
+use crate::kernel_events::KernelEvents;
 use crate::keys::Queues;
 use crate::metrics::Metrics;
 use crate::network_in_force::NetworkInForce;
@@ -74,6 +75,7 @@ pub(crate) struct World {
     pub(crate) api_servers: Cache<BTreeSet<IpAddr>>,
     pub(crate) services: AllowedServices,
     pub(crate) service_facts: Option<ServiceFacts>,
+    pub(crate) events: Arc<KernelEvents>,
     pub(crate) networks: Networks,
     pub(crate) refused_vrfs: RefusedVrfs,
     pub(crate) north: Client,
@@ -122,6 +124,7 @@ impl World {
             schema |= facts.nat_has_match.is_some();
             self.forget_refused(&facts, &declared);
             self.discover(&mut memory, &mut facts);
+            self.read_routed_links(&mut memory, &mut facts).await;
             let snapshot = memory.snapshot(facts);
             self.log(&snapshot, &declared, &mut told);
             self.tell_paths(&snapshot);
@@ -142,6 +145,14 @@ impl World {
             if tokio::time::timeout(wait, changed.changed()).await.is_ok() {
                 tokio::time::sleep(settle(took, ended.elapsed())).await;
             }
+        }
+    }
+
+    async fn read_routed_links(&self, memory: &mut Memory, facts: &mut Facts) {
+        let ranges = memory.routed_ranges(facts);
+        match self.events.routed_links().read(ranges).await {
+            Ok(links) => memory.add_routed_links(links),
+            Err(error) => facts.links = Err(error),
         }
     }
 

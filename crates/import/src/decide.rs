@@ -65,7 +65,7 @@ pub struct Decision {
 pub enum Forwarder {
     /// The gateway router (build mode), which needs a next hop of the destination's family.
     GatewayRouter,
-    /// The kernel (adopt mode), which also accepts the IPv6 next hops of unnumbered BGP.
+    /// The kernel (adopt mode), which also accepts other links and the IPv6 next hops of unnumbered BGP.
     Kernel,
     /// The kernel, over any link (build mode without an uplink). The gateway router gets no rows.
     Host,
@@ -131,7 +131,13 @@ fn next_hop(
     path: &RoutePath,
     scope: &Scope,
 ) -> Result<IpAddr, &'static str> {
-    if forwarder != Forwarder::Host && scope.gateway_link != Some(path.oif) {
+    let is_usable = match forwarder {
+        Forwarder::GatewayRouter => scope.gateway_link == Some(path.oif),
+        // A network that learns nothing has no gateway link.
+        Forwarder::Kernel => scope.gateway_link.is_some(),
+        Forwarder::Host => true,
+    };
+    if !is_usable {
         return Err(OTHER_LINK);
     }
     let gateway = path.gateway.ok_or(NO_GATEWAY)?;

@@ -10,6 +10,7 @@ mod no_uplink;
 mod node_addresses;
 mod not_yet;
 mod remotes;
+mod routed_links;
 mod service_cidrs;
 mod services;
 mod share;
@@ -23,7 +24,7 @@ use model::address::{Family, InterfaceAddr, Prefix};
 use model::discovery::{Contradiction, Parameters};
 use model::gateway::{BgpDefault, GatewayMode};
 use model::kernel::LinkFact;
-use model::names::{NetworkName, NodeName, is_management_device};
+use model::names::{NetworkName, NodeName};
 use model::network::{Network, Topology, Transport};
 use model::node::{Fact, NODE_IDS, Node, NodeSubnets};
 use model::ovs::BridgeFact;
@@ -120,6 +121,8 @@ pub struct Memory {
     load_balancers: bool,
     allow_no_uplink: bool,
     host_routes: Vec<ForeignRoute>,
+    /// The indexes of the links that have had BGP routes.
+    routed_links: BTreeSet<u32>,
     /// The ranges of the ServiceCIDR objects.
     listed_service_cidrs: BTreeSet<Prefix>,
     nodes: Option<Vec<Arc<Node>>>,
@@ -166,6 +169,7 @@ impl Memory {
             load_balancers: false,
             allow_no_uplink: false,
             host_routes: Vec::new(),
+            routed_links: BTreeSet::new(),
             listed_service_cidrs: BTreeSet::new(),
             nodes: None,
             readable: BTreeMap::new(),
@@ -423,8 +427,7 @@ impl Memory {
         let own = self.own.as_ref().map(|own| own.internal_ips.as_slice());
         let own = own.unwrap_or_default();
         bridge_addresses.sort_by_key(|a| (!own.contains(&a.ip), *a));
-        let of_others = |l: &&LinkFact| l.name != "lo" && !is_management_device(&l.name);
-        let host_cidrs = links().filter(of_others).flat_map(|link| &link.addresses);
+        let host_cidrs = self.host_addresses(own);
         let nodes = self.nodes.as_deref();
         // What is built of other networks stays other networks', also where the own annotation does not say so now.
         let built = self.shares.values().map(|share| &share.network.name);
@@ -507,6 +510,11 @@ impl Memory {
                 .cloned()
                 .ok_or_else(|| NotYet::NoMapping(name.clone()))?,
             host_interface: None,
+            routed_links: if self.config.beside {
+                self.routed_link_names()
+            } else {
+                Vec::new()
+            },
         };
         if is_routed {
             self.through_host(gateway, machine)

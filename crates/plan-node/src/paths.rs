@@ -161,6 +161,12 @@ fn ways(snapshot: &Snapshot, view: &NetworkView<'_>, node: &Node) -> Vec<(IpAddr
 fn ends(snapshot: &Snapshot, source: IpAddr, node: &Node) -> u32 {
     let mut links = snapshot.machine.links.iter().flatten();
     let own = links.find(|link| link.addresses.iter().any(|address| address.ip == source));
+    let gateway = snapshot.machine.gateway.as_ref();
+    let interface = gateway.and_then(|gateway| gateway.host_interface.as_ref());
+    let own = match own {
+        Some(link) if Some(&link.name) == interface => snapshot.machine.node_link(),
+        other => other,
+    };
     let mtus = [own.map(|link| link.mtu), node.host_mtu.known().copied()];
     let believed = mtus.into_iter().flatten().filter(|mtu| MTU.contains(mtu));
     believed.min().unwrap_or(*MTU.end())

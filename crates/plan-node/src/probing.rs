@@ -27,6 +27,8 @@ pub struct NetworkProbes {
     pub port: Option<Port>,
     /// The index of the external bridge, if the host path is known to leave by it.
     pub bridge: Option<u32>,
+    /// The host path can also leave by other links, so a capture on the bridge proves nothing.
+    pub has_other_links: bool,
     /// This node's subnets.
     pub subnets: Vec<Prefix>,
     /// The paths that pod traffic may take.
@@ -118,6 +120,7 @@ impl NetworkProbes {
             device,
             port,
             bridge: bridge.map(|link| link.index),
+            has_other_links: !view.node.gateway.routed_links.is_empty(),
             subnets: subnets.clone(),
             preference,
             peers,

@@ -185,15 +185,21 @@ impl Machine {
         links.find(|link| link.name == self.bridge)
     }
 
-    /// The link that has the node's address: the bridge, unless that has no uplink.
+    /// The link that has the node's address: the bridge, unless that has no uplink. For a loopback address, it is the routed link with
+    /// the smallest MTU.
     #[must_use]
     pub fn node_link(&self) -> Option<&LinkFact> {
-        let interface = self
-            .gateway
-            .as_ref()
-            .and_then(|g| g.host_interface.as_ref());
-        let mut links = self.links.iter().flatten();
-        links.find(|link| link.name == *interface.unwrap_or(&self.bridge))
+        let Some(gateway) = self.gateway.as_ref().filter(|g| !g.has_uplink()) else {
+            return self.bridge_link();
+        };
+        let names = match gateway.routed_links.as_slice() {
+            [] => gateway.host_interface.as_slice(),
+            routed => routed,
+        };
+        let links = self.links.iter().flatten();
+        links
+            .filter(|link| names.contains(&link.name))
+            .min_by_key(|link| link.mtu)
     }
 }
 
@@ -214,6 +220,8 @@ pub struct GatewayView {
     pub chassis: String,
     /// The interface that has `addresses` if the bridge has no uplink. The host then routes everything that leaves OVN.
     pub host_interface: Option<String>,
+    /// The other links that lead to nodes. Build mode has them only if `host_interface` is a loopback or dummy device.
+    pub routed_links: Vec<String>,
 }
 
 impl GatewayView {

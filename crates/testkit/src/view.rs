@@ -168,6 +168,7 @@ pub fn mk_node_view(number: u8) -> NodeView {
             addresses: vec![format!("172.30.0.{number}/24").parse().unwrap()],
             next_hops: vec![address(100)],
             host_interface: None,
+            routed_links: Vec::new(),
             chassis: format!("n{number}"),
         },
         ephemeral_port_range: "32768-60999".to_owned(),

@@ -85,6 +85,7 @@ mod tests {
             device: "ovn-k8s-mp0".to_owned(),
             port: None,
             bridge: None,
+            has_other_links: false,
             subnets: Vec::new(),
             preference: PathPreference::Auto,
             peers: [((subnet(), PodPath::Host), node.clone())].into(),

@@ -105,14 +105,13 @@ pub fn ruleset(view: NetworkView<'_>, external: External<'_>) -> Ruleset {
     let mut ruleset = host::no_rules();
     let (mut keep, mut guard, mut masq) = (Vec::new(), Vec::new(), Vec::new());
     let device = management_device(view.share.network.id);
-    let bridge = &view.node.gateway.bridge;
     let ovn_translates = view.node.mode == GatewayMode::Shared || !view.name().is_default();
     for (subnet, port) in subnets(view) {
         let (family, ip) = (subnet.family(), nft_family(subnet.family()));
         let set = format!("internal-{}", family.version());
         let of_pods = format!("{ip} saddr {subnet} {ip} saddr != {port}");
         let unchanged = format!("snat {ip} to {ip} saddr");
-        let leaves = format!("oifname \"{bridge}\" {of_pods} {ip} daddr != @{set}");
+        let leaves = format!("{of_pods} {ip} daddr != @{set}");
         let comes = format!("oifname \"{device}\" {ip} daddr {subnet} {ip} saddr != @{set}");
         let mut put = |chain: &mut Vec<String>, is_wanted: bool, rule: String| {
             if is_wanted {
@@ -121,11 +120,10 @@ pub fn ruleset(view: NetworkView<'_>, external: External<'_>) -> Ruleset {
                 ruleset.revoked.insert(rule);
             }
         };
-        put(
-            &mut keep,
-            external.own_addresses,
-            format!("{leaves} {unchanged}"),
-        );
+        for link in host::external_links(view) {
+            let rule = format!("oifname \"{link}\" {leaves} {unchanged}");
+            put(&mut keep, external.own_addresses, rule);
+        }
         put(
             &mut keep,
             external.ingress,

@@ -13,9 +13,9 @@
 //! The host's own packets for remote pods match 2901. A BGP route would give them the uplink's MTU and source address.
 //!
 //! A network of users has a VRF, whose table OVN-Kubernetes leads to its pods. What comes out of the management port is routed by that
-//! table, and the host itself has no way to pods: there is one rule, for what comes from the wire.
+//! table, and the host itself has no way to pods: there is one rule per link, for what comes from the wire.
 //! ```text
-//!  2900  to S iif BRIDGE        table of the VRF, routes longer than NET
+//!  2900  to S iif LINK          table of the VRF, routes longer than NET
 //! ```
 //! What came out of the management port and has no other way than back into it would circle in OVN: the packet filter drops it (a rule
 //! that refused it would also be met where the kernel asks for the way back to a peer's pod, rp_filter, and drop what peers send
@@ -97,10 +97,16 @@ fn into_vrf(view: NetworkView<'_>) -> Entries {
                 preference: preference::OWN,
                 from: None,
                 to: *own,
-                device: Some(view.node.gateway.bridge.clone()),
+                device: None,
                 table: vrf.table,
                 suppress: Some(net.bits()),
             })
+        })
+    });
+    let rules = rules.flat_map(|rule| {
+        external_links(view).map(move |link| Rule {
+            device: Some(link.clone()),
+            ..rule.clone()
         })
     });
     Entries {
@@ -226,58 +232,69 @@ fn port_address(view: NetworkView<'_>, family: Family) -> Option<IpAddr> {
     addresses.find(|ip| Family::of(*ip) == family)
 }
 
-/// What goes between pods: a rule for each device, since in what order nft lists a set of names hangs on its version. A packet that
-/// comes in by a device of a VRF is seen twice, as that device's and as the VRF's.
+/// The links of the main table by which pod traffic enters and leaves the node.
+pub(super) fn external_links(view: NetworkView<'_>) -> impl Iterator<Item = &String> {
+    let gateway = &view.node.gateway;
+    std::iter::once(&gateway.bridge).chain(&gateway.routed_links)
+}
+
+/// Exempts traffic between pods from conntrack.
+///
+/// The default network's rule covers all links, because a peer can use a link before this node has a route over it. User-defined
+/// networks may overlap, so they get one rule per device: the order in which nft lists a set of names depends on its version.
+/// A packet that enters a VRF is seen twice, on its device and on the VRF's.
 fn untracked(view: NetworkView<'_>, family: Family, uplinks: &[String]) -> Vec<String> {
     let (ip, pods) = (nft_family(family), pods(view, family));
-    let bridge = view.node.gateway.bridge.clone();
-    let mut devices = vec![bridge, management_device(view.share.network.id)];
-    let vrf = view.share.vrf.as_ref().map(|vrf| vrf.device.clone());
-    devices.extend(vrf);
-    devices.extend(uplinks.iter().cloned());
-    let own = if view.name().is_default() {
-        Some("fib daddr type != local".to_owned())
-    } else {
-        // The table that knows it as the host's own is that of the VRF.
-        port_address(view, family).map(|own| format!("{ip} daddr != {own}"))
+    let between = format!("{ip} saddr @{pods} {ip} daddr @{pods}");
+    if view.name().is_default() {
+        return vec![format!("{between} fib daddr type != local notrack")];
+    }
+    // Only the VRF's table knows this address as local.
+    let Some(own) = port_address(view, family) else {
+        return Vec::new();
     };
-    let rule = |device: String| {
-        let own = own.as_ref()?;
-        Some(format!(
-            "iifname \"{device}\" {ip} saddr @{pods} {ip} daddr @{pods} {own} notrack"
-        ))
-    };
-    devices.into_iter().filter_map(rule).collect()
+    let port = management_device(view.share.network.id);
+    let vrf = view.share.vrf.as_ref().map(|vrf| &vrf.device);
+    let devices = external_links(view)
+        .chain([&port])
+        .chain(vrf)
+        .chain(uplinks);
+    let rule = |device| format!("iifname \"{device}\" {between} {ip} daddr != {own} notrack");
+    devices.map(rule).collect()
 }
 
 /// What the host sends to pods of other nodes.
-fn of_the_host(view: NetworkView<'_>, family: Family) -> Option<String> {
+fn of_the_host(view: NetworkView<'_>, family: Family) -> Vec<String> {
     let (ip, pods) = (nft_family(family), pods(view, family));
-    let (bridge, address) = (&view.node.gateway.bridge, port_address(view, family)?);
-    Some(format!(
-        "oifname \"{bridge}\" {ip} daddr @{pods} fib saddr type local snat {ip} to {address}"
-    ))
+    let rule = |link| {
+        let address = port_address(view, family)?;
+        Some(format!(
+            "oifname \"{link}\" {ip} daddr @{pods} fib saddr type local snat {ip} to {address}"
+        ))
+    };
+    external_links(view).filter_map(rule).collect()
 }
 
 /// What must not come to pods, and what must not go back. To a network of users leads its VRF, by which device whatever comes: what
 /// came by the management port bears its name as that of the VRF's device (`sdif`).
-fn guarded(view: NetworkView<'_>, family: Family) -> [String; 2] {
+fn guarded(view: NetworkView<'_>, family: Family) -> Vec<String> {
     let (ip, pods) = (nft_family(family), pods(view, family));
     let device = management_device(view.share.network.id);
     let (from_outside, from_port) = if view.name().is_default() {
-        let bridge = &view.node.gateway.bridge;
-        (
-            format!("iifname \"{bridge}\" oifname \"{device}\""),
-            format!("iifname \"{device}\" oifname \"{device}\""),
-        )
+        let links = external_links(view).map(|link| format!("iifname \"{link}\""));
+        (links.collect(), format!("iifname \"{device}\""))
     } else {
         (
-            format!("meta sdifname != \"{device}\" oifname \"{device}\""),
-            format!("meta sdifname \"{device}\" oifname \"{device}\""),
+            vec![format!("meta sdifname != \"{device}\"")],
+            format!("meta sdifname \"{device}\""),
         )
     };
-    [
-        format!("{from_outside} {ip} daddr @{pods} {ip} saddr != @{pods} ct state new drop"),
-        format!("{from_port} {ip} saddr @{pods} {ip} daddr @{pods} ct state untracked drop"),
-    ]
+    let to_port = format!("oifname \"{device}\"");
+    let external = from_outside.iter().map(|from| {
+        format!("{from} {to_port} {ip} daddr @{pods} {ip} saddr != @{pods} ct state new drop")
+    });
+    let looping = format!(
+        "{from_port} {to_port} {ip} saddr @{pods} {ip} daddr @{pods} ct state untracked drop"
+    );
+    external.chain([looping]).collect()
 }

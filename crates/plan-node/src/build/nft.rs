@@ -66,7 +66,9 @@ fn masquerade(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
         let families: BTreeSet<Family> = users().flat_map(|v| v.share.network.families()).collect();
         let subnets = node.masquerade_subnets.iter();
         let subnets = subnets.filter(|subnet| families.contains(&subnet.family()));
-        let rules = subnets.map(|subnet| user_networks(node, subnet)).collect();
+        let rules = subnets
+            .flat_map(|subnet| user_networks(node, subnet))
+            .collect();
         chains.insert(USER_NETWORKS.to_owned(), Chain { hook: None, rules });
     }
     let hook = Some(Hook {
@@ -105,13 +107,30 @@ fn from_ovn(node: &NodeView, views: &[NetworkView<'_>]) -> Vec<String> {
     let families: BTreeSet<Family> = families.filter(|_| node.services.is_some()).collect();
     let rule = |family| {
         let ovn = node.reserved(Reserved::Ovn, family)?.ip;
-        Some(format!("{} saddr {ovn} masquerade", nft_family(family)))
+        Some(to_node_address(
+            node,
+            family,
+            &format!("{} saddr {ovn}", nft_family(family)),
+        ))
     };
-    families.into_iter().filter_map(rule).collect()
+    families.into_iter().filter_map(rule).flatten().collect()
+}
+
+/// Gives matching packets the address of the interface that they leave by, or the node's loopback address on its routed links.
+/// The kernel deletes a masqueraded connection when its route moves to another link.
+fn to_node_address(node: &NodeView, family: Family, matches: &str) -> Vec<String> {
+    let (ip, gateway) = (nft_family(family), &node.gateway);
+    let fixed = gateway.routed_links.iter().filter_map(|link| {
+        let address = gateway.address(family)?;
+        Some(format!(
+            "oifname \"{link}\" {matches} snat {ip} to {address}"
+        ))
+    });
+    fixed.chain([format!("{matches} masquerade")]).collect()
 }
 
 /// Masquerade addresses of networks of users leave with the node's address; the first ones are host's and OVN's own.
-fn user_networks(node: &NodeView, subnet: &Prefix) -> String {
+fn user_networks(node: &NodeView, subnet: &Prefix) -> Vec<String> {
     let ip = nft_family(subnet.family());
     let reserved = match subnet.family() {
         Family::V4 => 29,
@@ -123,7 +142,8 @@ fn user_networks(node: &NodeView, subnet: &Prefix) -> String {
         .filter(|services| services.family() == subnet.family())
         .map(|services| format!("{ip} daddr != {services} "))
         .collect();
-    format!("{ip} saddr != {own} {services}{ip} saddr {subnet} masquerade")
+    let matches = format!("{ip} saddr != {own} {services}{ip} saddr {subnet}");
+    to_node_address(node, subnet.family(), &matches)
 }
 
 /// Pods of the default network.
@@ -156,9 +176,14 @@ fn pod_subnets(view: NetworkView<'_>) -> Ruleset {
         for subnet in own.filter(|subnet| subnet.family() == family) {
             if view.outbound_snat() {
                 rules.push(format!("{ip} saddr {subnet} {ip} daddr @{name} return"));
-                rules.push(format!("{ip} saddr {subnet} masquerade"));
+                rules.extend(to_node_address(
+                    node,
+                    family,
+                    &format!("{ip} saddr {subnet}"),
+                ));
             } else {
-                rules.push(format!("{ip} saddr {subnet} {ip} daddr @{name} masquerade"));
+                let matches = format!("{ip} saddr {subnet} {ip} daddr @{name}");
+                rules.extend(to_node_address(node, family, &matches));
             }
         }
         ruleset.sets.insert(name, AddressSet { family, elements });

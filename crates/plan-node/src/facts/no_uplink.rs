@@ -3,8 +3,11 @@
 //! Invariant: a bridge that has an uplink or an address is never treated this way.
 //! Not here: the flows and routes that follow from it (`build`).
 
+use std::net::IpAddr;
+
 use model::address::{Family, InterfaceAddr};
 use model::gateway::GatewayMode;
+use model::names::is_management_device;
 use model::problem::Problem;
 
 use super::{Memory, NotYet};
@@ -18,16 +21,33 @@ impl Memory {
         self
     }
 
+    pub(super) fn may_lack_uplink(&self) -> bool {
+        self.allow_no_uplink && self.config.mode == GatewayMode::Local && !self.config.beside
+    }
+
+    /// The addresses that belong to this node alone. Those on `lo` may be anycast addresses, except for an InternalIP.
+    pub(super) fn host_addresses<'a>(
+        &'a self,
+        internal_ips: &'a [IpAddr],
+    ) -> impl Iterator<Item = &'a InterfaceAddr> {
+        let is_node = move |ip: IpAddr| {
+            self.may_lack_uplink() && !ip.is_loopback() && internal_ips.contains(&ip)
+        };
+        let links = self.links.iter().flatten();
+        links
+            .filter(|link| !is_management_device(&link.name))
+            .flat_map(move |link| {
+                let addresses = link.addresses.iter();
+                addresses.filter(move |address| link.name != "lo" || is_node(address.ip))
+            })
+    }
+
     pub(super) fn lacks_uplink(&self, machine: &Machine) -> bool {
         let is_closed = machine.ports.as_ref().is_some_and(|bridge| {
             let mut kinds = bridge.ports.iter().map(|port| port.kind.as_str());
             kinds.all(|kind| matches!(kind, "internal" | "patch"))
         });
-        self.allow_no_uplink
-            && self.config.mode == GatewayMode::Local
-            && !self.config.beside
-            && is_closed
-            && machine.bridge_addresses.is_empty()
+        self.may_lack_uplink() && is_closed && machine.bridge_addresses.is_empty()
     }
 
     /// Gives the gateway one address of the host per family: the InternalIP, or else another address of its interface.
@@ -47,7 +67,7 @@ impl Memory {
         let link = link.ok_or_else(|| {
             let listed: Vec<String> = internal.map(ToString::to_string).collect();
             let message = format!(
-                "status.addresses: no InternalIP ({}) is on an interface other than lo and the management ports; set the kubelet's --node-ip to such an address",
+                "status.addresses: no InternalIP ({}) is on an interface other than the management ports; set the kubelet's --node-ip to such an address",
                 listed.join(", ")
             );
             let subject = format!("Node/{}", machine.name);
@@ -69,6 +89,26 @@ impl Memory {
             .filter_map(|subnet| subnet.nth(Reserved::NextHop as u128))
             .collect();
         gateway.host_interface = Some(link.name.clone());
+        gateway.routed_links = self.links_of_loopback(&link.name)?;
         Ok(gateway)
+    }
+
+    /// The links that carry the node's traffic, if the interface with its address carries none.
+    fn links_of_loopback(&self, interface: &str) -> Result<Vec<String>, NotYet> {
+        let mut links = self.routed_link_names();
+        if links.is_empty() && interface == "lo" {
+            let message = "status.addresses: the InternalIP is on lo, and the node has no BGP route that shows its links and their MTU; configure a BGP session that receives a route";
+            let subject = format!("Node/{}", self.config.node);
+            return Err(NotYet::Unsound(Problem::new(
+                subject,
+                "NoRoutedLink",
+                message,
+            )));
+        }
+        // Some clouds give an ordinary NIC a /32.
+        if links.iter().any(|link| link == interface) {
+            links.clear();
+        }
+        Ok(links)
     }
 }

@@ -34,7 +34,13 @@ fn above_link(network: &Network, machine: &Machine, own_mtu: Option<u32>) -> Opt
         let link = links.min_by_key(|link| link.mtu)?;
         (link.mtu, format!("{} in its VRF", link.name))
     } else {
-        (own_mtu?, "the bridge".to_owned())
+        let link = machine
+            .node_link()
+            .filter(|link| link.name != machine.bridge);
+        (
+            own_mtu?,
+            link.map_or("the bridge", |link| &link.name).to_owned(),
+        )
     };
     (mtu > least).then(|| NotYet::MtuAboveLink(network.name.clone(), mtu, least, which))
 }

@@ -122,6 +122,17 @@ fn a_second_subnet_of_a_network_has_rules_of_its_own() {
 }
 
 #[test]
+fn a_routed_link_gets_the_same_rules_as_the_bridge() {
+    let mut view = mk_view(1);
+    view.node.gateway.routed_links = vec!["eth1".to_owned()];
+    let ruleset = host::ruleset(view.get(), &[]);
+    for chain in ["guard", "post"] {
+        let rules = &ruleset.chains[chain].rules;
+        assert_eq!(rules[1], rules[0].replace("br-ex", "eth1"));
+    }
+}
+
+#[test]
 fn the_packet_filter_is_a_table_of_our_own_with_three_chains_for_each_family() {
     let ruleset = host::ruleset(mk_dual_view(1).get(), &[]);
     assert_eq!(ruleset.table, nft::Table::Own);
@@ -142,7 +153,7 @@ fn the_packet_filter_is_a_table_of_our_own_with_three_chains_for_each_family() {
             "iifname \"ovn-k8s-mp0\" oifname \"ovn-k8s-mp0\" ip6 saddr @pods-v6 ip6 daddr @pods-v6 ct state untracked drop",
         ]
     );
-    assert_eq!(rules("raw").len(), 4, "a rule for each device and family");
+    assert_eq!(rules("raw").len(), 2, "a rule for each family");
     assert_eq!(ruleset.sets.len(), 2);
 }
 

@@ -150,6 +150,15 @@ fn what_comes_from_the_wire_is_led_into_the_vrf_and_the_host_has_no_way() {
 }
 
 #[test]
+fn each_routed_link_leads_into_the_vrf() {
+    let mut red = mk_red();
+    red.node.gateway.routed_links = vec!["eth1".to_owned()];
+    let rules = host::entries(red.get()).rules.into_iter();
+    let devices: Vec<String> = rules.filter_map(|rule| rule.device).collect();
+    assert_eq!(devices, ["br-ex", "eth1"]);
+}
+
+#[test]
 fn the_packet_filter_sees_a_packet_of_a_vrf_by_each_of_its_devices() {
     let red = mk_red();
     let uplinks = ["eth1".to_owned()];

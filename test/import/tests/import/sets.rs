@@ -27,7 +27,7 @@ fn subnets() -> Vec<String> {
     all.chain([STEADY.to_owned()]).collect()
 }
 
-/// What the kernel does with an address: a route of BGP that is longer than the network's, over the gateway's link.
+/// What the kernel does with an address: a route of BGP that is longer than the network's.
 fn is_forwarded(address: &str) -> bool {
     let words = ["-o", "route", "get", "fibmatch", address];
     let output = Command::new("ip").args(words).output().unwrap();
@@ -41,7 +41,6 @@ fn is_forwarded(address: &str) -> bool {
     output.status.success()
         && (is_host || bits.is_some_and(|bits| bits > ABOVE))
         && said.contains("proto bgp")
-        && said.contains(&format!(" dev {LINK} "))
 }
 
 /// Whether the longest route that covers the whole subnet is a way: parts that make up a whole do not count.
@@ -53,9 +52,7 @@ fn is_covered(subnet: &str) -> bool {
     };
     let longer = said.lines().filter(|line| bits(line) > Some(ABOVE));
     let longest = longer.max_by_key(bits);
-    longest.is_some_and(|line| {
-        !line.starts_with("blackhole") && line.contains(&format!(" dev {LINK} "))
-    })
+    longest.is_some_and(|line| !line.starts_with("blackhole"))
 }
 
 fn wanted() -> BTreeSet<String> {

@@ -16,13 +16,80 @@ fn routed() -> Facts {
     facts
 }
 
-fn snapshot(facts: Facts, allowed: bool) -> Snapshot {
+fn local_memory(allowed: bool) -> Memory {
     let config = NodeConfig {
         mode: GatewayMode::Local,
         ..config(BgpDefault::Ignore)
     };
     let memory = Memory::new(config).with_load_balancers(true);
-    memory.with_optional_uplink(allowed).snapshot(facts)
+    memory.with_optional_uplink(allowed)
+}
+
+fn snapshot(facts: Facts, allowed: bool) -> Snapshot {
+    local_memory(allowed).snapshot(facts)
+}
+
+/// The node's address is on `device` (index 20). Links 21 and 22 are unnumbered, and 23 is for management.
+fn dual_homed(device: &str) -> Facts {
+    let link = |index, name, mtu, addresses: &[&str]| LinkFact {
+        addresses: addresses.iter().map(|text| text.parse().unwrap()).collect(),
+        mtu,
+        ..mk_link(index, name)
+    };
+    let links = vec![
+        bridge("169.254.0.2/17"),
+        link(20, device, 1500, &["10.0.0.53/32", "172.30.0.1/32"]),
+        link(21, "eth0", 9100, &[]),
+        link(22, "eth1", 9000, &[]),
+        link(23, "mgmt0", 1400, &["192.0.2.1/24"]),
+    ];
+    Facts {
+        links: Ok(links),
+        ..routed()
+    }
+}
+
+#[test]
+fn a_loopback_address_takes_its_mtu_and_snat_rules_from_the_links_with_bgp_routes() {
+    for device in ["lo", "dummy0"] {
+        let (mut memory, facts) = (local_memory(true), dual_homed(device));
+        assert_eq!(memory.routed_ranges(&facts).len(), 2);
+        memory.add_routed_links([21, 22].into());
+        let (plan, violations) = plan_node::sound_plan(memory.snapshot(facts.clone()));
+        assert_eq!(violations, []);
+        let annotations = plan.annotations.as_ref().unwrap();
+        assert_eq!(annotations["noverlay.io/host-mtu"], "9000");
+        assert_eq!(
+            annotations["k8s.ovn.org/host-cidrs"].contains("10.0.0.53"),
+            device != "lo"
+        );
+        assert_eq!(
+            plan.nft.chains["ovn-kube-pod-subnet-masq"].rules[1..],
+            [
+                "oifname \"eth0\" ip saddr 10.128.1.0/24 snat ip to 172.30.0.1",
+                "oifname \"eth1\" ip saddr 10.128.1.0/24 snat ip to 172.30.0.1",
+                "ip saddr 10.128.1.0/24 masquerade",
+            ]
+        );
+        memory.add_routed_links([21].into());
+        assert_eq!(
+            plan_node::sound_plan(memory.snapshot(facts)).0,
+            plan,
+            "a link failed"
+        );
+    }
+}
+
+#[test]
+fn an_address_on_lo_waits_for_a_route_and_one_on_a_nic_does_not() {
+    let waiting = snapshot(dual_homed("lo"), true);
+    assert_eq!(stale(&waiting).unwrap().reason(), Some("NoRoutedLink"));
+    let mut memory = local_memory(true);
+    assert_eq!(memory.routed_ranges(&routed()), []);
+    let before = memory.snapshot(dual_homed("ens4"));
+    assert_eq!(stale(&before), None);
+    memory.add_routed_links([20, 21].into());
+    assert_eq!(memory.snapshot(dual_homed("ens4")), before);
 }
 
 #[test]
