@@ -33,6 +33,9 @@ pub(super) fn start(options: &Options, children: &mut Children) -> Result<Record
         None => plan(options)?,
     };
     sysctls::apply(&host.sysctl_dir, options.has_ipv6())?;
+    if record.kind == Kind::NoUplink {
+        sysctls::allow_multipath(&host.sysctl_dir, options.node_address()?)?;
+    }
     start_daemons(options, &record, children)?;
     if let Some(directory) = options
         .guard_dir
