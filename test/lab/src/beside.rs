@@ -22,7 +22,7 @@ use nix::sys::signal::Signal;
 use serde_json::{Map, Value, json};
 
 use self::found::HOST_MTU;
-use self::steering::{DEFAULT, Steering};
+use self::steering::{DEFAULT, PodPath, Steering};
 use crate::apiserver::{get, kubectl};
 use crate::daemons::{self, MANAGERS};
 use crate::look::{Row, entry, router_rows, rows, word};
@@ -477,7 +477,16 @@ fn lacking(lab: &Lab, node: &Node) -> Result<Option<String>> {
     let mut problems = missing_policies(lab, node, &steering)?;
     let subnets = crate::objects::subnets(lab)?;
     let others = subnets.iter().filter(|(name, _)| **name != node.name);
-    let remote = others.flat_map(|(_, subnets)| subnets);
-    problems.extend(remote.filter_map(|subnet| steering.problem(path, &subnet.to_string())));
+    let rack = |node: &Node| lab.values.segment(node.index);
+    for (name, subnets) in others {
+        let is_in_other_rack = lab.node(name).is_ok_and(|other| rack(other) != rack(node));
+        for subnet in subnets.iter().map(ToString::to_string) {
+            if !is_in_other_rack {
+                problems.extend(steering.problem(path, &subnet));
+            } else if path != Some("direct") && steering.path_to(&subnet) != PodPath::Host {
+                problems.push(format!("{subnet} of another rack is not on the host path"));
+            }
+        }
+    }
     Ok((!problems.is_empty()).then(|| format!("{}: {}", node.name, problems.join(", "))))
 }

@@ -21,6 +21,8 @@ use crate::kubelets;
 use crate::networks::{self, UserNetwork};
 use crate::objects::kubeconfig_of;
 use crate::process::{self, tail};
+use crate::racks::cuts;
+use crate::racks::layout::Layout;
 use crate::run::tell;
 use crate::state::{Lab, Places, text};
 use crate::up::{Steps, Wanted, own_folder, up};
@@ -60,6 +62,8 @@ enum Cmd {
   hack/lab up --families dual --gateway-mode local
   hack/lab up --kubelets
   hack/lab up --kubelets --overlay cni
+  hack/lab up --racks 2
+  hack/lab up --dual-homed --kubelets --overlay cni-routed
   hack/lab up --adopt
   hack/lab up --adopt --path host
   hack/lab up --nodes 5 --topology route-reflector
@@ -90,6 +94,8 @@ enum Cmd {
         auto: AutoTopology,
         #[command(flatten)]
         outward: Outward,
+        #[command(flatten)]
+        layout: Layout,
         /// User-defined networks, separated by commas.
         ///
         /// NAME=SUBNET/HOST          layer 3, no-overlay, managed routing (needs kernel VRF support)
@@ -175,6 +181,14 @@ enum Cmd {
         #[command(flatten)]
         options: faults::Options,
     },
+    /// Cut the first node's links and silence a leaf, under 48 TCP connections (needs `up --dual-homed --pod-network`).
+    ///
+    /// Exits with 1 if a connection breaks, or a repaired link stays unused.
+    #[command(after_help = "Example:\n  hack/lab cut-links --limit 1500")]
+    CutLinks {
+        #[command(flatten)]
+        options: cuts::Options,
+    },
     /// Add or remove a node.
     #[command(after_help = "Examples:\n  hack/lab node add n4\n  hack/lab node remove n4")]
     Node {
@@ -239,7 +253,7 @@ enum Cmd {
         after_help = "Examples:\n  hack/lab exec n1 ovn-nbctl show\n  hack/lab exec n1-pod ip address"
     )]
     Exec {
-        /// A node's name, NODE-pod, underlay or outside.
+        /// A node's name, NODE-pod, a router, underlay or outside.
         node: String,
         /// The command and its arguments.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
@@ -294,7 +308,12 @@ enum Cmd {
 #[derive(Subcommand)]
 enum Change {
     /// Add a node and wait until its pod reaches all other pods.
-    Add { node: String },
+    Add {
+        node: String,
+        /// The rack to put it in (needs `up --racks`).
+        #[arg(long)]
+        rack: Option<u32>,
+    },
     /// Delete the Node object and shut the node down.
     Remove { node: String },
 }
@@ -336,6 +355,7 @@ pub(crate) fn run() -> Result<bool> {
             bfd_interval,
             auto,
             outward,
+            layout,
             network,
             frr_k8s,
             ovn_kubernetes,
@@ -348,6 +368,7 @@ pub(crate) fn run() -> Result<bool> {
                 Some(seed) => Values::drawn(seed, families),
                 None => Values::demonstration(families),
             };
+            let values = Values { layout, ..values };
             let mut outward = outward;
             outward.adopt |= ovn_kubernetes.is_some();
             outward.pod_network |= outward.kubelets;
@@ -420,6 +441,7 @@ pub(crate) fn run() -> Result<bool> {
         Cmd::Dataplane { wanted } => dataplane::print(&name, &wanted),
         Cmd::Failover { wanted } => locked(&name, |lab| failover::demonstrate(lab, &wanted)),
         Cmd::Faults { options } => locked(&name, |lab| faults::run(lab, &options)),
+        Cmd::CutLinks { options } => locked(&name, |lab| cuts::run(lab, &options)),
         Cmd::Node { change } => {
             let _lock = lock(&name)?;
             node(&mut Lab::running(&name)?, &change, steps)
@@ -507,7 +529,9 @@ fn places(kubelets: bool) -> Result<Places> {
 
 fn node(lab: &mut Lab, change: &Change, steps: Steps) -> Result<bool> {
     match change {
-        Change::Add { node } => membership::add(lab, node, None, steps).map(|_| true),
+        Change::Add { node, rack } => {
+            membership::add_to_rack(lab, (node, *rack), None, steps).map(|_| true)
+        }
         Change::Remove { node } => membership::remove(lab, node, steps).map(|()| true),
     }
 }

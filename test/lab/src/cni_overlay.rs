@@ -1,4 +1,4 @@
-//! `up --kubelets --overlay cni`: a cluster as kubeadm leaves it, and one `kubectl apply -k`.
+//! `up --kubelets --overlay NAME`: a cluster as kubeadm leaves it, and one `kubectl apply -k`.
 //!
 //! In: a lab with an underlay, and the image archive that hack/lab makes. Out: Ready nodes.
 //! Invariant: the lab starts no Open vSwitch, OVN, FRR or noverlay daemon, and sets no sysctl on a node. Its kustomization
@@ -21,7 +21,7 @@ use crate::objects::{self, items};
 use crate::run::{each, slower, until};
 use crate::state::{Lab, Node, text};
 use crate::up::Steps;
-use crate::{netns, services};
+use crate::{netns, services, unmanaged};
 
 const IMAGES: [&str; 7] = [
     "cluster-manager",
@@ -34,6 +34,8 @@ const IMAGES: [&str; 7] = [
 ];
 /// The repository of the imported images. Each has its name as its tag.
 const REPOSITORY: &str = "lab.invalid/noverlay";
+/// A link to the image archive, for nodes that join later.
+const ARCHIVE: &str = "images.tar";
 const ROLLOUT_LIMIT: Duration = Duration::from_secs(300);
 
 /// Creates the cluster and installs the overlay.
@@ -42,6 +44,7 @@ pub(crate) fn up(lab: &Lab, steps: Steps) -> Result<()> {
     let archive = PathBuf::from(
         archive.context("NOVERLAY_IMAGE_ARCHIVE is not set; run the lab through hack/lab")?,
     );
+    symlink(&archive, lab.dir().join(ARCHIVE))?;
     apiserver::up(lab)?;
     kubelets::start_control_plane(lab)?;
     let started = each(&lab.nodes, |node| {
@@ -52,21 +55,33 @@ pub(crate) fn up(lab: &Lab, steps: Steps) -> Result<()> {
     steps.say("kubelets", "started a cluster without a pod network");
     let directory = kustomization(lab)?;
     kubectl(lab)
-        .args(["apply", "-k", &text(&directory)])
+        .args(["apply", "--server-side", "-k", &text(&directory)])
         .run()?;
     steps.say(
         "manifests",
         &format!("ran kubectl apply -k {}", directory.display()),
     );
+    unmanaged::apply(lab)?;
     wait_for_rollout(lab)?;
     objects::write_accounts(lab)?;
     steps.say("daemons", "the overlay's pods and all nodes are ready");
     services::create(lab)
 }
 
+/// Adds a node to the running cluster.
+pub(crate) fn join(lab: &Lab, node: &Node) -> Result<()> {
+    start_node(lab, node, &lab.dir().join(ARCHIVE))?;
+    unmanaged::apply(lab)?;
+    wait_for_rollout(lab)
+}
+
 fn start_node(lab: &Lab, node: &Node, archive: &Path) -> Result<()> {
     std::fs::create_dir_all(lab.ovs_dir(&node.name))?;
-    connect(lab, node)?;
+    if lab.values.layout.dual_homed {
+        crate::racks::wiring::connect_dual_homed(lab, node)?;
+    } else {
+        connect(lab, node)?;
+    }
     kubelets::start_node(lab, node)?;
     let directory = node_path(lab, &node.name, "/etc/kubernetes")?;
     std::fs::create_dir_all(&directory)?;
@@ -100,7 +115,7 @@ fn connect(lab: &Lab, node: &Node) -> Result<()> {
     netns::add(&namespace, lab.values.has(Family::V6))?;
     let (port, mtu) = (link::underlay_port(node), lab.outward.underlay_mtu);
     let addresses = link::addresses(lab, node.index, UPLINK);
-    let routers = lab.values.outside_addresses().into_iter();
+    let routers = lab.values.default_routers(node.index).into_iter();
     let routes: String = routers
         .map(|router| format!("\nroute add default via {router}"))
         .collect();
@@ -111,7 +126,11 @@ fn connect(lab: &Lab, node: &Node) -> Result<()> {
              {addresses}link set {UPLINK} up{routes}"
         ),
     )?;
-    batch(&underlay, &format!("link set {port} master {BRIDGE} up"))?;
+    let segment = lab.values.segment(node.index);
+    batch(
+        &underlay,
+        &format!("link set {port} group {segment} master {BRIDGE} up"),
+    )?;
     // Like a physical switch, the underlay delivers complete frames.
     link::no_offload(&underlay, &port)
 }
@@ -139,7 +158,9 @@ fn link_sockets(lab: &Lab, node: &str) -> Result<()> {
 
 /// Writes the kustomization that an administrator would, and returns its directory.
 fn kustomization(lab: &Lab) -> Result<PathBuf> {
-    let overlay = std::fs::canonicalize(lab.places.manifests.with_file_name("cni"))?;
+    let name = lab.outward.overlay.as_deref().unwrap_or("cni");
+    let overlay = std::fs::canonicalize(lab.places.manifests.with_file_name(name))?;
+    let registry = if name == "cni" { "" } else { "localhost/" };
     let directory = lab.dir().join("cluster");
     std::fs::create_dir_all(&directory)?;
     let shipped = std::fs::read_to_string(overlay.join("noverlay.conf"))?;
@@ -150,7 +171,7 @@ fn kustomization(lab: &Lab) -> Result<PathBuf> {
     // kustomize accepts only relative paths.
     let to_root = "/..".repeat(directory.components().count() - 1);
     let images = IMAGES.map(
-        |name| json!({"name": format!("noverlay/{name}"), "newName": REPOSITORY, "newTag": name}),
+        |name| json!({"name": format!("{registry}noverlay/{name}"), "newName": REPOSITORY, "newTag": name}),
     );
     let content = json!({
         "resources": [format!(".{to_root}{}", overlay.display())],
@@ -171,13 +192,14 @@ fn configuration(lab: &Lab, shipped: &str) -> Result<String> {
             lab.values.default_network()?.cluster_subnets(),
         ),
         ("service-cidrs", services::ranges(lab)?),
+        ("routing", lab.outward.routing.clone()),
     ];
     let edit = |line: &str| match values.iter().find(|(key, _)| line.starts_with(key)) {
         Some((key, value)) => format!("{key} = {value}\n"),
         None => format!("{line}\n"),
     };
     let mut text: String = shipped.lines().map(edit).collect();
-    if lab.outward.is_local() {
+    if lab.outward.is_local() && !lab.is_host_routed() {
         text += "[gateway]\nmode = local\n";
     }
     if let Some(interval) = lab.bfd_interval {

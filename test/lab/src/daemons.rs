@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
+use clap::builder::ArgPredicate;
 use serde::{Deserialize, Serialize};
 
 use crate::apiserver::{ACCOUNTS, PORT, get};
@@ -26,7 +27,7 @@ use crate::run::each;
 use crate::services;
 use crate::state::{Lab, Node, text, write_whole};
 use crate::up::own_program;
-use crate::values::SNAT_PORTS;
+use crate::values::{SNAT_PORTS, Values};
 
 /// Names of the programs.
 pub(crate) const PROGRAMS: [&str; 3] = ["cluster-manager", "node-agent", "frr-agent"];
@@ -61,6 +62,7 @@ impl AutoTopology {
 pub(crate) struct Outward {
     /// Sets `[gateway] mode`.
     #[arg(long, value_parser = ["shared", "local"], default_value = "shared", conflicts_with = "example")]
+    #[arg(default_value_ifs = [("dual_homed", "true", "local"), ("overlay", "cni-routed", "local")])]
     pub(crate) gateway_mode: String,
     /// Sets `[default] transport`.
     #[arg(long, value_parser = ["no-overlay", "geneve"], default_value = "no-overlay", conflicts_with = "example")]
@@ -70,8 +72,12 @@ pub(crate) struct Outward {
     #[arg(long, value_parser = ["enabled", "disabled"], default_value = "enabled", conflicts_with = "example")]
     pub(crate) outbound_snat: String,
     /// Sets `[no-overlay] routing`. If unmanaged, the lab writes a full-mesh FRRConfiguration, and packets for a pod subnet
-    /// without a route go to the default router.
+    /// without a route go to the default router. With racks, the default is unmanaged, and the nodes peer with their leaves.
     #[arg(long, value_parser = ["managed", "unmanaged"], default_value = "managed", conflicts_with_all = ["example", "topology", "profile"])]
+    #[arg(
+        default_value_if("racks", ArgPredicate::IsPresent, "unmanaged"),
+        default_value_if("dual_homed", "true", "unmanaged")
+    )]
     #[serde(default = "managed")]
     pub(crate) routing: String,
     /// The Open vSwitch datapath. kernel needs the openvswitch module.
@@ -98,8 +104,8 @@ pub(crate) struct Outward {
     #[serde(default)]
     pub(crate) kubelets: bool,
     /// Start the nodes with a plain NIC, and install the whole pod network with `kubectl apply -k` of this overlay.
-    #[arg(long, value_parser = ["cni"], requires = "kubelets", conflicts_with_all = ["seed", "without", "example", "frr_k8s",
-        "profile", "topology", "auto_reflectors_above", "auto_full_mesh_below", "transport", "outbound_snat", "routing", "isolation", "datapath"])]
+    #[arg(long, value_parser = ["cni", "cni-routed"], requires = "kubelets", conflicts_with_all = ["seed", "without", "example", "frr_k8s",
+        "profile", "topology", "auto_reflectors_above", "auto_full_mesh_below", "transport", "outbound_snat", "isolation", "datapath"])]
     #[serde(default)]
     pub(crate) overlay: Option<String>,
     /// Run the OVN and Open vSwitch that are installed in this directory (`bin`, `sbin` and `share`), instead of the machine's.
@@ -463,7 +469,7 @@ pub(crate) fn become_container(file: &Path) -> Result<()> {
 fn write_config(lab: &Lab, spec: &Spec<'_>) -> Result<PathBuf> {
     let folder = lab.node_dir(spec.node).join(spec.name).join("config");
     std::fs::create_dir_all(&folder)?;
-    let mut content = cluster_sections(lab)? + &own_section(lab, spec, &folder)?;
+    let mut content = cluster_sections(lab, spec.node)? + &own_section(lab, spec, &folder)?;
     if lab.outward.pod_network {
         std::fs::create_dir_all(crate::pods::plugin::run_dir(lab, spec.node))?;
         content += "\n[pod-network]\ncni = true\nservices = true\nnetwork-policy = true\n";
@@ -472,14 +478,24 @@ fn write_config(lab: &Lab, spec: &Spec<'_>) -> Result<PathBuf> {
     Ok(folder)
 }
 
-/// What holds in the whole cluster.
-fn cluster_sections(lab: &Lab) -> Result<String> {
+/// The `[gateway]` key that leads out of a node.
+fn exit_key(lab: &Lab, node: &str) -> String {
+    if lab.is_host_routed() {
+        return "allow-no-uplink = true".to_owned();
+    }
+    let index = lab.node(node).map_or(Values::API, |node| node.index);
+    let routers = lab.values.default_routers(index);
+    let routers: Vec<String> = routers.iter().map(ToString::to_string).collect();
+    format!("next-hop = {}", routers.join(", "))
+}
+
+/// What holds in the whole cluster, and the node's default routers.
+fn cluster_sections(lab: &Lab, node: &str) -> Result<String> {
     if let Some(example) = &lab.example {
         return example.config();
     }
     let v = &lab.values;
     let network = v.default_network()?;
-    let outside = v.outside_addresses().into_iter();
     let (transport, ovn) = match &lab.adopted {
         Some(transport) => (transport, "topology = adopt\nnetworks = observe"),
         None => (&lab.outward.transport, "topology = build\nnetworks = own"),
@@ -488,7 +504,6 @@ fn cluster_sections(lab: &Lab) -> Result<String> {
     let fabric = fabric_section(lab);
     let isolation = lab.outward.isolation_section();
     let services = services::section(lab)?;
-    let next_hops: Vec<String> = outside.map(|address| address.to_string()).collect();
     Ok(format!(
         "[default]
 transport = {transport}
@@ -500,7 +515,7 @@ mode = {}
 interface = br-ex
 v4-masquerade-subnet = 169.254.0.0/17
 v6-masquerade-subnet = fd69::/112
-next-hop = {}
+{}
 {}ephemeral-port-range = {}-{}
 
 [ovn]
@@ -509,7 +524,7 @@ next-hop = {}
         network.cluster_subnets(),
         lab.outward.mtu(),
         lab.outward.gateway_mode,
-        next_hops.join(", "),
+        exit_key(lab, node),
         network.join_keys(),
         SNAT_PORTS.start(),
         SNAT_PORTS.end(),

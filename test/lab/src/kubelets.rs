@@ -20,6 +20,7 @@ pub(crate) use self::pods::{apply, attach_pod, start_dns, toolbox};
 use crate::apiserver::{self, ACCOUNTS, kubectl};
 use crate::objects::items;
 use crate::process::{self, tail};
+use crate::racks::layout::LABEL;
 use crate::run::{each, slower, until};
 use crate::state::{Lab, Node, text, write_whole};
 use crate::up::Steps;
@@ -110,13 +111,15 @@ pub(crate) fn start_node(lab: &Lab, node: &Node) -> Result<()> {
         .map(ToString::to_string)
         .collect();
     let kubeconfig = lab.node_dir("underlay").join("admin.kubeconfig");
-    let arguments = [
+    let mut arguments = vec![
         format!("--config={}", text(&file)),
         format!("--kubeconfig={}", text(&kubeconfig)),
         format!("--node-ip={}", addresses.join(",")),
         // Nothing reads cAdvisor's statistics.
         "--housekeeping-interval=5m".to_owned(),
     ];
+    let rack = lab.values.layout.rack_of(node.index);
+    arguments.extend(rack.map(|rack| format!("--node-labels={LABEL}={rack}")));
     machine::start_daemon(lab, name, "kubelet", &arguments)
 }
 

@@ -14,6 +14,7 @@ use serde_json::Value;
 use crate::family::Family;
 use crate::node::frr::vtysh;
 use crate::node::ovs::nbctl;
+use crate::racks::routes::to_nodes;
 use crate::run::tool;
 use crate::state::Lab;
 
@@ -116,7 +117,7 @@ pub(crate) fn frr_routes(lab: &Lab, node: &str) -> Result<Routes> {
     for family in lab.values.families() {
         found.extend(frr_routes_of(lab, node, family)?);
     }
-    Ok(found)
+    to_nodes(lab, found)
 }
 
 fn frr_routes_of(lab: &Lab, node: &str, family: Family) -> Result<Routes> {
@@ -164,7 +165,7 @@ pub(crate) fn kernel_routes(lab: &Lab, node: &str) -> Result<Routes> {
     for family in lab.values.families() {
         found.extend(kernel_routes_of(lab, node, family)?);
     }
-    Ok(found)
+    to_nodes(lab, found)
 }
 
 fn kernel_routes_of(lab: &Lab, node: &str, family: Family) -> Result<Routes> {
@@ -188,7 +189,8 @@ fn kernel_routes_of(lab: &Lab, node: &str, family: Family) -> Result<Routes> {
             .flatten();
         for hop in several
             .chain([route])
-            .filter_map(|hop| word(hop, "gateway")?.parse().ok())
+            .filter_map(|hop| word(hop, "gateway").or_else(|| word(hop.get("via")?, "host")))
+            .filter_map(|hop| hop.parse().ok())
         {
             found.insert((prefix, lab.behind(hop)));
         }
@@ -295,8 +297,11 @@ pub(crate) fn router_rows(
 }
 
 /// The imported routes of a node's gateway router, each row by itself: a doubled row
-/// is there twice.
+/// is there twice. Without an uplink, pods follow the kernel's routes instead.
 pub(crate) fn imported(lab: &Lab, node: &str) -> Result<Vec<(IpNet, IpAddr)>> {
+    if lab.is_host_routed() {
+        return Ok(kernel_routes(lab, node)?.into_iter().collect());
+    }
     let router = gateway_router(node);
     let all = router_rows(
         lab,
@@ -315,7 +320,7 @@ pub(crate) fn imported(lab: &Lab, node: &str) -> Result<Vec<(IpNet, IpAddr)>> {
             lab.behind(word(row, "nexthop").parse().ok()?),
         ))
     };
-    Ok(marked.filter_map(route).collect())
+    to_nodes(lab, marked.filter_map(route))
 }
 
 #[cfg(test)]

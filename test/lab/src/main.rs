@@ -33,6 +33,7 @@ mod ovn_kubernetes;
 mod pods;
 mod process;
 mod proof;
+mod racks;
 mod reach;
 mod report;
 mod run;

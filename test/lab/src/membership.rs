@@ -27,7 +27,17 @@ pub(crate) fn add(
     patience: Option<Duration>,
     steps: Steps,
 ) -> Result<f64> {
-    let (node, registered) = start(lab, name, steps)?;
+    add_to_rack(lab, (name, None), patience, steps)
+}
+
+/// As [`add`], in a chosen rack.
+pub(crate) fn add_to_rack(
+    lab: &mut Lab,
+    (name, rack): (&str, Option<u32>),
+    patience: Option<Duration>,
+    steps: Steps,
+) -> Result<f64> {
+    let (node, registered) = start_in_rack(lab, name, rack, steps)?;
     let nodes = u32::try_from(lab.nodes.len())?;
     let patience = patience.unwrap_or(WAIT + WAIT_A_NODE * nodes);
     attach(lab, &[node], patience, steps)?;
@@ -37,14 +47,34 @@ pub(crate) fn add(
 
 /// Starts a node and its daemons, without a pod; returns it with the time at which its Node object was created.
 pub(crate) fn start(lab: &mut Lab, name: &str, steps: Steps) -> Result<(Node, Instant)> {
+    start_in_rack(lab, name, None, steps)
+}
+
+fn start_in_rack(
+    lab: &mut Lab,
+    name: &str,
+    rack: Option<u32>,
+    steps: Steps,
+) -> Result<(Node, Instant)> {
     check_name("node", name, 12)?;
-    if lab.outward.overlay.is_some() {
-        bail!("cannot add a node to a lab that was started with --overlay; use up --nodes");
+    let layout = lab.values.layout;
+    if let Some(rack) = rack.filter(|rack| !(1..=layout.count()).contains(rack)) {
+        bail!("--rack {rack}: the lab has {} racks", layout.count());
+    }
+    if layout.leaves().iter().any(|leaf| leaf.name == name) {
+        bail!("node name {name:?} is used by a router");
     }
     if lab.nodes.iter().any(|node| node.name == name) {
         bail!("node {name} already exists");
     }
-    let used: Vec<u32> = lab.nodes.iter().map(|node| node.index).collect();
+    let elsewhere =
+        (1..Values::OUTSIDE).filter(|index| rack.is_some() && layout.rack_of(*index) != rack);
+    let used: Vec<u32> = lab
+        .nodes
+        .iter()
+        .map(|node| node.index)
+        .chain(elsewhere)
+        .collect();
     let index = Values::free_index(&used).context("the underlay has no free address")?;
     let node = Node {
         name: name.to_owned(),
@@ -52,6 +82,11 @@ pub(crate) fn start(lab: &mut Lab, name: &str, steps: Steps) -> Result<(Node, In
     };
     lab.nodes.push(node.clone());
     lab.save()?;
+    if lab.outward.overlay.is_some() {
+        let registered = now();
+        crate::cni_overlay::join(lab, &node)?;
+        return Ok((node, registered));
+    }
     node::up(lab, &node)?;
     steps.say(
         "node-started",
@@ -77,15 +112,16 @@ pub(crate) fn remove(lab: &mut Lab, name: &str, steps: Steps) -> Result<()> {
     if lab.ovn_kubernetes.is_some() || lab.outward.pod_network {
         ovn_kubernetes::cni::forget(lab, name)?;
     }
-    let port = crate::node::link::underlay_port(&node);
     down::node(lab, &node)?;
     // Goes with the namespace, but later than the name does.
     let underlay = lab.namespace("underlay");
-    drop(
-        crate::run::tool("ip")
-            .args(["-n", &underlay, "link", "del", &port])
-            .output(),
-    );
+    for port in crate::racks::wiring::ports(lab, &node) {
+        drop(
+            crate::run::tool("ip")
+                .args(["-n", &underlay, "link", "del", &port])
+                .output(),
+        );
+    }
     lab.nodes.retain(|other| other.name != name);
     lab.save()?;
     unmanaged::apply(lab)?;

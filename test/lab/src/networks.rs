@@ -128,7 +128,7 @@ impl UserNetwork {
         let Self { name, ranges, .. } = self;
         let snat = lab.outward.is_translated();
         let outbound = if snat { "Enabled" } else { "Disabled" };
-        let routing = if self.way == Way::OwnVrf {
+        let routing = if self.way == Way::OwnVrf || lab.peers_with_leaves() {
             "Unmanaged"
         } else {
             "Managed"
@@ -304,6 +304,12 @@ pub(crate) fn check(networks: &[UserNetwork], values: &Values, adopt: bool) -> R
         if adopt && !matches!(network.way, Way::Tunnels | Way::Routed) {
             anyhow::bail!(
                 "--network {}: with --adopt and --ovn-kubernetes it must be a Layer 3 network in the default VRF; allowed: {0}=geneve:SUBNET/HOST, {0}=SUBNET/HOST",
+                network.name
+            );
+        }
+        if values.layout.has_racks() && !matches!(network.way, Way::Tunnels | Way::Routed) {
+            anyhow::bail!(
+                "--network {}: with racks, it must be a Layer 3 network in the default VRF",
                 network.name
             );
         }

@@ -12,15 +12,25 @@ pub(crate) mod pki;
 
 use anyhow::{Context, Result};
 
+use crate::racks::wiring;
 use crate::state::{Lab, Node};
 
 /// Sets up one node.
 pub(crate) fn up(lab: &Lab, node: &Node) -> Result<()> {
     std::fs::create_dir_all(lab.ovs_dir(&node.name))?;
-    link::up(lab, node).with_context(|| format!("namespace and link of {}", node.name))?;
+    let is_dual_homed = lab.values.layout.dual_homed;
+    let connected = if is_dual_homed {
+        wiring::connect_dual_homed(lab, node).and_then(|()| link::prepare_host(lab, node))
+    } else {
+        link::up(lab, node)
+    };
+    connected.with_context(|| format!("namespace and link of {}", node.name))?;
     ovs::up_switch(lab, node).with_context(|| format!("Open vSwitch of {}", node.name))?;
     link::address(lab, node).with_context(|| format!("address of {}", node.name))?;
     link::no_internal_port_offload(lab, &node.name)?;
     frr::up(lab, node).with_context(|| format!("FRR of {}", node.name))?;
+    if is_dual_homed {
+        wiring::allow_multipath(lab, node)?;
+    }
     ovs::up_ovn(lab, node).with_context(|| format!("OVN of {}", node.name))
 }

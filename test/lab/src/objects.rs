@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use crate::apiserver::{ACCOUNTS, Login, get, kubeconfig, kubectl};
 use crate::family::Family;
+use crate::racks::layout::LABEL;
 use crate::run::{each, until};
 use crate::state::{Lab, Node, text};
 
@@ -157,11 +158,15 @@ fn object(lab: &Lab, node: &Node) -> Value {
         .map(|address| json!({"type": "InternalIP", "address": address}))
         .collect();
     addresses.push(json!({"type": "Hostname", "address": node.name}));
+    let mut labels = BTreeMap::from([
+        ("kubernetes.io/hostname", node.name.clone()),
+        ("kubernetes.io/os", "linux".to_owned()),
+    ]);
+    let rack = lab.values.layout.rack_of(node.index);
+    labels.extend(rack.map(|rack| (LABEL, rack.to_string())));
     json!({
         "apiVersion": "v1", "kind": "Node",
-        "metadata": {"name": node.name, "labels": {
-            "kubernetes.io/hostname": node.name, "kubernetes.io/os": "linux",
-        }},
+        "metadata": {"name": node.name, "labels": labels},
         "status": {
             "addresses": addresses,
             // A real kubelet rejects pods that arrive before its first status update, unless the Node has room for them.

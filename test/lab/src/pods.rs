@@ -212,6 +212,10 @@ fn address(namespace: &str, pod: &Pod, mtu: u32) -> Result<()> {
 /// Where nothing is translated the physical network's administrator has routes to pods; to a subnet that all nodes have, over
 /// the last of them.
 fn route_back(lab: &Lab, node: &Node, pod: &Pod) -> Result<()> {
+    if lab.values.layout.has_racks() {
+        // The routers learn these routes, or are meant to lack them.
+        return Ok(());
+    }
     for a in &pod.addresses {
         let via = lab.values.address_of(node.index, a.family())?;
         let route = format!("route replace {} via {via}", a.subnet);

@@ -330,6 +330,9 @@ fn left_out(lab: &Lab, number: u8) -> Option<&'static str> {
     if [6, 8].contains(&number) && lab.outward.overlay.is_some() {
         return Some("needs daemons that the lab starts itself");
     }
+    if number == 8 && lab.values.layout.has_racks() && !lab.is_steered() {
+        return Some("needs the external host as the default router");
+    }
     if number == QUIET && lab.outward.kubelets {
         return Some("kubelets and controllers make writes of their own");
     }

@@ -165,6 +165,16 @@ impl Lab {
         self.adopted.as_deref() == Some("no-overlay")
     }
 
+    /// The nodes peer with their racks' leaves, and not with each other.
+    pub(crate) fn peers_with_leaves(&self) -> bool {
+        self.values.layout.has_racks() && !self.outward.is_managed()
+    }
+
+    /// The external bridges have no uplink, so OVN imports no routes.
+    pub(crate) fn is_host_routed(&self) -> bool {
+        self.values.layout.dual_homed || self.outward.overlay.as_deref() == Some("cni-routed")
+    }
+
     /// A phrase that names whom our daemons run beside, or are to.
     pub(crate) fn beside_note(&self) -> &'static str {
         match self.ovn_kubernetes {
@@ -235,6 +245,14 @@ impl Lab {
         let routers = self.example.iter().flat_map(|example| &example.routers);
         let routers: Vec<String> = routers
             .map(|router| format!("{} at {}", router.name, self.address(router)))
+            .chain(self.values.layout.has_racks().then(|| "spine".to_owned()))
+            .chain(
+                self.values
+                    .layout
+                    .leaves()
+                    .into_iter()
+                    .map(|leaf| leaf.name),
+            )
             .collect();
         match routers.as_slice() {
             [] => String::new(),
@@ -325,7 +343,7 @@ pub(crate) fn remove_empty_base() {
 pub(crate) fn check_name(what: &str, name: &str, longest: usize) -> Result<()> {
     let legal =
         |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || (what == "node" && c == '-');
-    let reserved = ["underlay", "outside", "pids", "pod"];
+    let reserved = ["underlay", "outside", "pids", "pod", "spine"];
     if name.is_empty() || name.len() > longest || !name.chars().all(legal) || name.ends_with("-pod")
     {
         bail!("{what} name {name:?}: 1 to {longest} lower-case letters or digits are allowed");

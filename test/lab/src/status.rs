@@ -12,6 +12,7 @@ use crate::beside::steered;
 use crate::look::{frr_routes, imported, kernel_routes, sessions};
 use crate::objects::{frr_node_states, reflectors};
 use crate::process::records;
+use crate::racks::routes::have_next_hops;
 use crate::run::{each, tell, until};
 use crate::state::{Lab, Node};
 use crate::{report, supervisor};
@@ -98,19 +99,37 @@ pub(crate) fn print(lab: &Lab) -> Result<bool> {
     Ok(good)
 }
 
+fn expected_sessions(lab: &Lab, node: &Node, reflecting: &[String]) -> usize {
+    let families = lab.values.families().len();
+    if lab.values.layout.dual_homed {
+        2
+    } else if lab.peers_with_leaves() {
+        families
+    } else if reflecting.is_empty() || reflecting.contains(&node.name) {
+        lab.nodes.len().saturating_sub(1) * families
+    } else {
+        reflecting.len() * families
+    }
+}
+
+/// The routes to other nodes' no-overlay user-defined networks. With racks, they are not counted.
+fn user_network_routes(lab: &Lab) -> usize {
+    let networks = lab.networks.iter();
+    let routed =
+        networks.filter(|network| !network.has_tunnels() && !lab.values.layout.has_racks());
+    let subnets: usize = routed.map(|network| network.ranges.len()).sum();
+    subnets * lab.nodes.len().saturating_sub(1)
+}
+
 fn line(lab: &Lab, node: &Node, state: String, reflecting: &[String]) -> Line {
     let families = lab.values.families().len();
     let others = lab.nodes.len().saturating_sub(1) * families;
-    let peers = if reflecting.is_empty() || reflecting.contains(&node.name) {
-        others
-    } else {
-        reflecting.len() * families
-    };
+    let peers = expected_sessions(lab, node, reflecting);
     // Beside other routers there may be more routes than those to pods, and several to one.
     let more = lab.example.is_some();
     // An overlay needs no routes; sessions are there for networks of users beside it.
     let (others, peers) = match lab.is_tunneled() {
-        true if lab.networks.is_empty() => (0, 0),
+        true if lab.networks.is_empty() && !lab.peers_with_leaves() => (0, 0),
         true => (0, peers),
         false => (others, peers),
     };
@@ -131,11 +150,7 @@ fn line(lab: &Lab, node: &Node, state: String, reflecting: &[String]) -> Line {
             .count()
     });
     let (up, up_good) = of(peers, established);
-    // A managed network of users is announced as the default one is; one of layer 2 has the same subnet everywhere, and layer 3
-    // over tunnels is not announced. OVN's rows are counted of the default one.
-    let routed = lab.networks.iter().filter(|network| !network.has_tunnels());
-    let routed: usize = routed.map(|network| network.ranges.len()).sum();
-    let remote = others + routed * lab.nodes.len().saturating_sub(1);
+    let remote = others + user_network_routes(lab);
     let (frr, frr_good) = of(
         remote,
         frr_routes(lab, &node.name).map(|routes| routes.len()),
@@ -144,6 +159,8 @@ fn line(lab: &Lab, node: &Node, state: String, reflecting: &[String]) -> Line {
         remote,
         kernel_routes(lab, &node.name).map(|routes| routes.len()),
     );
+    let kernel_good =
+        kernel_good && (!lab.values.layout.dual_homed || have_next_hops(lab, &node.name, 2));
     let (ovn, ovn_good) = count(ways(lab, &node.name));
     let pod = lab.pod(&node.name);
     let good =

@@ -25,7 +25,12 @@ pub(crate) fn apply(lab: &Lab) -> Result<()> {
     if lab.outward.is_managed() {
         return Ok(());
     }
-    for object in [frr_configuration(lab)?, route_advertisements()] {
+    let objects = if lab.peers_with_leaves() {
+        crate::racks::objects::all(lab)
+    } else {
+        vec![frr_configuration(lab)?, route_advertisements()]
+    };
+    for object in objects {
         let mut last = String::new();
         let done = until(
             Duration::from_secs(20),

@@ -118,6 +118,7 @@ pub(crate) fn up(wanted: &Wanted, steps: Steps) -> Result<Lab> {
     supervisor::launch(&lab)?;
     link::up_underlay(&lab).context("underlay")?;
     example::start_routers(&lab)?;
+    crate::racks::routers::start(&lab)?;
     steps.say(
         "underlay",
         &format!(
@@ -198,6 +199,15 @@ fn check(wanted: &Wanted) -> Result<()> {
     }
     if wanted.outward.disable_snat_multiple_gws && !wanted.outward.adopt {
         bail!("--disable-snat-multiple-gws: needs --adopt or --ovn-kubernetes");
+    }
+    match wanted.outward.overlay.as_deref() {
+        Some("cni") if wanted.values.layout.dual_homed => {
+            bail!("--dual-homed: needs --overlay cni-routed, not cni")
+        }
+        Some("cni-routed") if !wanted.outward.is_local() => {
+            bail!("--overlay cni-routed: needs --gateway-mode local")
+        }
+        Some(_) | None => {}
     }
     if let Some(binary) = &wanted.frr_k8s {
         frr_k8s::check(binary)?;

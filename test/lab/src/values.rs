@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::family::{Families, Family};
+use crate::racks::layout::{self, GATEWAY, Layout};
 
 /// Last byte of the outside host's address.
 const OUTSIDE: u32 = 100;
@@ -34,6 +35,9 @@ pub(crate) struct Values {
     pub(crate) underlays: Vec<IpNet>,
     /// Nodes are named after this and their index.
     pub(crate) stem: String,
+    /// With racks, `underlays` has no nodes.
+    #[serde(default)]
+    pub(crate) layout: Layout,
 }
 
 /// The pod network that every cluster has.
@@ -107,6 +111,7 @@ impl Values {
             as_number: 64512,
             underlays: families.of(net([172, 30, 0, 0], 24), net6([0xfd00, 0x30], 64)),
             stem: "n".to_owned(),
+            layout: Layout::default(),
         }
     }
 
@@ -138,6 +143,7 @@ impl Values {
             as_number,
             underlays: families.of(underlay, underlay6),
             stem: stems.get(stem).copied().unwrap_or("elm").to_owned(),
+            layout: Layout::default(),
         }
     }
 
@@ -159,15 +165,47 @@ impl Values {
 
     /// Underlay addresses of the host with this index, one of each family; every lab has one.
     pub(crate) fn addresses(&self, index: u32) -> Vec<IpAddr> {
-        let underlays = self.underlays.iter();
-        underlays.map(|net| nth(*net, index)).collect()
+        self.subnets(self.segment(index))
+            .map(|net| nth(net, index))
+            .collect()
     }
 
     /// The same with the prefix lengths, as `ip` takes them.
     pub(crate) fn interface_addresses(&self, index: u32) -> Vec<String> {
-        let underlays = self.underlays.iter();
-        let text = |net: &IpNet| format!("{}/{}", nth(*net, index), net.prefix_len());
-        underlays.map(text).collect()
+        let text = |net: IpNet| format!("{}/{}", nth(net, index), net.prefix_len());
+        self.subnets(self.segment(index)).map(text).collect()
+    }
+
+    /// The rack of the host with this index, or 0 for the core segment.
+    pub(crate) fn segment(&self, index: u32) -> u32 {
+        self.layout
+            .rack_of(index)
+            .filter(|_| index < OUTSIDE)
+            .unwrap_or(0)
+    }
+
+    fn subnets(&self, segment: u32) -> impl Iterator<Item = IpNet> {
+        self.underlays
+            .iter()
+            .map(move |core| layout::subnet(*core, segment))
+    }
+
+    /// The addresses with this index on the core segment, which a dual-homed node has on its management link.
+    pub(crate) fn core_addresses(&self, index: u32) -> Vec<IpAddr> {
+        self.subnets(0).map(|net| nth(net, index)).collect()
+    }
+
+    /// The addresses of a rack's leaf.
+    pub(crate) fn rack_gateways(&self, rack: u32) -> Vec<IpAddr> {
+        self.subnets(rack).map(|net| nth(net, GATEWAY)).collect()
+    }
+
+    /// The default routers of the host with this index.
+    pub(crate) fn default_routers(&self, index: u32) -> Vec<IpAddr> {
+        match self.segment(index) {
+            0 => self.outside_addresses(),
+            rack => self.rack_gateways(rack),
+        }
     }
 
     /// Underlay address of the host with this index in a family.
@@ -179,8 +217,8 @@ impl Values {
 
     /// First underlay address of the host with this index.
     pub(crate) fn address(&self, index: u32) -> IpAddr {
-        let first = self.underlays.first();
-        first.map_or(Ipv4Addr::UNSPECIFIED.into(), |net| nth(*net, index))
+        let first = self.subnets(self.segment(index)).next();
+        first.map_or(Ipv4Addr::UNSPECIFIED.into(), |net| nth(net, index))
     }
 
     /// Underlay addresses of the host outside the cluster.

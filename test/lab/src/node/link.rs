@@ -65,11 +65,10 @@ pub(crate) fn addresses(lab: &Lab, index: u32, device: &str) -> String {
         .collect()
 }
 
-/// Makes a node's namespace, its kernel settings and its uplink.
-pub(super) fn up(lab: &Lab, node: &Node) -> Result<()> {
-    let (namespace, underlay) = (lab.namespace(&node.name), lab.namespace("underlay"));
+/// Gives a node its kernel settings, and the table for [`drop_ingress`].
+pub(super) fn prepare_host(lab: &Lab, node: &Node) -> Result<()> {
+    let namespace = lab.namespace(&node.name);
     let ipv6 = lab.values.has(Family::V6);
-    netns::add(&namespace, ipv6)?;
     // The product's SNAT takes its source ports from 32768 upwards.
     let settings = [
         "net.ipv4.ip_forward=1",
@@ -90,6 +89,18 @@ pub(super) fn up(lab: &Lab, node: &Node) -> Result<()> {
             .inside(&namespace)
             .run()?;
     }
+    tool("nft")
+        .args(["add table netdev lab"])
+        .inside(&namespace)
+        .run()
+        .map(drop)
+}
+
+/// Makes a node's namespace, its kernel settings and its uplink.
+pub(super) fn up(lab: &Lab, node: &Node) -> Result<()> {
+    let (namespace, underlay) = (lab.namespace(&node.name), lab.namespace("underlay"));
+    netns::add(&namespace, lab.values.has(Family::V6))?;
+    prepare_host(lab, node)?;
     let (far, mtu) = (underlay_port(node), lab.outward.underlay_mtu);
     batch(
         &namespace,
@@ -97,16 +108,16 @@ pub(super) fn up(lab: &Lab, node: &Node) -> Result<()> {
             "link add {UPLINK} mtu {mtu} type veth peer name {far} netns {underlay} mtu {mtu}"
         ),
     )?;
-    batch(&underlay, &format!("link set {far} master {BRIDGE} up"))?;
+    let segment = lab.values.segment(node.index);
+    batch(
+        &underlay,
+        &format!("link set {far} group {segment} master {BRIDGE} up"),
+    )?;
     let mac = mac(lab.address(node));
     no_ipv6(lab, &namespace, UPLINK)?;
     batch(&namespace, &format!("link set {UPLINK} address {mac} up"))?;
     no_offload(&namespace, UPLINK)?;
     no_offload(&underlay, &far)?;
-    tool("nft")
-        .args(["add table netdev lab"])
-        .inside(&namespace)
-        .run()?;
     drop_ingress(lab, &namespace, UPLINK)
 }
 
@@ -147,10 +158,14 @@ pub(crate) fn up_router(lab: &Lab, router: &Node) -> Result<()> {
 /// Gives br-ex the node's addresses; with routing by an administrator and with OVN-Kubernetes the node has a default router, the
 /// outside host, too: what nodes do with packets that nobody has a route for is theirs then.
 pub(super) fn address(lab: &Lab, node: &Node) -> Result<()> {
+    if lab.is_host_routed() {
+        return batch(&lab.namespace(&node.name), "link set br-ex up");
+    }
     let own = addresses(lab, node.index, "br-ex");
-    let outside = lab.values.outside_addresses().into_iter();
-    let routes: String = outside
-        .filter(|_| !lab.outward.is_managed() || lab.ovn_kubernetes.is_some())
+    let routers = lab.values.default_routers(node.index).into_iter();
+    let has_racks = lab.values.layout.has_racks();
+    let routes: String = routers
+        .filter(|_| has_racks || !lab.outward.is_managed() || lab.ovn_kubernetes.is_some())
         .map(|via| format!("\nroute add default via {via} dev br-ex"))
         .collect();
     batch(

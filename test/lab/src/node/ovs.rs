@@ -66,11 +66,13 @@ pub(super) fn up_switch(lab: &Lab, node: &Node) -> Result<()> {
         ),
         None => ("secure", ""),
     };
+    let uplink = (!lab.is_host_routed()).then(|| format!("-- add-port br-ex {UPLINK}"));
+    let uplink = uplink.unwrap_or_default();
     // Left to itself the bridge's own interface takes the lowest MTU of its ports, and now and then before they have theirs.
     let bridges = format!(
         "-- add-br br-ex -- set bridge br-ex datapath_type={kind} fail_mode={mode} other-config:hwaddr={} \
          -- set interface br-ex mtu_request={mtu} \
-         -- add-port br-ex {UPLINK} \
+         {uplink} \
          -- add-br br-int -- set bridge br-int datapath_type={kind} fail_mode=secure",
         mac(address)
     );

@@ -93,6 +93,9 @@ fn one_way(lab: &Lab, from: &Node, to: &Node) -> Result<Option<Finding>> {
     if let Some(finding) = exemption(lab, from)? {
         return Ok(Some(finding));
     }
+    if lab.is_host_routed() {
+        return Ok(None);
+    }
     for a in &near.addresses {
         let (source, _) = a.family().flow_words();
         let out = format!("{source}={}", a.subnet);
@@ -150,7 +153,10 @@ fn route_to(lab: &Lab, from: &Node, to: &Node, of: &PodAddress) -> Result<Option
     let reflectors = reflectors(lab)?;
     // Two nodes without a session get what the other announces by a reflector.
     let direct = reflectors.is_empty() || reflectors.contains(near) || reflectors.contains(far);
-    if direct && let Some(finding) = session(lab, near, &neighbor, far)? {
+    if direct
+        && !lab.peers_with_leaves()
+        && let Some(finding) = session(lab, near, &neighbor, far)?
+    {
         return Ok(Some(finding));
     }
     if !frr_routes(lab, near)?.contains(&(subnet, address)) {

@@ -14,7 +14,7 @@ use crate::family::Family;
 use crate::reach::{Attached, attached};
 use crate::run::each;
 use crate::services::{self, DNS, KUBERNETES};
-use crate::state::Lab;
+use crate::state::{Lab, Node};
 use crate::values::SNAT_PORTS;
 
 /// One path: who asks whom, and what must be seen.
@@ -190,13 +190,18 @@ fn of_node(
             outside,
         ),
     ];
-    let api = lab.values.api_address();
+    let (api, seen_by_api) = (lab.values.api_address(), source_for_api(lab, node));
     if Family::of(api) == family {
         // It needs no way back to pods, whether the rest of their traffic is translated or not.
-        let to_api = Path::new(format!("pod on {name} -> API server"), &inner, api, address);
+        let to_api = Path::new(
+            format!("pod on {name} -> API server"),
+            &inner,
+            api,
+            seen_by_api,
+        );
         paths.push(to_api.translated_if(by_ovn));
     }
-    paths.extend(by_services(lab, (name, &inner), (inside, address)));
+    paths.extend(by_services(lab, (name, &inner), (inside, seen_by_api)));
     for (other, far) in pods.iter().filter(|(other, _)| other != node) {
         let there = lab.values.address_of(other.index, family).ok()?;
         let (remote, pod) = (&other.name, far.in_family(family)?.address);
@@ -214,6 +219,14 @@ fn of_node(
         ]);
     }
     Some(paths)
+}
+
+/// The address from which a node reaches the API server.
+fn source_for_api(lab: &Lab, node: &Node) -> IpAddr {
+    match lab.values.core_addresses(node.index).first() {
+        Some(management) if lab.values.layout.dual_homed => *management,
+        Some(_) | None => lab.address(node),
+    }
 }
 
 /// What leaves is translated by a row whose source ports the lab has given.

@@ -153,7 +153,18 @@ fn adopted_path(lab: &Lab, pings: &Pings) -> Result<std::result::Result<&'static
         is_direct &= Steering::read(lab, &node.name, DEFAULT)?.has_direct_path();
     }
     let (crossed, sent) = (pings.through_host, pings.sent);
+    let rack = |node: &Node| lab.values.segment(node.index);
+    let in_other_racks = |node| {
+        lab.nodes
+            .iter()
+            .filter(|other| rack(other) != rack(node))
+            .count()
+    };
+    let pairs: usize = lab.nodes.iter().map(in_other_racks).sum();
+    let between_racks = pairs * COUNT * lab.values.families().len();
     let expected = match is_direct {
+        true if pairs > 0 && crossed >= between_racks => return Ok(Ok("direct and host")),
+        true if pairs > 0 => "every ping between racks crosses a management port",
         true if crossed == 0 => return Ok(Ok("direct")),
         false if crossed >= sent => return Ok(Ok("host")),
         true => "no ping between pods crosses a management port on the direct path",
