@@ -30,9 +30,8 @@ use settings::{OvnTopology, Settings};
 
 use crate::key::Key;
 pub(crate) use decode::frr as decode_frr;
-use decode::{
-    advertisement as decode_advertisement, cudn as decode_cudn, session as decode_session,
-};
+pub(crate) use decode::session as decode_session;
+use decode::{advertisement as decode_advertisement, cudn as decode_cudn};
 use operator::Operator;
 pub(crate) use worlds::{Generations, Planned, Snapshots, Worlds};
 

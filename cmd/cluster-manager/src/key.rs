@@ -9,6 +9,8 @@ pub(crate) enum Key {
     Operator,
     /// Node ids and node subnets.
     Networks,
+    /// Changes of transport and routing, and the fallback tunnels.
+    Transitions,
     /// The managed fabric's base object and RouteAdvertisements.
     Fabric,
     /// Whether the fabric's sessions come up.
@@ -31,6 +33,7 @@ impl Key {
         match self {
             Self::Operator => "operator",
             Self::Networks => "networks",
+            Self::Transitions => "transitions",
             Self::Fabric => "fabric",
             Self::Sessions => "sessions",
             Self::UserNetworks => "user_networks",

@@ -40,6 +40,7 @@ mod others;
 mod problems;
 mod replacement;
 mod sessions;
+mod transitions;
 mod user_networks;
 mod writes;
 
@@ -69,6 +70,7 @@ pub(crate) struct ClusterReconciler {
     reported: BTreeMap<&'static str, Vec<Problem>>,
     watched: sessions::Watched,
     planner: Planner,
+    transitions: transitions::State,
     refusals: writes::Refusals,
     /// RouteAdvertisements whose last pass came to nothing.
     failing: BTreeSet<String>,
@@ -106,6 +108,7 @@ impl ClusterReconciler {
             reported: BTreeMap::new(),
             watched: sessions::Watched::new(),
             planner: Planner::default(),
+            transitions: transitions::State::default(),
             refusals: writes::Refusals::default(),
             failing: BTreeSet::new(),
             refused_before: BTreeMap::new(),
@@ -124,6 +127,9 @@ impl ClusterReconciler {
     fn begin(&mut self, term: Option<Term>) {
         if self.term.is_some() && self.term != term {
             self.follows();
+        } else if self.term.is_none() {
+            self.worlds.follows();
+            self.follow_stored();
         }
         self.term = term;
     }
@@ -143,6 +149,8 @@ impl ClusterReconciler {
         self.unsupported.clear();
         self.problems = problems::Problems::default();
         self.worlds.follows();
+        self.follow_stored();
+        self.transitions = transitions::State::default();
         self.watched.follows();
         self.written = networks::Written::default();
         self.renumbered = None;
@@ -250,6 +258,7 @@ impl ClusterReconciler {
         match key {
             Key::Operator => self.operator().await,
             Key::Networks => self.networks(&world, &complete).await,
+            Key::Transitions => self.advance_transitions(&world),
             Key::Fabric => self.fabric(&fabric, &complete).await,
             Key::Sessions => self.sessions(&complete, &fabric).await,
             Key::UserNetworks => {
@@ -302,6 +311,7 @@ impl Reconciler for ClusterReconciler {
         let mut keys = vec![
             Key::Operator,
             Key::Networks,
+            Key::Transitions,
             Key::Fabric,
             Key::Sessions,
             Key::UserNetworks,

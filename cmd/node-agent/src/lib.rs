@@ -277,7 +277,7 @@ fn world(
 ) -> World {
     World {
         node: sources.node.clone(),
-        kube: kube.clone(),
+        probes: sources.probes.subscribe(),
         settings: Arc::clone(&sources.settings),
         configuration: sources.configuration.clone(),
         nodes,

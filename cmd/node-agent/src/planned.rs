@@ -37,6 +37,8 @@ pub(crate) struct Planned {
     pub(crate) stale: BTreeMap<NetworkName, NotYet>,
     /// Networks that are not built as they are declared: why.
     pub(crate) unbuilt: BTreeMap<NetworkName, Unbuilt>,
+    /// Build mode: how far the node has followed the networks' tunnel steps.
+    pub(crate) tunnels: Vec<api::node_routes::TunnelStep>,
     /// The Northbound schema was known once: which columns there are is no guess.
     pub(crate) schema: bool,
     /// The Nodes by name; `None` until they have been listed.

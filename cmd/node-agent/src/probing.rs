@@ -42,7 +42,7 @@ pub(crate) fn channel() -> watch::Sender<Results> {
     watch::Sender::new(Results::default())
 }
 
-/// Starts the prober. A change of its results causes a new plan in adopt mode, and a new report.
+/// Starts the prober. A change of its results causes a new report, and a new plan if traffic has a choice of paths.
 pub(crate) fn start(
     daemon: &mut Daemon,
     sources: &Sources,
@@ -58,7 +58,8 @@ pub(crate) fn start(
         health: sources.health.subscribe(),
         results: sources.probes.clone(),
         metrics: metrics.clone(),
-        facts: is_adopt.then(|| sources.facts.clone()),
+        facts: sources.facts.clone(),
+        is_adopt,
         queues: sources.queues.clone(),
     };
     daemon.spawn_source("probes", run(context));
@@ -73,7 +74,8 @@ struct Context {
     health: watch::Receiver<Health>,
     results: watch::Sender<Results>,
     metrics: ProbeMetrics,
-    facts: Option<FactsChanged>,
+    facts: FactsChanged,
+    is_adopt: bool,
     queues: Queues,
 }
 
@@ -95,10 +97,9 @@ struct Task {
 async fn run(context: Context) {
     let random = RandomState::new();
     let [high, low, ..] = random.hash_one(0_u8).to_be_bytes();
-    let has_fallback = context.facts.is_some();
     let mut task = Task {
         context,
-        prober: Prober::new(IDLE, random.hash_one(1_u8)).with_damping(has_fallback),
+        prober: Prober::new(IDLE, random.hash_one(1_u8)),
         start: Instant::now(),
         identifier: u16::from_be_bytes([high, low]),
         networks: BTreeMap::new(),
@@ -150,6 +151,15 @@ impl Task {
             let network = self.networks.entry(name.clone()).or_insert_with(new);
             network.update(probes, routes, !plan.without_tunnel.contains(name));
         }
+        self.prober.set_damping(self.has_fallback());
+    }
+
+    fn has_fallback(&self) -> bool {
+        self.context.is_adopt
+            || self
+                .networks
+                .values()
+                .any(|network| network.plan.fallback.is_some())
     }
 
     fn read_health(&mut self) {
@@ -234,12 +244,20 @@ impl Task {
                     self.prober
                         .set_targets(&name, &targets, self.start.elapsed());
                 }
-                let results = NetworkResults::new(
+                let pods = self.prober.pod_verdicts(&name);
+                let mut results = NetworkResults::new(
                     network,
                     verdicts,
-                    &self.prober.pod_verdicts(&name),
+                    &pods,
                     self.prober.failed_tunnels(&name),
                 );
+                if let Some(fallback) = &network.plan.fallback {
+                    results.add_fallback(
+                        fallback,
+                        self.prober.verdicts_of(&name, Kind::Tunnel),
+                        &pods,
+                    );
+                }
                 results.log_changes(&name, &previous);
                 after.insert(name, results);
             }
@@ -248,7 +266,9 @@ impl Task {
             self.context
                 .results
                 .send_modify(|results| results.networks = after);
-            self.context.facts.iter().for_each(FactsChanged::note);
+            if self.has_fallback() {
+                self.context.facts.note();
+            }
             self.context.queues.api.enqueue(ApiKey::Report);
         }
         self.publish_at = began + PUBLISH_INTERVAL.max(began.elapsed() * 10);

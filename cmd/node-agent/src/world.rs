@@ -6,6 +6,7 @@
 mod adopt;
 mod bridge;
 mod enqueue;
+mod selection;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -65,7 +66,6 @@ struct Outcome {
 /// Who reads and plans.
 pub(crate) struct World {
     pub(crate) node: NodeName,
-    pub(crate) kube: kube::Client,
     pub(crate) settings: Arc<Settings>,
     /// What of the configuration may change while the daemon runs.
     pub(crate) configuration: Configuration,
@@ -84,6 +84,7 @@ pub(crate) struct World {
     pub(crate) blocked: watch::Receiver<Blocked>,
     /// Ways to other nodes, and how large pods' packets are on them.
     pub(crate) paths: watch::Sender<Option<Paths>>,
+    pub(crate) probes: watch::Receiver<crate::probing::Results>,
     /// Only in adopt mode.
     pub(crate) adopt: Option<Controller>,
 }
@@ -95,9 +96,8 @@ impl World {
         changed: FactsChanged,
         planned: watch::Sender<Option<Arc<Planned>>>,
     ) {
-        let answered = changed.clone();
-        let (kube, configuration) = (self.kube.clone(), self.configuration.clone());
-        let mut in_force = NetworkInForce::ask(kube, configuration, move || answered.note());
+        let mut in_force = NetworkInForce::new(self.configuration.clone());
+        let mut selector = plan_node::build::selection::Selector::default();
         let mut memory = Memory::new(node_config(&self.node, &self.settings))
             .with_load_balancers(self.settings.pod_network.services)
             .with_optional_uplink(self.settings.gateway.allow_no_uplink);
@@ -122,14 +122,15 @@ impl World {
             schema |= facts.nat_has_match.is_some();
             self.forget_refused(&facts, &declared);
             self.discover(&mut memory, &mut facts);
-            let snapshot = memory.snapshot(facts);
+            let mut snapshot = memory.snapshot(facts);
+            let tunnels = self.select_paths(&mut selector, &mut snapshot);
             self.log(&snapshot, &declared, &mut told);
             self.tell_paths(&snapshot);
             let outcome = self.plan_adopted(&snapshot, overlays.unwrap_or_default());
             let outcome = outcome.unwrap_or_else(|| self.plan_built(&snapshot));
             let again = outcome.again;
             let next = self.planned(&snapshot, schema, &declared, &mut told, outcome);
-            let next = Arc::new(next);
+            let next = Arc::new(Planned { tunnels, ..next });
             let before = planned.send_replace(Some(Arc::clone(&next)));
             self.enqueue(before.as_deref(), &next);
             // What cannot be read now may be readable without any event that says so; who mends an object tells.
@@ -170,7 +171,7 @@ impl World {
         in_force: &mut NetworkInForce,
         declared: &Declared,
     ) -> (Vec<Network>, Undeclared, bool) {
-        let network = in_force.network();
+        let network = in_force.network(declared);
         let known = network.is_some() && declared.default_network.is_some();
         let configured = || self.configuration.now().settings.default_network();
         let default = Network {
@@ -310,6 +311,7 @@ impl World {
             plan,
             stale: stale.clone(),
             unbuilt,
+            tunnels: Vec::new(),
             schema,
             nodes: self.nodes.ready().then(|| self.nodes.with(names)),
             chassis: snapshot.machine.gateway.as_ref().map(|g| g.chassis.clone()),

@@ -6,6 +6,7 @@
 mod advice;
 mod blame;
 mod cluster;
+mod drained;
 mod evidence;
 mod explained;
 mod finding;

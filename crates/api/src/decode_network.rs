@@ -114,6 +114,25 @@ fn annotated_transport(
     })
 }
 
+/// Reads the annotation `noverlay.io/no-overlay` as build mode does: it overrides the spec, and `disabled` requests Geneve.
+#[must_use]
+pub fn with_transport_override(
+    mut cudn: m::ClusterUserDefinedNetwork,
+) -> m::ClusterUserDefinedNetwork {
+    let network = cudn.network.as_ref().ok().map(|network| m::UserNetwork {
+        transport: m::UserTransport::Geneve,
+        ..network.clone()
+    });
+    cudn.annotated = cudn
+        .annotations
+        .get(m::NO_OVERLAY)
+        .map(|text| match text.as_str() {
+            "disabled" => Ok(m::UserTransport::Geneve),
+            text => annotated_transport(text, network.as_ref()),
+        });
+    cudn
+}
+
 /// The annotation's JSON.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

@@ -51,10 +51,26 @@ pub struct NodeRoutesStatus {
     /// The readiness checks that fail while AgentReady has the reason NotReady.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failing_checks: Vec<String>,
+    /// Build mode: one entry per network that has the annotation noverlay.io/tunnel.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tunnels: Vec<TunnelStep>,
     /// The node's conditions AgentReady, OvnApplied and Ready, and PodsAttachable once it has been False.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// How far the node has followed a network's annotation noverlay.io/tunnel.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct TunnelStep {
+    /// Name of the network.
+    pub network: String,
+    /// The annotation's value.
+    pub step: String,
+    /// Why some peer is not reached by the preferred path. Absent if all are.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<String>,
 }
 
 /// A value of `status.mode`.

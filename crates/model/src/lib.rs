@@ -33,6 +33,7 @@ pub mod selector;
 pub mod steering;
 pub mod subnets;
 pub mod text;
+pub mod tunneling;
 pub mod user_network;
 
 pub use address::{Family, InterfaceAddr, Mac, Prefix};

@@ -7,9 +7,10 @@ use std::collections::BTreeSet;
 
 use crate::address::{ClusterSubnet, Family, Prefix};
 use crate::names::NetworkName;
+use crate::tunneling::{Original, Tunneling};
 
 /// Annotation of the default network's NetworkAttachmentDefinition: what is in force of `[default]`, `[no-overlay]` and
-/// `[bgp-managed]`, in TOML. Later files may not change the network's transport and routing.
+/// `[bgp-managed]`, in TOML. Nodes take the transport and routing from it, not from their file.
 pub const IN_FORCE: &str = "noverlay.io/configuration-in-force";
 
 /// How pods of different nodes reach each other. Source: `[default] transport`, `spec.network.transport`.
@@ -22,6 +23,12 @@ pub enum Transport {
 }
 
 impl Transport {
+    /// Who routes, or `None` for Geneve. All nodes must agree on it.
+    #[must_use]
+    pub fn routing(self) -> Option<Routing> {
+        self.no_overlay().map(|options| options.routing)
+    }
+
     /// How packets are routed where there is no overlay.
     #[must_use]
     pub fn no_overlay(self) -> Option<NoOverlay> {
@@ -123,9 +130,34 @@ pub struct Network {
     pub mtu: Option<u32>,
     /// Where its pods are advertised; of no meaning to the cluster-manager, which decides it.
     pub advertised: Advertised,
+    /// Build mode: the fallback tunnels. Only nodes read it here.
+    pub tunneling: Tunneling,
 }
 
 impl Network {
+    /// Whether nodes have tunnels for it, as its transport or as a fallback.
+    #[must_use]
+    pub fn has_tunnels(&self) -> bool {
+        match self.transport {
+            Transport::Geneve => true,
+            Transport::NoOverlay(_) => self.tunneling.step.is_some(),
+        }
+    }
+
+    /// Whether it is both routed and has tunnels, so that nodes choose a path for each peer.
+    #[must_use]
+    pub fn has_fallback(&self) -> bool {
+        self.transport.no_overlay().is_some() && self.has_tunnels()
+    }
+
+    /// The transport that decides its default MTU.
+    #[must_use]
+    pub fn original_transport(&self) -> Original {
+        self.tunneling
+            .original
+            .unwrap_or(Original::of(self.transport))
+    }
+
     /// Families that it has subnets of.
     #[must_use]
     pub fn families(&self) -> BTreeSet<Family> {
@@ -140,10 +172,10 @@ impl Network {
     /// Tunnel keys that it asks for of Datapath_Bindings: no other datapath of a node may have them.
     #[must_use]
     pub fn tunnel_keys(&self) -> Vec<u32> {
-        match (&self.layer2, self.transport) {
+        match (&self.layer2, self.has_tunnels()) {
             (Some(layer2), _) => vec![layer2.switch_key, layer2.router_key],
-            (None, Transport::Geneve) => vec![transit_switch_key(self.id)],
-            (None, Transport::NoOverlay(_)) => Vec::new(),
+            (None, true) => vec![transit_switch_key(self.id)],
+            (None, false) => Vec::new(),
         }
     }
 

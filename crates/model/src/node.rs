@@ -236,6 +236,12 @@ impl Node {
         ready.filter(|name| !self.advertised_overlays.contains(name))
     }
 
+    /// Whether it is cordoned and has the annotation `noverlay.io/drain`.
+    #[must_use]
+    pub fn is_drained(&self) -> bool {
+        self.cordoned && self.drain
+    }
+
     /// Value of label `kubernetes.io/hostname`, or the name where it is missing.
     #[must_use]
     pub fn hostname(&self) -> &str {

@@ -197,6 +197,7 @@ impl UserNetwork {
             transport: self.transport.transport(),
             mtu: self.mtu,
             advertised: Advertised::default(),
+            tunneling: crate::tunneling::Tunneling::default(),
         }
     }
 }

@@ -97,6 +97,8 @@ pub fn world(settings: &Settings, objects: &Objects) -> World {
         }
         if world.beside {
             cudn = cudn.beside();
+        } else {
+            cudn = api::with_transport_override(cudn);
         }
         world.cudns.insert(name_of(object), cudn);
     }
@@ -116,6 +118,11 @@ pub fn world(settings: &Settings, objects: &Objects) -> World {
     world.remove_nodes_without_ovn();
     crate::discover(&mut world, settings);
     user_networks::keep_led(&mut world);
+    plan_cluster::in_force::apply(
+        &mut world,
+        &settings.network.nad,
+        &plan_cluster::in_force::Memory::new(),
+    );
     let networks = user_networks::networks(&world);
     world.networks.extend(networks);
     world

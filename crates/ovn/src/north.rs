@@ -16,6 +16,7 @@ mod pod_routes;
 mod prerequisites;
 mod quiet;
 mod signs;
+mod tunnels;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,6 +36,7 @@ pub use self::pod_routes::pod_routes;
 pub use self::prerequisites::occupied;
 pub use self::quiet::Quiet;
 pub use self::signs::{Scene, Signs, signs};
+pub use self::tunnels::has_transit_switch;
 use crate::columns::{children, columns, decode as decode_columns, optional_columns};
 
 /// Name of the database.

@@ -11,6 +11,7 @@ mod tunnel_keys;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::intent::Condition;
+use model::tunneling;
 pub use model::user_network::attachment::{FINALIZER, LABEL};
 use model::user_network::attachment::{ROUTING, TUNNEL_KEYS, names_in, routing_word};
 use model::user_network::{
@@ -32,6 +33,9 @@ pub const PRIMARY_LABEL: &str = "k8s.ovn.org/primary-user-defined-network";
 pub const NAME_LABEL: &str = "k8s.ovn.org/metadata.name";
 /// Annotations that begin so belong to OVN-Kubernetes and to us, and are not copied from the network.
 const RESERVED: &str = "k8s.ovn.org";
+/// Annotations whose absence matters too.
+const TUNNELING: [&str; 2] = [tunneling::STEP, tunneling::ORIGINAL];
+
 /// An object to have.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Wanted {
@@ -55,6 +59,9 @@ impl Wanted {
         };
         covers(&existing.labels, &self.labels)
             && covers(&existing.annotations, &self.annotations)
+            && TUNNELING
+                .iter()
+                .all(|key| existing.annotations.get(*key) == self.annotations.get(*key))
             && existing.finalizers.contains(FINALIZER)
             && existing.owner.as_ref() == Some(&self.owner.1)
     }
@@ -217,7 +224,11 @@ impl<'a> Maker<'a> {
                 continue;
             }
             good.push(name.as_str());
-            let wanted = wanted(cudn, network, id, &keys, advertised, existing);
+            let mut wanted = wanted(cudn, network, id, &keys, advertised, existing);
+            let tunneling = self.world.tunneling(&cudn.network_name()).annotations();
+            wanted
+                .annotations
+                .extend(tunneling.map(|(key, value)| (key.to_owned(), value)));
             self.plan.desired.insert(key, wanted);
         }
         (good, wrong)
@@ -331,7 +342,7 @@ fn wanted(
     let copied = cudn
         .annotations
         .iter()
-        .filter(|(key, _)| !key.starts_with(RESERVED));
+        .filter(|(key, _)| !key.starts_with(RESERVED) && !TUNNELING.contains(&key.as_str()));
     let mut annotations: BTreeMap<String, String> = copied
         .map(|(key, value)| (key.clone(), value.clone()))
         .collect();
@@ -406,6 +417,16 @@ pub fn advertised(
             out.entry(network.clone())
                 .or_default()
                 .insert(name.to_owned());
+        }
+    }
+    // The fabric's RouteAdvertisements outlives a change to Geneve for a moment, and would turn SNAT off.
+    for (network, names) in &mut out {
+        if world
+            .running
+            .get(network)
+            .is_some_and(|r| r.in_force.transport.no_overlay().is_none())
+        {
+            names.remove(&crate::fabric::advertisement_name(network));
         }
     }
     out

@@ -138,9 +138,31 @@ pub struct World {
     pub no_hostsubnet_nodes: Option<LabelSelector>,
     /// The InternalIPs of those Nodes.
     pub excluded_addresses: BTreeSet<IpAddr>,
+    /// Build mode: the running networks whose transport can change.
+    pub running: BTreeMap<NetworkName, Running>,
+}
+
+/// A running network's transport.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Running {
+    /// The uid of its ClusterUserDefinedNetwork. Empty for the default network.
+    pub uid: String,
+    /// What the nodes are to run.
+    pub in_force: model::tunneling::InForce,
+    /// What its object requests. `None` for the default network, and if the request is invalid.
+    pub requested: Option<model::network::Transport>,
 }
 
 impl World {
+    /// The tunnel annotations that a network's NetworkAttachmentDefinitions are to have.
+    #[must_use]
+    pub fn tunneling(&self, network: &NetworkName) -> model::tunneling::Tunneling {
+        self.running
+            .get(network)
+            .map(|running| running.in_force.tunneling)
+            .unwrap_or_default()
+    }
+
     /// Removes the Nodes that run neither OVN nor FRR. In build mode a Node that already has subnets stays, so that they are not
     /// allocated twice.
     pub fn remove_nodes_without_ovn(&mut self) {

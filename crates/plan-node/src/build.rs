@@ -7,4 +7,5 @@ pub mod fallbacks;
 pub mod kernel;
 pub mod nft;
 pub mod north;
+pub mod selection;
 pub mod south;

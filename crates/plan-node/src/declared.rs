@@ -49,6 +49,8 @@ pub struct Declared {
     pub ignored: Vec<Problem>,
     /// Where pods of the default network are advertised; `None` until it is known.
     pub default_network: Option<Advertised>,
+    /// The default network's last known [`Statement::in_force`].
+    pub default_in_force: Option<(String, model::tunneling::Tunneling)>,
     /// Networks that were in force and wait, as they were: what stands for them has their ids and keys.
     held: BTreeMap<NetworkName, Network>,
     /// Of each network in force the ClusterUserDefinedNetworks (uid) whose it is.
@@ -104,6 +106,11 @@ pub fn declare(before: &Declared, objects: Objects<'_>) -> Declared {
         ..Declared::default()
     };
     let default = of_networks.remove(&NetworkName::default_network());
+    let stored = default
+        .iter()
+        .flatten()
+        .find_map(|object| object.statement.in_force.clone());
+    now.default_in_force = stored.or_else(|| before.default_in_force.clone());
     now.default_network = default.map_or(Some(Advertised::default()), |of_default| {
         let names = advertised::names(&of_default);
         let known = advertised::of_network(&now.advertising, &names, None);

@@ -24,7 +24,7 @@ use model::discovery::{Contradiction, Parameters};
 use model::gateway::{BgpDefault, GatewayMode};
 use model::kernel::LinkFact;
 use model::names::{NetworkName, NodeName, is_management_device};
-use model::network::{Network, Topology, Transport};
+use model::network::{Network, Topology};
 use model::node::{Fact, NODE_IDS, Node, NodeSubnets};
 use model::ovs::BridgeFact;
 use model::problem::Problem;
@@ -562,7 +562,7 @@ impl Memory {
         let node_addresses = sure.chain(annotated).collect();
         // One that was an overlay may still be built as one.
         let built = self.shares.values().map(|share| &share.network);
-        let has_overlay = (networks.iter().chain(built)).any(|n| n.transport == Transport::Geneve);
+        let has_overlay = (networks.iter().chain(built)).any(Network::has_tunnels);
         let services = has_users.then(|| self.usable_services(networks, is_usable));
         let services = services.or_else(|| self.load_balancers_only());
         let remotes = has_overlay.then(|| self.remotes.clone());
@@ -596,7 +596,7 @@ impl Memory {
         let mut found: BTreeSet<Problem> = claimed.collect();
         found.extend(self.unreadable.iter().cloned());
         for (name, view) in snapshot.here() {
-            if view.is_overlay() {
+            if view.has_tunnels() {
                 found.extend(self.refused.iter().cloned());
                 found.extend(self.doubted.get(name).into_iter().flatten().cloned());
                 found.extend(view.unreachable());

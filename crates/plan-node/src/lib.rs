@@ -26,6 +26,7 @@ pub mod mtu;
 pub mod paths;
 pub mod probing;
 pub mod snapshot;
+pub mod steering;
 mod unbuilt;
 mod unknown;
 pub mod vrf;

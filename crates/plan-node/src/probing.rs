@@ -3,7 +3,7 @@
 //! Invariant: a probe starts at the network's management port and is addressed to the cluster router, like a pod's packet.
 //! Not here: which peers adopt mode probes (`adopt::selection`), and the probes themselves (`probes`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::address::{Mac, Prefix};
@@ -44,6 +44,17 @@ pub struct NetworkProbes {
     /// The bridge's MAC address, if the direct path receives at it. Peers' bridges do not learn it from IP traffic, which bypasses
     /// their `NORMAL` action, and would flood pod traffic once their entry expires.
     pub announced_mac: Option<Mac>,
+    /// Build mode: the tunnels, if the network has a fallback.
+    pub fallback: Option<Fallback>,
+}
+
+/// The tunnels of a no-overlay network in build mode.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Fallback {
+    /// The size of a probe that may take them, in bytes.
+    pub mtu: u16,
+    /// The subnets whose traffic takes them.
+    pub tunneled: BTreeSet<Prefix>,
 }
 
 /// How a node routes pods' packets to other nodes.
@@ -126,6 +137,12 @@ impl NetworkProbes {
             forwarding: Forwarding::of(view),
             no_direct_path: None,
             announced_mac: None,
+            fallback: (network.has_fallback() && matches!(routing, Routing::Single(_))).then(
+                || Fallback {
+                    mtu: u16::try_from(view.tunnel_mtu()).unwrap_or(u16::MAX),
+                    tunneled: view.tunneled().collect(),
+                },
+            ),
         })
     }
 }

@@ -367,6 +367,17 @@ pub struct NetworkShare {
     pub mtu: u32,
     /// Its VRF device, made or to be made; `None` for the default network, and while there can be none.
     pub vrf: Option<Vrf>,
+    /// How it uses its tunnels.
+    pub tunnels: Tunnels,
+}
+
+/// Build mode: the tunnels of a network that has a fallback, or whose transport has changed.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Tunnels {
+    /// The largest packet that they carry, in bytes. It can be below the pod MTU.
+    pub mtu: Option<u32>,
+    /// The remote subnets that bypass them.
+    pub routed: BTreeSet<Prefix>,
 }
 
 /// One network on one node.

@@ -52,6 +52,18 @@ pub enum Verdict {
     Failed(Cause),
 }
 
+impl Verdict {
+    /// Whether traffic may use the path. `None` if that is not known yet, so that traffic stays on its current path.
+    #[must_use]
+    pub const fn is_usable(self) -> Option<bool> {
+        match self {
+            Self::Working => Some(true),
+            Self::Unknown => None,
+            Self::Silent | Self::Held | Self::Failed(_) => Some(false),
+        }
+    }
+}
+
 /// The most likely cause of a failure. More specific causes sort first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cause {

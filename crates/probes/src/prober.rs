@@ -143,6 +143,11 @@ impl Prober {
         Self { is_damped, ..self }
     }
 
+    /// Changes what [`Self::with_damping`] set.
+    pub fn set_damping(&mut self, is_damped: bool) {
+        self.is_damped = is_damped;
+    }
+
     /// Changes the interval, from each target's next probe on.
     pub fn set_interval(&mut self, interval: Duration) {
         self.interval = interval;
@@ -353,8 +358,14 @@ impl Prober {
     /// The verdicts of a network's probes along the pods' route.
     #[must_use]
     pub fn pod_verdicts(&self, network: &NetworkName) -> BTreeMap<Prefix, Verdict> {
+        self.verdicts_of(network, Kind::Pods)
+    }
+
+    /// The verdicts of one kind of probe.
+    #[must_use]
+    pub fn verdicts_of(&self, network: &NetworkName, of: Kind) -> BTreeMap<Prefix, Verdict> {
         let entries = self.networks.get(network).into_iter().flatten();
-        let entries = entries.filter(|((_, kind), _)| *kind == Kind::Pods);
+        let entries = entries.filter(|((_, kind), _)| *kind == of);
         let verdicts = entries.map(|((subnet, _), entry)| (*subnet, entry.verdict()));
         verdicts.collect()
     }

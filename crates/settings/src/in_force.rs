@@ -1,8 +1,7 @@
 //! A file that changed, against what a daemon runs with; and what runs already, against a file.
 //! In: two readings of the file, or the text of what is in force. Out: settings to go on with, and a sentence for each thing
 //! that is not taken over.
-//! Invariant: transport and routing of the default network never change under running nodes: they would change one by one, and
-//! pods of those that have could not reach pods of those that have not.
+//! Invariant: a file alone never changes the default network's transport or routing. The cluster-manager does, once all nodes are ready.
 //! Not here: when the file is read, where the text is kept.
 
 use std::fmt::Write as _;
@@ -10,6 +9,9 @@ use std::fmt::Write as _;
 use model::network::{MissingRoute, Routing, Transport};
 
 use crate::{AutoTopology, Daemon, Managed, Profile, Settings, SettingsError, Topology};
+
+/// The end of the sentence about a transport or routing that is not in force yet.
+pub const UNTIL_READY: &str = "until all nodes are ready for the change";
 
 /// Settings to go on with.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +38,7 @@ impl Settings {
             Daemon::ClusterManager => {
                 taken.network.transport = new.network.transport;
                 taken.managed = new.managed.clone();
+                taken.paths = new.paths;
             }
             Daemon::NodeAgent => {
                 taken.network.transport = new.network.transport;
@@ -69,7 +72,7 @@ impl Settings {
             };
         }
         let refused = format!(
-            "the configuration specifies {}, but the default network runs with {}, which stays in effect; changing it requires reconfiguring all nodes at the same time",
+            "the configuration specifies {}, but the default network runs with {}, which stays in effect {UNTIL_READY}",
             transport_words(new),
             transport_words(old)
         );

@@ -24,7 +24,7 @@ use model::network::{self, Transport};
 use model::path::PathPreference;
 use model::{Asn, LabelSelector, Network, NetworkName, ObjectKey, Prefix};
 
-pub use in_force::Kept;
+pub use in_force::{Kept, UNTIL_READY};
 pub use operator::{File, InForce};
 pub use read::{load, parse, parse_for, parse_over};
 pub use reduce::known_keys_only;
@@ -227,6 +227,8 @@ pub struct Paths {
     pub probe_interval: Option<Duration>,
     /// `node-port-range`: the first and last port of the API server's `--service-node-port-range`.
     pub node_port_range: Option<(u16, u16)>,
+    /// `fallback = geneve`: in build mode, no-overlay networks keep tunnels for peers that the underlay does not reach.
+    pub has_fallback: bool,
 }
 
 /// `[limits]`.
@@ -435,6 +437,7 @@ impl Settings {
             transport: self.network.transport,
             mtu: self.network.mtu,
             advertised: network::Advertised::default(),
+            tunneling: model::tunneling::Tunneling::default(),
         };
         let families = network.families();
         let joins = self.gateway.join_subnets.iter().copied();

@@ -69,6 +69,7 @@ pub fn mk_view(number: u8) -> View {
             network: mk_network(),
             host_subnets: vec![format!("10.128.{number}.0/24").parse().unwrap()],
             remote_subnets: Vec::new(),
+            tunnels: plan_node::snapshot::Tunnels::default(),
             mtu: 1500,
             vrf: None,
         },
@@ -92,6 +93,7 @@ pub fn mk_network() -> Network {
         }),
         mtu: None,
         advertised: Advertised::default(),
+        tunneling: model::tunneling::Tunneling::default(),
     }
 }
 
@@ -147,6 +149,7 @@ pub fn mk_layer2_share(network: Network) -> NetworkShare {
     NetworkShare {
         host_subnets: network.prefixes().collect(),
         remote_subnets: Vec::new(),
+        tunnels: plan_node::snapshot::Tunnels::default(),
         mtu: 1442,
         vrf,
         network,

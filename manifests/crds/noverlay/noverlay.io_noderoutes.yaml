@@ -362,6 +362,25 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              tunnels:
+                description: "Build mode: one entry per network that has the annotation noverlay.io/tunnel."
+                items:
+                  description: How far the node has followed a network's annotation noverlay.io/tunnel.
+                  properties:
+                    network:
+                      description: Name of the network.
+                      type: string
+                    step:
+                      description: The annotation's value.
+                      type: string
+                    waiting:
+                      description: Why some peer is not reached by the preferred path. Absent if all are.
+                      type: string
+                  required:
+                  - network
+                  - step
+                  type: object
+                type: array
               version:
                 description: The node-agent's version.
                 type: string

@@ -120,6 +120,7 @@ fn declared(report: &mut Report, case: &str, count: u16) {
                 owner: Some(name.to_owned()),
                 advertisements: ["pods".to_owned()].into(),
                 said: Said::Network(network.clone()),
+                in_force: None,
             };
             statements.insert(key, statement);
         }

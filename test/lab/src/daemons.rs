@@ -119,6 +119,10 @@ pub(crate) struct Outward {
     #[arg(long, value_name = "MS", conflicts_with_all = ["example", "overlay"])]
     #[serde(default)]
     pub(crate) probe_interval: Option<u32>,
+    /// Sets `[no-overlay] fallback = geneve` (build mode).
+    #[arg(long, conflicts_with_all = ["example", "overlay", "adopt", "ovn_kubernetes"])]
+    #[serde(default)]
+    pub(crate) fallback: bool,
     /// Run OVN-Kubernetes or its simulator with this option, as OpenShift does (needs --adopt or --ovn-kubernetes).
     #[arg(long)]
     #[serde(default)]
@@ -164,7 +168,12 @@ impl Outward {
         let path = self.path.as_ref().map(|path| format!("path = {path}\n"));
         let interval = self.probe_interval;
         let interval = interval.map(|ms| format!("probe-interval = {ms}\n"));
-        path.unwrap_or_default() + &interval.unwrap_or_default()
+        let fallback = if self.fallback {
+            "fallback = geneve\n"
+        } else {
+            ""
+        };
+        path.unwrap_or_default() + &interval.unwrap_or_default() + fallback
     }
 
     /// Pods of the default network reach each other over tunnels.
@@ -214,6 +223,7 @@ impl Outward {
             native_no_overlay: _,
             path: _,
             probe_interval: _,
+            fallback: _,
             disable_snat_multiple_gws,
         } = self;
         let mut more: Vec<String> = self.path_keys().lines().map(str::to_owned).collect();

@@ -33,7 +33,8 @@ class Lab:
         self.outside = self.peer("outside", underlay(100))
         self.pod, self.other_pod = (self.add_pod(f"on-{node}", node) for node in NODES)
         self.is_userspace = "netdev" in self.on("n1", "ovs-vsctl get bridge br-int datapath_type")
-        self.is_overlay = "transit" in self.on("n1", "ovn-nbctl ls-list")
+        configuration = self.directory / "n1/node-agent/config/noverlay.conf"
+        self.is_overlay = "transport = geneve" in configuration.read_text()
         self.has_uplink = True
         self.created: list[str] = []
 
@@ -46,6 +47,10 @@ class Lab:
     def kubectl(self, command: str) -> str:
         return self.call("kubectl", *command.split())
 
+    def noverlay(self, command: str) -> str:
+        words = [self.program, "--name", self.name, "noverlay", *command.split()]
+        return subprocess.run(words, text=True, stdout=subprocess.PIPE, check=False).stdout
+
     def apply(self, objects: Sequence[Object], *options: str) -> None:
         words = "kubectl apply --server-side --validate=false -f -"
         self.call(*words.split(), *options, stdin="\n".join(map(json.dumps, objects)))
@@ -53,11 +58,12 @@ class Lab:
     def peer(self, name: str, addresses: Pair, node: str | None = None) -> Peer:
         return Peer(name, f"nvl-{self.name}-{name}", addresses, node)
 
-    def add_pod(self, app: str, node: str) -> Peer:
-        name = f"default.{app}"
+    def add_pod(self, app: str, node: str, namespace: str = "default") -> Peer:
+        name = f"{namespace}.{app}"
         if not Path(f"/run/netns/nvl-{self.name}-{name}").exists():
-            self.call("pod", "add", node, app, "-l", f"app={app}")
-        shown = self.on(name, "ip -brief address show eth0 scope global")
+            self.call("pod", "add", node, app, "-n", namespace, "-l", f"app={app}")
+        device = "eth0" if namespace == "default" else "ovn-udn1"
+        shown = self.on(name, f"ip -brief address show {device} scope global")
         v4, v6 = (word.split("/")[0] for word in shown.split()[2:])
         return self.peer(name, (v4, v6), node)
 

@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::{Advertisement, ExistingCondition, SessionReport, UserNetwork};
 
 /// A session of the default VRF; frr-k8s writes IPv6 addresses whole, with dashes for colons.
-pub(super) fn session(object: &DynamicObject) -> Option<SessionReport> {
+pub(crate) fn session(object: &DynamicObject) -> Option<SessionReport> {
     let typed: BGPSessionState = object.clone().try_parse().ok()?;
     let status = typed.status?;
     if !matches!(status.vrf.as_deref(), None | Some("" | "default")) {
@@ -96,7 +96,11 @@ pub(super) fn cudn(object: &DynamicObject, beside: bool) -> UserNetwork {
     let status = serde_json::from_value::<NetworkStatus>(status_of(object)).unwrap_or_default();
     UserNetwork {
         generation: object.metadata.generation.unwrap_or(0),
-        spec: if beside { spec.beside() } else { spec },
+        spec: if beside {
+            spec.beside()
+        } else {
+            api::with_transport_override(spec)
+        },
         conditions: planned_conditions(status.conditions),
     }
 }

@@ -10,7 +10,7 @@ use kube_edge::{Cache, Entry};
 use model::ObjectKey;
 use model::user_network::{Namespace, Reach};
 use plan_cluster::world::Evidence;
-use plan_cluster::{World, fabric, user_networks};
+use plan_cluster::{World, fabric, in_force, user_networks};
 use settings::Settings;
 
 use super::Caches;
@@ -59,6 +59,7 @@ impl Caches {
         &self,
         settings: &Settings,
         known_ids: &BTreeMap<String, u16>,
+        transports: &in_force::Memory,
     ) -> (World, Generations) {
         let mut generations = Generations::default();
         let mut world = offline::empty_world(settings);
@@ -112,6 +113,7 @@ impl Caches {
         world.remove_nodes_without_ovn();
         offline::discover(&mut world, settings);
         user_networks::keep_led(&mut world);
+        in_force::apply(&mut world, &settings.network.nad, transports);
         world.namespaces = self.namespaces_of(&world);
         let networks = user_networks::networks(&world);
         world.networks.extend(networks);
@@ -178,6 +180,8 @@ pub(crate) struct Worlds {
     evidence: Evidence,
     /// See [`World::known_ids`]; of this term of leadership.
     known_ids: BTreeMap<String, u16>,
+    /// Also of this term.
+    transports: in_force::Memory,
 }
 
 /// One moment's world.
@@ -201,7 +205,8 @@ impl Worlds {
         if let Some((_, snapshots)) = known {
             return snapshots.clone();
         }
-        let (mut world, generations) = caches.world(settings, &self.known_ids);
+        let (mut world, generations) = caches.world(settings, &self.known_ids, &self.transports);
+        self.transports = in_force::remember(&world);
         self.known_ids = user_networks::known_ids(&world);
         world.known_ids.clone_from(&self.known_ids);
         let generations = Arc::new(generations);
@@ -227,7 +232,14 @@ impl Worlds {
     /// Somebody else gives ids out from now on.
     pub(crate) fn follows(&mut self) {
         self.known_ids.clear();
+        self.transports.clear();
         self.evidence = Evidence::default();
+        self.last = None;
+    }
+
+    /// Changes what is in force for a network.
+    pub(crate) fn put_in_force(&mut self, uid: &str, state: model::tunneling::InForce) {
+        self.transports.insert(uid.to_owned(), state);
         self.last = None;
     }
 

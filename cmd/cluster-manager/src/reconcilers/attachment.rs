@@ -19,11 +19,21 @@ impl ClusterReconciler {
         let key = self.settings.network.nad.clone();
         let planner = &mut self.planner;
         let advertised = planned(|| attachments::advertised(world, &planner.plan_all(world)));
-        let wanted =
-            attachments::of_default_network(world, &key, &advertised, &self.in_force.configured);
-        let Some(wanted) = wanted else {
+        let mut configured = self.in_force.configured.clone();
+        // Without the object, daemons that restart with a new file would change the transport one by one.
+        configured.network_stays |= self.settings.pod_network.is_enabled();
+        let Some(mut wanted) =
+            attachments::of_default_network(world, &key, &advertised, &configured)
+        else {
             return Action::Done;
         };
+        let waiting = self
+            .transitions
+            .waiting
+            .get(&model::NetworkName::default_network());
+        wanted
+            .0
+            .extend(waiting.map(|why| (model::tunneling::PROGRESS, why.clone())));
         let config = api::nad::default_config();
         let existing = self.caches.attachments.get(&key).map(|e| e.value);
         let is_right =

@@ -1,6 +1,6 @@
 //! The settings that plans are made with, when the file changes and after a start.
 //! In: the file as it is followed, OpenShift's operator object, the default network's object. Out: settings; an event when something else is refused.
-//! Invariant: transport and routing of the default network stay what its object says, or what they were before it had one.
+//! Invariant: transport and routing of the default network change only through `run_with`.
 //! Not here: what may change (`settings`), the object itself (`attachment`).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +28,10 @@ pub(super) struct InForce {
     seen: Option<(Arc<Followed>, Option<Asked>)>,
     /// What goes into the default network's object.
     pub(super) configured: Configured,
+    /// The default network's requested transport.
+    pub(super) requested: Transport,
+    /// Replaces the running settings in the next evaluation.
+    replacement: Option<Settings>,
     told: Vec<String>,
     /// What is in force has what OpenShift's operator object says, or said the last time.
     pub(super) of_object: bool,
@@ -40,6 +44,8 @@ pub(super) struct InForce {
 impl InForce {
     pub(super) fn new(configuration: Configuration) -> Self {
         Self {
+            requested: configuration.now().settings.network.transport,
+            replacement: None,
             configuration,
             seen: None,
             configured: Configured::default(),
@@ -114,6 +120,7 @@ impl ClusterReconciler {
             && Arc::ptr_eq(last, &file)
             && *last_object == object
             && !self.in_force.waits
+            && self.in_force.replacement.is_none()
         {
             return;
         }
@@ -123,7 +130,11 @@ impl ClusterReconciler {
         };
         let adopts = file.settings.ovn.topology == OvnTopology::Adopt;
         let running = match seen {
-            Some(_) => Some(self.settings.clone()),
+            Some(_) => self
+                .in_force
+                .replacement
+                .take()
+                .or_else(|| Some(self.settings.clone())),
             // Nobody keeps there what is in force: nodes tell what they do.
             None if adopts => Some(past_the_tunnels(&file.settings)),
             None => self.stored(&file.settings.network.nad),
@@ -136,7 +147,29 @@ impl ClusterReconciler {
         // Beside OVN-Kubernetes each node changes its way without loss, whatever the others do; but what nodes send by the physical
         // network is announced until they do not.
         let running = running.filter(|_| !adopts || self.in_force.waits);
+        let requested = file_of(&file).in_force(object.clone(), last.as_ref(), None);
+        self.in_force.requested = requested.settings.network.transport;
         let mut now = file_of(&file).in_force(object, last.as_ref(), running.as_ref());
+        self.report_rollback(&mut now, &past);
+        let settings = now.settings;
+        self.in_force.of_object = now.of_object;
+        for refused in &now.refused {
+            tracing::warn!("{refused}");
+        }
+        self.in_force.configuration.tell_kept(now.refused.len());
+        let refused = [file.refused.clone(), now.refused].concat();
+        self.in_force.configured = Configured {
+            in_force: settings.network_in_force(),
+            refused,
+            network_stays: now.network_stays,
+        };
+        if settings != self.settings {
+            self.take(settings);
+        }
+    }
+
+    /// Adopt mode: names the nodes that a rollback waits for, once.
+    fn report_rollback(&mut self, now: &mut settings::InForce, past: &[String]) {
         if now.network_stays && self.in_force.waits {
             // The last is what nobody has to change here.
             now.refused.pop();
@@ -153,20 +186,24 @@ impl ClusterReconciler {
         } else {
             self.in_force.told_waiting.clear();
         }
-        let settings = now.settings;
-        self.in_force.of_object = now.of_object;
-        for refused in &now.refused {
-            tracing::warn!("{refused}");
+    }
+
+    /// Puts the transport and routing of these settings in force.
+    pub(super) fn run_with(&mut self, running: Settings) {
+        if self.in_force.seen.is_some()
+            && running.network.transport.routing() != self.settings.network.transport.routing()
+        {
+            self.in_force.replacement = Some(running);
+            self.configure();
         }
-        self.in_force.configuration.tell_kept(now.refused.len());
-        let refused = [file.refused.clone(), now.refused].concat();
-        self.in_force.configured = Configured {
-            in_force: settings.network_in_force(),
-            refused,
-            network_stays: now.network_stays,
-        };
-        if settings != self.settings {
-            self.take(settings);
+    }
+
+    /// Build mode: takes over a change that another leader has made.
+    pub(super) fn follow_stored(&mut self) {
+        if !self.observes()
+            && let Some(stored) = self.stored(&self.settings.network.nad)
+        {
+            self.run_with(stored);
         }
     }
 

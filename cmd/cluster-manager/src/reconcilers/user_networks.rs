@@ -71,6 +71,7 @@ impl ClusterReconciler {
         for (name, condition) in plan.0.created {
             let mut wanted = vec![self.with_refusals(&name, condition, &in_use)];
             wanted.extend(accepted.get(&name).cloned());
+            wanted.extend(self.transitions.condition(world, &name));
             problems.extend(status::problems(&name, &wanted));
             let of = generations.networks.get(&name);
             if let Err(error) = self.network_status(&name, of, &wanted).await {

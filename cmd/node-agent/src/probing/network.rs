@@ -136,7 +136,7 @@ impl Network {
         let by_host = match kind {
             Kind::Path(path) => path == PodPath::Host,
             Kind::Pods => self.plan.routing == Routing::Single(PodPath::Host),
-            Kind::Tunnel => true,
+            Kind::Tunnel => self.plan.routing.pod_source() == PodPath::Host,
         };
         let needs_first_address = by_host && subnet.family() == Family::V4;
         match &self.socket {
@@ -203,10 +203,14 @@ impl Network {
 
     fn request(&self, port: Port, probe: &Probe, identifier: u16) -> Option<Request> {
         let (subnet, kind) = probe.target;
-        let (path, ttl) = match (kind, self.plan.routing) {
-            (Kind::Path(path), _) | (Kind::Pods, Routing::Single(path)) => (path, frame::TTL),
-            (Kind::Pods, routing) => (routing.pod_source(), frame::PODS_TTL),
-            (Kind::Tunnel, _) => (PodPath::Host, frame::TUNNEL_TTL),
+        let fallback = self.plan.fallback.as_ref();
+        let tunnel_mtu = fallback.map_or(port.mtu, |fallback| fallback.mtu.min(port.mtu));
+        let (path, ttl, mtu) = match (kind, self.plan.routing, fallback) {
+            (Kind::Path(path), ..) | (Kind::Pods, Routing::Single(path), None) => {
+                (path, frame::TTL, port.mtu)
+            }
+            (Kind::Pods, routing, _) => (routing.pod_source(), frame::PODS_TTL, tunnel_mtu),
+            (Kind::Tunnel, routing, _) => (routing.pod_source(), frame::TUNNEL_TTL, tunnel_mtu),
         };
         Some(Request {
             source: (port.mac, self.source(path, subnet.family())?),
@@ -214,7 +218,7 @@ impl Network {
             identifier,
             sequence: probe.sequence,
             size: match probe.size {
-                Size::Full => port.mtu,
+                Size::Full => mtu,
                 Size::Small => frame::SMALL,
             },
             ttl,

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use model::path::PodPath;
 use model::{Family, NetworkName, NodeName, Prefix};
 use plan_node::adopt::selection::Probes;
-use plan_node::probing::Routing;
+use plan_node::probing::{Fallback, Routing};
 use probes::reach::Reach;
 use probes::summary::{Failure, Summary};
 use probes::{Cause, Kind, Verdict, Verdicts};
@@ -55,6 +55,8 @@ pub(crate) struct NetworkResults {
     pub(crate) diverted: Arc<BTreeMap<Prefix, BTreeSet<Prefix>>>,
     /// The subnets that answer on their paths, but not through the tunnel.
     pub(crate) failed_tunnels: Arc<BTreeSet<(NodeName, Prefix)>>,
+    /// Build mode: the verdicts of the fallback tunnels.
+    pub(crate) tunnels: Arc<BTreeMap<Prefix, Verdict>>,
     /// The nodes for which any kind of probe fails, each with whether only large packets are lost.
     pub(crate) failing: Arc<BTreeSet<(NodeName, bool)>>,
 }
@@ -109,8 +111,30 @@ impl NetworkResults {
             verdicts: Arc::new(verdicts),
             summary: Arc::new(summary),
             detail,
+            tunnels: Arc::default(),
             reach: Reach::of(pods, &plan.owners),
         }
+    }
+
+    /// Adds the tunnels' verdicts, and counts a tunneled subnet as such even if its underlay works.
+    pub(super) fn add_fallback(
+        &mut self,
+        fallback: &Fallback,
+        mut tunnels: BTreeMap<Prefix, Verdict>,
+        pods: &BTreeMap<Prefix, Verdict>,
+    ) {
+        tunnels.extend(
+            pods.iter()
+                .filter(|(subnet, _)| fallback.tunneled.contains(*subnet)),
+        );
+        let unused = self.verdicts.iter().filter(|((subnet, _), verdict)| {
+            **verdict == Verdict::Working && fallback.tunneled.contains(subnet)
+        });
+        let (unused, summary) = (unused.count(), Arc::make_mut(&mut self.summary));
+        // Only one of the two paths exists.
+        summary.direct = summary.direct.saturating_sub(unused);
+        summary.host = summary.host.saturating_sub(unused);
+        (self.tunnels, self.diverted) = (Arc::new(tunnels), Arc::default());
     }
 
     /// Logs the paths that have failed, changed their cause or recovered since `before`.

@@ -30,15 +30,20 @@ pub(super) fn unverified(
         let paths: Vec<_> = targets
             .map(|target| verdicts.get(&target).copied())
             .collect();
-        // In build mode, the path's own probes pass through whatever OVN has applied.
-        let is_applied = matches!(plan.routing, Routing::Single(_))
-            || (!is_stalled && routes.steered.contains(subnet));
+        // Without a tunnel, the path's own probes pass through whatever OVN has applied.
+        let is_applied = match plan.routing {
+            Routing::Single(_) => plan.fallback.is_none() || !is_stalled,
+            Routing::Steered | Routing::Transition | Routing::Tunnel => {
+                !is_stalled && routes.steered.contains(subnet)
+            }
+        };
         needs_probe(&paths, is_applied, probed.contains(subnet))
     };
     plan.owners.keys().copied().filter(is_unverified).collect()
 }
 
-/// All targets, each with the cause that makes it fail without a probe. A path without a BGP route is not a target.
+/// All targets, each with the cause that makes it fail without a probe. A path without a BGP route is a target only if the
+/// network has a fallback, because a retained or default route may still carry its traffic.
 pub(super) fn all<'a>(
     plan: &'a NetworkProbes,
     routes: &'a PeerRoutes,
@@ -47,7 +52,8 @@ pub(super) fn all<'a>(
     let paths = plan.peers.keys().filter_map(|&(subnet, path)| {
         let (is_routed, is_overridden) = routes.state(&subnet, path);
         let cause = is_overridden.then_some(Cause::ForeignRoute);
-        (is_routed || is_overridden).then_some(((subnet, Kind::Path(path)), cause))
+        (is_routed || is_overridden || plan.fallback.is_some())
+            .then_some(((subnet, Kind::Path(path)), cause))
     });
     let subnets = unverified
         .iter()
@@ -62,7 +68,10 @@ pub(super) fn tunnels<'a>(
 ) -> impl Iterator<Item = Key> + 'a {
     let subnets = plan.owners.keys();
     subnets
-        .filter(|subnet| plan.routing == Routing::Steered && !unverified.contains(subnet))
+        .filter(|subnet| {
+            (plan.routing == Routing::Steered || plan.fallback.is_some())
+                && !unverified.contains(subnet)
+        })
         .map(|subnet| (*subnet, Kind::Tunnel))
 }
 
@@ -93,6 +102,7 @@ mod tests {
             forwarding: plan_node::adopt::signs::Forwarding::default(),
             no_direct_path: None,
             announced_mac: None,
+            fallback: None,
         }
     }
 

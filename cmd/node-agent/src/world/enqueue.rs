@@ -52,7 +52,10 @@ impl World {
         if before.is_none_or(|before| before.stale != now.stale) {
             queues.import.resync();
         }
-        if !same_ground || before.is_none_or(|before| before.unbuilt != now.unbuilt) {
+        if !same_ground
+            || before
+                .is_none_or(|before| before.unbuilt != now.unbuilt || before.tunnels != now.tunnels)
+        {
             queues.api.enqueue(ApiKey::Report);
         }
         if was.is_none_or(|was| was.annotations != part.annotations) {

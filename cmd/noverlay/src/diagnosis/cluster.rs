@@ -123,6 +123,7 @@ pub(super) fn others(
     let malformed = malformed.map(|object| Finding::new(Cause::MalformedObject, &object.message));
     let mut findings: Vec<Finding> = malformed.collect();
     findings.extend(outdated_definition(snapshot));
+    findings.extend(super::drained::findings(snapshot));
     let is_advertised =
         !report.route_advertisements.is_empty() && !has(Cause::AdvertisementNotAccepted);
     for line in report.networks.iter().filter(|line| !line.is_well()) {
@@ -133,7 +134,13 @@ pub(super) fn others(
             let message = format!("network {}: {text}", line.name);
             Finding::new(cause, message).in_network(Some(&network))
         };
-        let refused = line.configuration_refused.iter();
+        let change = line.transport_change.as_ref();
+        findings.extend(change.map(|text| finding(Cause::TransportChanging, text)));
+        // One entry only repeats the change.
+        let refused = line
+            .configuration_refused
+            .iter()
+            .filter(|text| change.is_none() || !text.ends_with(settings::UNTIL_READY));
         findings.extend(refused.map(|text| finding(Cause::ConfigurationRefused, text)));
         if line.created == Some(false)
             || (line.accepted == Some(false) && (is_advertised || has(Cause::AllNetworksUseGeneve)))

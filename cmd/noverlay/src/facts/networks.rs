@@ -58,6 +58,9 @@ pub struct NetworkLine {
     /// Of the default network: what the configuration file says and is not in force.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub configuration_refused: Vec<String>,
+    /// Build mode: what a change of its transport or routing waits for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transport_change: Option<String>,
     /// OVN-Kubernetes alone manages this overlay network, so its conditions do not affect the exit code.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub third_party: bool,
@@ -66,7 +69,9 @@ pub struct NetworkLine {
 impl NetworkLine {
     pub(crate) fn is_well(&self) -> bool {
         let is_ready = self.created != Some(false) && self.accepted != Some(false);
-        (is_ready || self.third_party) && self.configuration_refused.is_empty()
+        (is_ready || self.third_party)
+            && self.configuration_refused.is_empty()
+            && self.transport_change.is_none()
     }
 }
 
@@ -84,6 +89,7 @@ pub(crate) fn default_attachment(settings: Option<&Settings>, frr_namespace: &st
 pub(super) struct InForce {
     transport: Option<Transport>,
     refused: Vec<String>,
+    change: Option<String>,
 }
 
 impl InForce {
@@ -107,6 +113,7 @@ impl InForce {
             transport: Settings::of_network_in_force(IN_FORCE, text)
                 .ok()
                 .map(|settings| settings.network.transport),
+            change: said.get(model::tunneling::PROGRESS).cloned(),
             refused: refused.into_iter().flatten().collect(),
         }
     }
@@ -128,13 +135,9 @@ pub(super) fn default_line(
         wanted.all(|(key, value)| ra.labels().get(&key) == Some(&value))
     };
     let (transport, routing) = match declared {
-        Some(Transport::Geneve) => (Some(UserTransport::Geneve), None),
-        Some(Transport::NoOverlay(options)) => {
-            let routing = match options.routing {
-                network::Routing::Managed => Routing::Managed,
-                network::Routing::Unmanaged => Routing::Unmanaged,
-            };
-            (Some(UserTransport::NoOverlay), Some(routing))
+        Some(declared) => {
+            let (transport, routing) = columns(*declared);
+            (Some(transport), routing)
         }
         None if advertising.iter().any(is_managed) => {
             (Some(UserTransport::NoOverlay), Some(Routing::Managed))
@@ -168,6 +171,7 @@ pub(super) fn default_line(
         accepted,
         message,
         configuration_refused: in_force.refused,
+        transport_change: in_force.change,
         third_party: false,
         name: name.to_string(),
     }
@@ -214,32 +218,30 @@ fn line(
     let ids = own
         .iter()
         .filter_map(|a| a.annotations().get(NETWORK_ID)?.parse().ok());
-    // Adopt mode is the default. Only there does the annotation count.
-    let adopts = mode != Some(OvnTopology::Build);
+    let mut all = object.status.iter().flat_map(|status| &status.conditions);
+    let change = all.find(|c| c.type_ == plan_cluster::transition::CONDITION);
+    // Adopt mode is the default. Only there does the annotation apply at once.
+    let adopts = mode != Some(OvnTopology::Build) && change.is_none();
     let annotated = api::read_cudn(object).annotated.filter(|_| adopts);
     let health = health(object, annotated.is_some(), mode);
     let spec = &object.spec.network;
     let mut namespaces: Vec<String> = own.iter().filter_map(|a| a.namespace()).collect();
     namespaces.sort();
-    let asked = annotated.and_then(Result::ok);
-    let asked = asked.and_then(|asked| Some(asked.transport().no_overlay()?.routing));
+    let changed = changed_transport(object, attachments);
+    let asked = changed.or(annotated
+        .and_then(Result::ok)
+        .map(|asked| asked.transport()));
     let said = spec.transport.unwrap_or(UserTransport::Geneve);
     let options = spec.no_overlay.or(spec.no_overlay_options);
     let options = options.filter(|_| said == UserTransport::NoOverlay);
-    let transport = match asked {
-        Some(_) => UserTransport::NoOverlay,
-        None => said,
-    };
-    let asked = asked.map(|asked| match asked {
-        model::network::Routing::Managed => Routing::Managed,
-        model::network::Routing::Unmanaged => Routing::Unmanaged,
-    });
+    let (transport, routing) =
+        asked.map_or((said, options.map(|options| options.routing)), columns);
     let is_layer3 = spec.topology == Topology::Layer3;
     NetworkLine {
         id: ids.min(),
         topology: spec.topology,
         transport: Some(transport),
-        routing: options.map(|options| options.routing).or(asked),
+        routing,
         nodes_with_subnets: is_layer3.then(|| with_subnets(nodes, &network.as_str().into())),
         namespaces,
         created: Some(health.created),
@@ -247,8 +249,34 @@ fn line(
         message: health.message,
         third_party: health.third_party,
         configuration_refused: Vec::new(),
+        transport_change: change
+            .filter(|c| c.status == "False")
+            .map(|c| c.message.clone()),
         name,
     }
+}
+
+fn columns(transport: Transport) -> (UserTransport, Option<Routing>) {
+    match transport.routing() {
+        None => (UserTransport::Geneve, None),
+        Some(network::Routing::Managed) => (UserTransport::NoOverlay, Some(Routing::Managed)),
+        Some(network::Routing::Unmanaged) => (UserTransport::NoOverlay, Some(Routing::Unmanaged)),
+    }
+}
+
+/// Build mode: the transport in force, if it has changed since the network was created.
+pub(crate) fn changed_transport(
+    object: &ClusterUserDefinedNetwork,
+    attachments: &[NetworkAttachmentDefinition],
+) -> Option<Transport> {
+    let named = attachments
+        .iter()
+        .filter(|a| a.metadata.name == object.metadata.name);
+    let changed = named.filter(|a| a.annotations().contains_key(model::tunneling::ORIGINAL));
+    let own = changed
+        .map(api::read_attachment)
+        .find(|a| !a.deleting && a.owner == object.metadata.uid)?;
+    plan_cluster::in_force::changed_transport(&own)
 }
 
 /// What a ClusterUserDefinedNetwork's conditions report.

@@ -57,6 +57,7 @@ impl<'a> Network<'a> {
             network.select(snapshot, None);
             default_transport(snapshot)
         } else if let Some(object) = objects.find(|o| o.metadata.name.as_deref() == short) {
+            let changed = crate::facts::networks::changed_transport(object, &snapshot.attachments);
             let object = api::read_cudn(object);
             network.select(snapshot, Some(&object.labels));
             network.lacks_tunnel = object.no_overlay_spec().is_some();
@@ -67,7 +68,7 @@ impl<'a> Network<'a> {
                 .is_some_and(|s| s.topology == Topology::Layer3);
             let requested = requested.filter(|_| is_adopt_mode(snapshot));
             let transport = requested.or(spec.map(|spec| spec.transport));
-            Some(transport.map_or(Transport::Geneve, |t| t.transport()))
+            changed.or(Some(transport.map_or(Transport::Geneve, |t| t.transport())))
         } else {
             // Only a ClusterUserDefinedNetwork can be advertised. The pods of any other network show that it exists.
             network.is_layer3 = false;

@@ -211,7 +211,7 @@ impl<'a> Walk<'a> {
         {
             let failed = |f: &PathFailure| format!("{} path to {}: {}", f.path, f.subnet, f.cause);
             let tunnel = match reaches {
-                _ if first.cause == Cause::TunnelDown.name() => {
+                _ if first.cause == Cause::TunnelDown.name() && self.context.is_adopt_mode => {
                     "; hosts' traffic and fragments are lost"
                 }
                 Some(true) => "; another path carries the traffic",
@@ -310,6 +310,8 @@ impl<'a> Walk<'a> {
         self.context.has_tunnel()
             && (self.from.failing(BUILT).is_some()
                 || self.paths().is_some_and(only_tunnels)
+                || !self.context.is_adopt_mode
+                    && self.failures().any(|f| f.cause != Cause::TunnelDown.name())
                 || matches!(self.presence(Table::Ovn), Presence::Missing(_)))
     }
 }

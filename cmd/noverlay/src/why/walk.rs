@@ -46,7 +46,10 @@ impl Context<'_> {
 
     /// Whether Geneve carries what is not routed.
     pub(super) fn has_tunnel(&self) -> bool {
+        let reports = self.snapshot.node_routes.iter().flat_map(|r| &r.status);
+        let mut steps = reports.flat_map(|status| &status.tunnels);
         self.is_adopt_mode && !self.network.lacks_tunnel
+            || steps.any(|step| step.network == self.network.name.as_str())
     }
 }
 

@@ -220,11 +220,13 @@ catalog! {
     PeersUnreachable = "PeersUnreachable", Pair, Probe, Routing, LOST,
         "Run noverlay why for the two nodes. In adopt mode, also allow Geneve (UDP port 6081).";
     TunnelDown = "TunnelDown", Pair, Probe, Routing, LOST,
-        "Allow Geneve (UDP port 6081) between the nodes. Adopt mode needs it even while pods use the underlay.";
+        "Allow Geneve (UDP port 6081) between the nodes. Adopt mode and the fallback need it even while pods use the underlay.";
     BfdDown = "BfdDown", Pair, Session, Routing, SESSIONS,
         "Allow UDP port 3784 between the peers, and check that bfdd runs. If zebra was restarted, restart bgpd too.";
     NetworkNotReady = "NetworkNotReady", Node, Network, Routing, START,
         "Correct the network or its RouteAdvertisements, as the message says.";
+    TransportChanging = "TransportChanging", Node, Network, Installation, "the-configuration-is-not-in-effect",
+        "A change takes about a minute. If this stays, provide what it waits for, or restore the previous setting.";
     ConfigurationRefused = "ConfigurationRefused", Node, Network, Installation, "the-configuration-is-not-in-effect",
         "Restore the setting in the cluster-manager's configuration file.";
     MalformedObject = "MalformedObject", Node, Network, Objects, START,

@@ -10,7 +10,7 @@ use model::user_network::Attachment;
 use model::user_network::attachment::names_in;
 use model::{NetworkName, ObjectKey};
 
-use super::list;
+use super::{TUNNELING, list};
 use crate::world::World;
 use crate::{MANAGED_BY, RA_KEY};
 
@@ -42,7 +42,11 @@ impl DefaultWanted {
             (is, wanted) => is == wanted,
         };
         let labelled = existing.labels.get(MANAGED_BY.0).map(String::as_str);
-        labelled == Some(MANAGED_BY.1) && [RA_KEY, IN_FORCE, REFUSED].into_iter().all(same)
+        labelled == Some(MANAGED_BY.1)
+            && [RA_KEY, IN_FORCE, REFUSED, model::tunneling::PROGRESS]
+                .into_iter()
+                .chain(TUNNELING)
+                .all(same)
     }
 }
 
@@ -66,6 +70,7 @@ pub fn of_default_network(
         return None;
     }
     let mut annotations = BTreeMap::from([(IN_FORCE, configured.in_force.clone())]);
+    annotations.extend(world.tunneling(&network.name).annotations());
     if !configured.refused.is_empty() {
         annotations.insert(REFUSED, configured.refused.join("\n"));
     }

@@ -11,9 +11,10 @@ use model::address::{Family, Prefix};
 use model::names::{NetworkName, NodeName};
 use model::nb::{self, BESIDE, Columns, Owner, RowKey, Rows, Table, Value, priority};
 
-use super::probe_policies::steered_replies;
 use crate::north::rows_builder::{RowsBuilder, text, texts};
 use crate::snapshot::NetworkView;
+pub(super) use crate::steering::identifier;
+pub use crate::steering::routed;
 
 /// Name of the port group of a network's management port.
 #[must_use]
@@ -22,17 +23,6 @@ pub fn port_group(network: &NetworkName) -> RowKey {
         Table::PortGroup,
         format!("noverlay_mp_{}", identifier(network)),
     )
-}
-
-/// Name of the set of other nodes' pod subnets that have a usable route.
-#[must_use]
-pub fn routed(network: &NetworkName, family: Family) -> RowKey {
-    let name = format!(
-        "noverlay_routed_{}_{}",
-        identifier(network),
-        family.version()
-    );
-    RowKey::root(Table::AddressSet, name)
 }
 
 /// Name of the set of all subnets of a network of users.
@@ -65,12 +55,6 @@ pub fn keys(network: &NetworkName, node: &NodeName) -> Vec<RowKey> {
         .into_iter()
         .chain(sets.into_iter().flatten())
         .collect()
-}
-
-/// A network's name where OVN's expressions take an identifier. Names of networks have no underscore but in the prefix
-/// that all of users have, so that no two become one.
-pub(super) fn identifier(network: &NetworkName) -> String {
-    network.as_str().replace('-', "_")
 }
 
 /// The rows that stand before any packet is steered: the management port tracks no connection between pods, and what goes between pods
@@ -170,33 +154,10 @@ fn between_nodes(view: NetworkView<'_>) -> String {
 fn steering(view: NetworkView<'_>, builder: &mut RowsBuilder) {
     for family in families(view) {
         let key = routed(view.name(), family);
-        let name = key.id.clone();
-        builder.put(key, [("name", text(&name))]);
-        let ip = family.ovn_protocol();
-        let port = view.switch_router_port();
-        let own = view.share.host_subnets.iter();
-        for subnet in own.filter(|subnet| subnet.family() == family) {
-            let Some((router, management)) = subnet.nth(1).zip(subnet.nth(2)) else {
-                continue;
-            };
-            // What the host sent into OVN is not sent back to it; hairpins and other people's sources stay as they are.
-            let pods = format!(
-                "inport == \"{port}\" && {ip}.src == {subnet} && {ip}.src != {management} && {ip}.dst == ${name}"
-            );
-            for matches in [pods, steered_replies(&router.to_string(), family, &name)] {
-                let id = nb::policy_id(priority::PODS, &matches);
-                builder.put(
-                    RowKey::child(Table::Policy, view.cluster_router().as_str(), id),
-                    [
-                        ("priority", Value::Number(priority::PODS)),
-                        ("match", text(matches)),
-                        ("action", text("reroute")),
-                        ("nexthops", texts([management])),
-                    ],
-                );
-            }
-        }
+        let name = text(&key.id);
+        builder.put(key, [("name", name)]);
     }
+    crate::steering::put_pod_policies(view, model::path::PodPath::Host, builder);
 }
 
 /// The families of which the node has pods.

@@ -151,10 +151,10 @@ impl<'a> Selector<'a> {
             if *of != path || subnet.family() != family || !self.preference().allows(path) {
                 continue;
             }
-            match self.verdict(target) {
-                Verdict::Working => {}
-                Verdict::Unknown => drop(selection.unverified.insert(*target)),
-                Verdict::Silent | Verdict::Held | Verdict::Failed(_) => continue,
+            match self.verdict(target).is_usable() {
+                Some(true) => {}
+                None => drop(selection.unverified.insert(*target)),
+                Some(false) => continue,
             }
             selection.rejected.remove(subnet);
             let cluster = cluster_subnet(self.view, subnet);

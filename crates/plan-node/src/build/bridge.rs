@@ -228,7 +228,7 @@ fn input(snapshot: &Snapshot, ports: &[PortFact], uplink: u32) -> Option<BridgeI
         mac: gateway.mac,
         addresses: gateway.addresses.iter().map(|a| a.ip).collect(),
         mode: machine.mode,
-        tunnels: snapshot.here().any(|(_, view)| view.is_overlay()),
+        tunnels: snapshot.here().any(|(_, view)| view.has_tunnels()),
         services: snapshot
             .node
             .as_ref()

@@ -21,7 +21,11 @@ pub fn fallbacks(view: NetworkView<'_>, default: BgpDefault) -> BTreeMap<Prefix,
         gateway_routes(&crate::north::topology::plan(view), &view.gateway_router())
     {
         let discards = columns.get("nexthop") == Some(&Value::Text(nb::DISCARD.to_owned()));
-        if discards || (prefix.is_default() && default == BgpDefault::Replace) {
+        let network = &view.share.network;
+        let tunnels = network.has_fallback()
+            && network.prefixes().any(|all| all == prefix)
+            && !view.share.host_subnets.contains(&prefix);
+        if discards || tunnels || (prefix.is_default() && default == BgpDefault::Replace) {
             found.entry(prefix).or_default().push(columns.clone());
         }
     }

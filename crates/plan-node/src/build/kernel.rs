@@ -64,6 +64,9 @@ pub fn plan(view: NetworkView<'_>) -> Entries {
             if view.node.has_load_balancers() {
                 entries.local_pods(view);
             }
+            if view.share.network.has_fallback() {
+                entries.tunneled_pods(view);
+            }
         }
         (Some(vrf), false) => entries.vrf(view, vrf, &addresses),
         (None, false) => {}
@@ -168,6 +171,24 @@ impl Builder {
             let selector = RuleSelector::To(to);
             self.rule(POD_RULE_PREFERENCE, selector, POD_RULE_TABLE, true);
             self.inside(POD_RULE_TABLE, to, Some(via), Some(view.share.mtu));
+        }
+    }
+
+    /// The host's own traffic follows the pods into the tunnel. Forwarded traffic, such as the underlay's probes, does not.
+    fn tunneled_pods(&mut self, view: NetworkView<'_>) {
+        for to in view.share.network.prefixes() {
+            self.rule(
+                POD_RULE_PREFERENCE,
+                RuleSelector::To(to),
+                POD_RULE_TABLE,
+                true,
+            );
+        }
+        let gateways = view.subnet_gateways();
+        for to in view.tunneled() {
+            if let Some(via) = of_family(&gateways, to.family()) {
+                self.inside(POD_RULE_TABLE, to, Some(via), Some(view.tunnel_mtu()));
+            }
         }
     }
 

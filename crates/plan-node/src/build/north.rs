@@ -12,6 +12,7 @@ pub mod services;
 pub mod shared;
 pub mod snat;
 pub mod topology;
+mod tunnel_fallback;
 
 use model::nb::Rows;
 
@@ -28,6 +29,9 @@ pub fn plan(view: NetworkView<'_>) -> Rows {
     if view.node.has_load_balancers() && view.name().is_default() {
         rows.extend(host_routes::plan(view));
         rows.extend(marks::plan(view));
+    }
+    if view.share.network.has_fallback() {
+        rows.extend(tunnel_fallback::plan(view));
     }
     rows
 }

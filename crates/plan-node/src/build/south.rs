@@ -9,7 +9,7 @@ use crate::snapshot::Snapshot;
 /// The rows; `None` while it is not known which are needed.
 #[must_use]
 pub fn plan(snapshot: &Snapshot) -> Option<RemoteChassisByName> {
-    let overlays = snapshot.here().any(|(_, view)| view.is_overlay());
+    let overlays = snapshot.here().any(|(_, view)| view.has_tunnels());
     let unknown = snapshot.unlisted || snapshot.unknown().next().is_some();
     if !overlays {
         return (!unknown && snapshot.node.is_some()).then(RemoteChassisByName::new);

@@ -6,8 +6,9 @@
 use std::collections::BTreeSet;
 
 use model::names::{NetworkName, ObjectKey};
-use model::network::{Network, Topology};
+use model::network::{IN_FORCE, Network, Topology};
 use model::problem::Problem;
+use model::tunneling::Tunneling;
 use model::user_network::attachment::{
     IDS, NETWORK_ID, NETWORK_NAME, ROUTING, routing_of, routing_word,
 };
@@ -39,6 +40,8 @@ pub struct Statement {
     pub advertisements: BTreeSet<String>,
     /// What the network is.
     pub said: Said,
+    /// Of the default network: its settings in force as TOML, and its tunnels.
+    pub in_force: Option<(String, Tunneling)>,
 }
 
 /// What a network is by one of its objects.
@@ -65,7 +68,12 @@ pub fn read(key: &ObjectKey, attachment: &Attachment, default: &ObjectKey) -> Op
         let said = of_users(key, &name, attachment)?;
         (name, said)
     };
+    let in_force = attachment
+        .annotations
+        .get(IN_FORCE)
+        .filter(|_| key == default);
     Some(Statement {
+        in_force: in_force.map(|text| (text.clone(), Tunneling::of(&attachment.annotations))),
         network,
         created: attachment.created,
         deleting: attachment.deleting,
@@ -165,7 +173,12 @@ fn with_annotations(
         }
     };
     let network = described.network(name.clone(), id);
-    Ok(Network { layer2, ..network })
+    let tunneling = Tunneling::of(&attachment.annotations);
+    Ok(Network {
+        layer2,
+        tunneling,
+        ..network
+    })
 }
 
 /// Why a network is not built, with the reason of the problem.

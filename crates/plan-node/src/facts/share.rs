@@ -12,10 +12,11 @@ use model::network::{Network, Topology, Transport};
 use model::node::Fact;
 use model::prefixes::PrefixMap;
 use model::problem::Problem;
+use model::tunneling::Original;
 
 use super::{Memory, NotYet};
 use crate::paths;
-use crate::snapshot::{Machine, NetworkShare, NetworkView, Share, UnknownShare, Vrf};
+use crate::snapshot::{Machine, NetworkShare, NetworkView, Share, Tunnels, UnknownShare, Vrf};
 use crate::vrf::{self, NoVrf};
 
 /// Reason of a problem: a subnet of another node that overlaps this node's, or that of a third one.
@@ -133,6 +134,7 @@ impl Memory {
                 remote_subnets,
                 mtu,
                 vrf,
+                tunnels: self.tunnels(network, own_mtu),
             };
             let view = NetworkView {
                 node,
@@ -176,8 +178,10 @@ impl Memory {
             return ran.map_or(Err(why.clone()), |mtu| Ok((Some(mtu), Some(why))));
         }
         let too_large = match network.transport {
-            Transport::Geneve => self.above_tunnels(network, own_mtu),
-            Transport::NoOverlay(_) => above_link(network, machine, own_mtu),
+            Transport::Geneve if network.tunneling.original.is_none() => {
+                self.above_tunnels(network, own_mtu)
+            }
+            Transport::Geneve | Transport::NoOverlay(_) => above_link(network, machine, own_mtu),
         };
         match (too_large, self.standing_mtu(network, machine)) {
             (None, _) => Ok((wanted, None)),
@@ -217,15 +221,30 @@ impl Memory {
         (mtu > most).then(|| NotYet::MtuTooLarge(network.name.clone(), mtu, overhead, own, most))
     }
 
-    /// Bytes that an overlay adds to a packet; with tunnels of both families, those of IPv6.
+    /// The bytes by which the default pod MTU is below the hosts'.
     fn overhead(&self, network: &Network) -> u32 {
-        let ends = self.encap_ips().ok();
-        match network.transport {
-            Transport::NoOverlay(_) => 0,
-            Transport::Geneve if ends.is_some_and(|ends| ends.iter().any(IpAddr::is_ipv6)) => {
-                paths::overhead(Family::V6)
-            }
-            Transport::Geneve => paths::overhead(Family::V4),
+        match network.original_transport() {
+            Original::NoOverlay => 0,
+            Original::Geneve => self.tunnel_overhead(),
+        }
+    }
+
+    /// The bytes that a tunnel adds to a packet. With endpoints of both families, those of IPv6.
+    fn tunnel_overhead(&self) -> u32 {
+        let is_ipv6 = self
+            .encap_ips()
+            .is_ok_and(|ends| ends.iter().any(IpAddr::is_ipv6));
+        paths::overhead(if is_ipv6 { Family::V6 } else { Family::V4 })
+    }
+
+    fn tunnels(&self, network: &Network, own_mtu: Option<u32>) -> Tunnels {
+        let may_exceed = network.has_fallback() || network.tunneling.original.is_some();
+        let mtu = own_mtu
+            .filter(|_| may_exceed)
+            .map(|own| self.mtus.ruling(own));
+        Tunnels {
+            mtu: mtu.map(|mtu| mtu.saturating_sub(self.tunnel_overhead())),
+            routed: BTreeSet::new(),
         }
     }
 
@@ -238,7 +257,7 @@ impl Memory {
         own: &[Prefix],
     ) -> Vec<(Prefix, NodeName)> {
         let claims = machine.claims.get(&network.name);
-        let claims = claims.filter(|_| network.transport == Transport::Geneve);
+        let claims = claims.filter(|_| network.has_tunnels());
         let owners = claims.into_iter().flat_map(|claims| claims.owners.pairs());
         let stood = self.shares.get(&network.name);
         let stood = stood.map(|share| &share.remote_subnets);

@@ -3,9 +3,11 @@
 use std::net::IpAddr;
 
 use model::address::{Family, InterfaceAddr, Prefix};
+use model::gateway::GatewayMode;
 use model::names::{NetworkName, RouterName};
 use model::nb;
 use model::network::{MissingRoute, NoOverlay, Transport};
+use model::path::PodPath;
 
 use super::{NetworkView, SPLIT, nth_of_each, of_family};
 
@@ -88,6 +90,37 @@ impl NetworkView<'_> {
     #[must_use]
     pub fn is_overlay(&self) -> bool {
         self.share.network.transport == Transport::Geneve
+    }
+
+    /// Whether it has tunnels, as its transport or as a fallback.
+    #[must_use]
+    pub fn has_tunnels(&self) -> bool {
+        self.share.network.has_tunnels()
+    }
+
+    /// Build mode: the path through the underlay, which the gateway mode selects.
+    #[must_use]
+    pub fn pod_path(&self) -> PodPath {
+        match self.node.mode {
+            GatewayMode::Shared => PodPath::Direct,
+            GatewayMode::Local => PodPath::Host,
+        }
+    }
+
+    /// The remote subnets that are reached through a tunnel.
+    pub fn tunneled(&self) -> impl Iterator<Item = Prefix> {
+        let remote = self.share.remote_subnets.iter().map(|(subnet, _)| *subnet);
+        remote.filter(|subnet| !self.share.tunnels.routed.contains(subnet))
+    }
+
+    /// The largest pod packet that passes a tunnel, in bytes.
+    #[must_use]
+    pub fn tunnel_mtu(&self) -> u32 {
+        self.share
+            .tunnels
+            .mtu
+            .unwrap_or(u32::MAX)
+            .min(self.share.mtu)
     }
 
     /// Addresses on the transit switch of the node with this id: each transit subnet's base plus the id, of the network's

@@ -88,13 +88,13 @@ impl NetworkView<'_> {
             Some(_) => self.transit_link(id).gateway,
             None => self.transit(id),
         };
-        self.is_overlay() && of_family(&addresses, family).is_none()
+        self.has_tunnels() && of_family(&addresses, family).is_none()
     }
 
     /// The other nodes that the overlay does not reach, and why.
     #[must_use]
     pub fn unreachable(&self) -> Vec<Problem> {
-        if !self.is_overlay() {
+        if !self.has_tunnels() {
             return Vec::new();
         }
         let families = self.share.network.families();

@@ -221,7 +221,7 @@ fn transport_and_routing_of_the_default_network_stay_with_what_they_need() {
     assert_eq!(
         kept.refused,
         [
-            "the configuration specifies [default] transport = geneve, but the default network runs with [default] transport = no-overlay with [no-overlay] routing = managed, which stays in effect; changing it requires reconfiguring all nodes at the same time"
+            "the configuration specifies [default] transport = geneve, but the default network runs with [default] transport = no-overlay with [no-overlay] routing = managed, which stays in effect until all nodes are ready for the change"
         ]
     );
     assert_eq!(

@@ -1,4 +1,4 @@
-//! `[no-overlay] path`, `probe-interval` and `node-port-range`, which apply to all networks.
+//! `[no-overlay] path`, `fallback`, `probe-interval` and `node-port-range`, which apply to all networks.
 //! In: a table. Out: [`Paths`]. Invariant: the direct path is never selected without probes.
 //! Not here: the default network's keys in the same section.
 
@@ -21,6 +21,7 @@ const PREFERENCES: &[(&str, PathPreference)] = &[
 /// Whether the file sets any of these keys.
 pub(super) fn is_given(r: &mut Reader<'_>) -> Result<bool, SettingsError> {
     Ok(r.text(SECTION, "path")?.is_some()
+        || r.text(SECTION, "fallback")?.is_some()
         || r.text(SECTION, INTERVAL)?.is_some()
         || r.text(SECTION, NODE_PORTS)?.is_some())
 }
@@ -40,7 +41,14 @@ pub(super) fn read(r: &mut Reader<'_>) -> Result<Paths, SettingsError> {
         (_, 0) => PathPreference::Host,
         (given, _) => given.unwrap_or_default(),
     };
+    let has_fallback =
+        r.word(SECTION, "fallback", &[("none", false), ("geneve", true)])? == Some(true);
+    if has_fallback && millis == 0 {
+        let why = "the fallback requires probes, but probe-interval is 0; allowed without probes: \"none\"";
+        return Err(r.wrong(SECTION, "fallback", "geneve", why));
+    }
     Ok(Paths {
+        has_fallback,
         preference,
         probe_interval: (millis != 0).then(|| Duration::from_millis(millis)),
         node_port_range: node_port_range(r)?,

@@ -55,6 +55,7 @@ mod services_traffic;
 mod smoke;
 mod test_node;
 mod traces;
+mod transport;
 mod unsupported_bridge;
 mod without_sockets;
 

@@ -405,7 +405,7 @@ fn services_work_over_geneve() {
 }
 
 /// Runs `test/services/traffic`: the table of all paths through a Service, and the features beyond it.
-fn every_path_works(lab_options: &[&str], options: &[&str]) {
+pub(crate) fn every_path_works(lab_options: &[&str], options: &[&str]) {
     if !able() {
         return;
     }

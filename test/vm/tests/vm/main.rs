@@ -10,6 +10,7 @@ mod machine;
 mod networks_of_users;
 mod pods;
 mod services;
+mod transport;
 mod vrf;
 mod vrf_devices;
 mod vrf_lite;

@@ -5,7 +5,7 @@ use vm_tests::in_lab;
 /// Seconds; the machine may be emulated.
 const LIMIT: u32 = 3000;
 
-fn every_path_works(mode: &str, options: &str) {
+pub(crate) fn every_path_works(mode: &str, options: &str) {
     // `LAB` expands to the program, `--name` and the lab's name.
     let script = format!(
         "LAB up --nodes 2 --no-prove --wait 400 --pod-network --families dual --datapath kernel --gateway-mode {mode} || exit 1

@@ -10,6 +10,7 @@ use kube_edge::WriteError;
 use model::intent::{Condition, Event};
 use model::{ObjectKey, Problem};
 use plan_cluster::attachments::SYNC_ERROR;
+use plan_cluster::transition;
 use plan_cluster::transport::BESIDE;
 use serde_json::json;
 
@@ -89,8 +90,9 @@ impl ClusterReconciler {
                 .iter()
                 .any(|s| s.kind == w.kind && s.generation == generation)
         };
-        let obsolete = wanted.iter().all(|w| w.kind != BESIDE).then_some(BESIDE);
-        let is_surplus = |s: &ExistingCondition| Some(s.kind.as_str()) == obsolete;
+        let mut obsolete = vec![BESIDE, transition::CONDITION];
+        obsolete.retain(|kind| wanted.iter().all(|w| w.kind != *kind));
+        let is_surplus = |s: &ExistingCondition| obsolete.contains(&s.kind.as_str());
         let has_all = wanted.iter().all(|w| says(w) && is_current(w));
         if has_all && !existing.iter().any(is_surplus) {
             return Ok(());
@@ -132,7 +134,8 @@ pub(super) fn problems<'a>(
 
 /// Reasons of events are from a closed set.
 fn event_reason(reason: &str) -> &'static str {
-    const KNOWN: [&str; 11] = [
+    const KNOWN: [&str; 12] = [
+        transition::CHANGING,
         SYNC_ERROR,
         "NoOverlayAnnotationInvalid",
         "SubnetsInUse",

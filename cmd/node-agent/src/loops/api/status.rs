@@ -74,7 +74,9 @@ impl ApiReconciler {
             OvnTopology::Adopt => MODE_ADOPT,
             OvnTopology::Build => MODE_BUILD,
         };
+        let planned = self.inputs.planned.borrow().clone();
         NodeRoutesStatus {
+            tunnels: planned.map_or_else(Vec::new, |planned| planned.tunnels.clone()),
             conditions: node_conditions::conditions(&health, &networks, existing),
             failing_checks: node_conditions::failing_checks(&health, before),
             networks,
@@ -146,9 +148,10 @@ fn lacks_field(result: &Result<(), WriteError>) -> bool {
         .is_err_and(|error| error.words().contains("field not declared in schema"))
 }
 
-/// Removes the fields whose content readers can also get from the messages.
+/// Removes the tunnel steps, and the fields whose content readers can also get from the messages.
 fn without_typed_faults(mut status: NodeRoutesStatus) -> NodeRoutesStatus {
     status.failing_checks.clear();
+    status.tunnels.clear();
     for network in &mut status.networks {
         network.missing_routes.clear();
         network.narrow_paths = None;

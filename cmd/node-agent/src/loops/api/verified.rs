@@ -56,7 +56,11 @@ impl ApiReconciler {
         let lacks = planned
             .as_ref()
             .is_some_and(|planned| planned.plan.without_tunnel.contains(network));
-        !lacks && self.inputs.configuration.now().settings.ovn.topology == OvnTopology::Adopt
+        let probes = planned
+            .as_ref()
+            .and_then(|planned| planned.plan.probing.get(network));
+        probes.is_some_and(|probes| probes.fallback.is_some())
+            || !lacks && self.inputs.configuration.now().settings.ovn.topology == OvnTopology::Adopt
     }
 
     /// Sets a network's `paths` and condition. Returns an event if a failure begins or ends.
@@ -179,8 +183,13 @@ fn status(
         .next()
         .filter(|f| f.cause == TUNNEL_DOWN)
     {
+        let effect = if results.tunnels.is_empty() {
+            "hosts' traffic to pods is lost"
+        } else {
+            "pod traffic cannot fall back to it"
+        };
         let message = format!(
-            "network {network}, tunnel to {}: no reply, so hosts' traffic to pods is lost; allow UDP port 6081",
+            "network {network}, tunnel to {}: no reply, so {effect}; allow UDP port 6081",
             first.node
         );
         return Some(("False", TUNNEL_DOWN, message));

@@ -63,6 +63,7 @@ fn mk_planned(missing: Option<NotYet>, both: bool) -> Arc<Planned> {
             ),
             host_subnets: vec!["10.200.1.0/24".parse().unwrap()],
             remote_subnets: Vec::new(),
+            tunnels: plan_node::snapshot::Tunnels::default(),
             mtu: 1500,
             vrf: None,
         });
@@ -75,6 +76,7 @@ fn mk_planned(missing: Option<NotYet>, both: bool) -> Arc<Planned> {
         plan: plan_node::plan(&snapshot),
         stale: missing.map(|why| (default, why)).into_iter().collect(),
         unbuilt: BTreeMap::new(),
+        tunnels: Vec::new(),
         schema: true,
         nodes: None,
         chassis: None,

@@ -9,9 +9,9 @@ use model::nb::{self, BESIDE, Owner, Rows, priority};
 use model::path::{PodPath, probe_targets};
 
 use super::{Attachment, constants, own_addresses, own_subnets, policy, set};
-use crate::adopt::probe_policies::{echo_types, steered_replies};
 use crate::north::rows_builder::{RowsBuilder, text, texts};
 use crate::snapshot::NetworkView;
+use crate::steering::{echo_types, steered_replies};
 
 /// The policies for probes, and with `steers` those for pods.
 pub(super) fn rows(view: NetworkView<'_>, attachment: &Attachment, steers: bool) -> Rows {

@@ -74,7 +74,7 @@ fn snat_to_pods(view: NetworkView<'_>, subnet: Prefix, rows: &mut RowsBuilder) {
     };
     let router = view.gateway_router();
     let mut balanced = format!("pkt.mark == {{{OWN_NODE}, {UNANSWERED}}}");
-    if view.is_overlay() {
+    if view.has_tunnels() {
         // Only a load balancer sends traffic from the bridge to the pods of other nodes.
         let (ip, external) = (family.ovn_protocol(), nb::rtoe(&router));
         balanced = format!("({balanced} || (inport == \"{external}\" && {ip}.dst != {subnet}))");

@@ -81,6 +81,13 @@ impl RowsBuilder {
         self.rows.insert(key, columns.into_iter().collect());
     }
 
+    /// Sets another column of a row that was put before.
+    pub(crate) fn set(&mut self, key: &RowKey, column: &'static str, value: Value) {
+        if let Some(columns) = self.rows.get_mut(key) {
+            columns.insert(column, value);
+        }
+    }
+
     /// The rows.
     pub(crate) fn into_rows(self) -> Rows {
         self.rows

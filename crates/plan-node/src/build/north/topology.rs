@@ -1,6 +1,6 @@
 //! The layer-3 topology of a network on its node.
 //! In: `NetworkView`. Out: every Northbound row but pods' ports, address translation and imported routes.
-//! Invariant: without an overlay no transit switch and no route to remote pods; what a node does not know yet (a family, a subnet) gives no row.
+//! Invariant: without tunnels no transit switch and no route to remote pods; what a node does not know yet (a family, a subnet) gives no row.
 //! Not here: the overlay (`transit`), `snat`, what several networks share (`shared`), imported routes.
 //!
 //! ```text
@@ -48,7 +48,7 @@ fn layer3(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
     roots(view, rows_builder);
     node_switch(view, rows_builder);
     join(view, rows_builder);
-    if view.is_overlay() {
+    if view.has_tunnels() {
         transit::plan(view, rows_builder);
     }
     cluster_routes(view, rows_builder);
@@ -503,19 +503,34 @@ fn gateway_routes(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
             },
         );
     }
-    // Without an uplink no route is imported, and the kernel drops what it cannot route.
-    if view.discards() && view.node.gateway.has_uplink() {
-        for subnet in view.share.network.prefixes() {
+    for subnet in view.share.network.prefixes() {
+        if let Some(nexthop) = last_resort(view, subnet.family()) {
             route(
                 rows_builder,
                 &router,
                 Route {
                     policy: "",
                     prefix: subnet.to_string(),
-                    nexthop: nb::DISCARD.to_owned(),
+                    nexthop,
                     output_port: "",
                 },
             );
         }
     }
+}
+
+/// The next hop for remote pods without a route, unless that is the default router.
+fn last_resort(view: NetworkView<'_>, family: Family) -> Option<String> {
+    let gateway = &view.node.gateway;
+    if !gateway.has_uplink() {
+        // No route is imported, and the kernel drops what it cannot route.
+        return None;
+    }
+    if !view.share.network.has_fallback() {
+        return view.discards().then(|| nb::DISCARD.to_owned());
+    }
+    // OVN applies policies only to packets that have a route.
+    let has_default = gateway.next_hops.iter().any(|ip| Family::of(*ip) == family);
+    let inside = of_family(&view.cluster_join(), family)?;
+    (view.discards() || !has_default).then(|| inside.to_string())
 }

@@ -68,6 +68,20 @@ pub(super) fn plan(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
         );
     }
     routes(view, rows_builder);
+    limit_mtu(view, rows_builder);
+}
+
+/// Makes the router answer packets that are too large for the tunnel, so that the sender learns the path MTU.
+fn limit_mtu(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
+    if let Some(mtu) = view.share.tunnels.mtu {
+        let port = view.name().transit_router_port(&view.node.name);
+        let key = RowKey::child(Table::RouterPort, view.cluster_router().as_str(), port);
+        rows_builder.set(
+            &key,
+            "options",
+            Value::entries([("gateway_mtu", mtu.to_string())]),
+        );
+    }
 }
 
 /// The other nodes' pods and gateway routers, over the transit switch.

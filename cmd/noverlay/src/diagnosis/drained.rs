@@ -1,0 +1,57 @@
+//! Build mode: reports drained nodes, and whether their traffic has left the underlay. Adopt mode reports that in `Built`.
+
+use api::node_routes::MODE_BUILD;
+use model::Cause;
+use model::node::Node;
+
+use super::Finding;
+use crate::snapshot::Snapshot;
+
+pub(super) fn findings(snapshot: &Snapshot) -> Vec<Finding> {
+    let mut reports = snapshot.node_routes.iter().flat_map(|r| &r.status);
+    if !reports.any(|status| status.mode.as_deref() == Some(MODE_BUILD)) {
+        return Vec::new();
+    }
+    let cordoned = snapshot.nodes.iter().filter(|node| {
+        node.spec
+            .as_ref()
+            .is_some_and(|spec| spec.unschedulable == Some(true))
+    });
+    let drained: Vec<Node> = cordoned
+        .map(api::decode_node)
+        .filter(Node::is_drained)
+        .collect();
+    let message = match still_routing(snapshot, &drained) {
+        None => "the node is drained: its pod traffic uses Geneve".to_owned(),
+        Some(node) => format!("the drain is waiting for the tunnels of {node}"),
+    };
+    let finding = |node: &Node| Finding {
+        node: Some(node.name.to_string()),
+        ..Finding::new(Cause::Drained, &message)
+    };
+    drained.iter().map(finding).collect()
+}
+
+/// A node that tunnels fewer subnets than the drain requires.
+fn still_routing<'a>(snapshot: &'a Snapshot, drained: &[Node]) -> Option<&'a str> {
+    snapshot.node_routes.iter().find_map(|report| {
+        let name = report.metadata.name.as_deref()?;
+        let is_drained = drained.iter().any(|node| node.name.as_str() == name);
+        let mut networks = report.status.iter().flat_map(|status| &status.networks);
+        let is_routing = networks.any(|network| {
+            let subnets = drained.iter().filter_map(|node| {
+                node.subnets
+                    .known()?
+                    .get(&model::NetworkName::from(network.name.as_str()))
+            });
+            let subnets = i32::try_from(subnets.flatten().count()).unwrap_or(i32::MAX);
+            let needed = if is_drained {
+                network.expected
+            } else {
+                subnets.min(network.expected)
+            };
+            network.paths.as_ref().map_or(0, |paths| paths.tunnel) < needed
+        });
+        is_routing.then_some(name)
+    })
+}

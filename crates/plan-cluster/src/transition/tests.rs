@@ -1,0 +1,180 @@
+use model::ObjectKey;
+use model::user_network::UserTransport;
+
+use super::*;
+use crate::samples::mk_world;
+use crate::{fabric, in_force};
+
+fn routed(routing: Routing) -> Transport {
+    UserTransport::NoOverlay {
+        outbound_snat: true,
+        routing,
+    }
+    .transport()
+}
+
+/// A managed default network.
+struct Cluster {
+    world: World,
+    evidence: Evidence,
+    transitions: Transitions,
+    requested: Transport,
+    now: Duration,
+}
+
+impl Cluster {
+    fn new() -> Self {
+        let mut world = mk_world();
+        in_force::apply(
+            &mut world,
+            &ObjectKey::new("a", "b"),
+            &in_force::Memory::new(),
+        );
+        let evidence = Evidence {
+            has_probes: true,
+            reports: Some(BTreeMap::new()),
+            ..Evidence::default()
+        };
+        let requested = routed(Routing::Managed);
+        let mut cluster = Self {
+            world,
+            evidence,
+            transitions: Transitions::default(),
+            requested,
+            now: Duration::ZERO,
+        };
+        cluster.state().transport = requested;
+        cluster
+    }
+
+    fn state(&mut self) -> &mut InForce {
+        &mut self.world.running.values_mut().next().unwrap().in_force
+    }
+
+    /// Returns the last message.
+    fn run(&mut self, seconds: u32, routing: Option<Routing>, role: Option<Role>) -> String {
+        let mut waiting = None;
+        for _ in 0..seconds {
+            self.now += Duration::from_secs(1);
+            let mut outcomes =
+                self.transitions
+                    .advance(&self.world, self.requested, &self.evidence, self.now);
+            let outcome = outcomes.pop_first().unwrap().1;
+            (*self.state(), waiting) = (outcome.in_force, outcome.waiting);
+        }
+        let state = *self.state();
+        assert_eq!(
+            (
+                state.transport.routing(),
+                state.tunneling.step.map(|step| step.role)
+            ),
+            (routing, role),
+            "{waiting:?}"
+        );
+        waiting.unwrap_or_default()
+    }
+
+    fn report(&mut self, waiting: Option<&str>) {
+        let step = self.state().tunneling.step.unwrap();
+        let report = Report::from([(
+            NetworkName::default_network(),
+            (step, waiting.map(str::to_owned)),
+        )]);
+        self.evidence.reports = Some(
+            self.world
+                .nodes
+                .keys()
+                .map(|node| (node.clone(), report.clone()))
+                .collect(),
+        );
+    }
+}
+
+const MANAGED: Option<Routing> = Some(Routing::Managed);
+const UNMANAGED: Option<Routing> = Some(Routing::Unmanaged);
+const PREFERRED: Option<Role> = Some(Role::Preferred);
+const STANDBY: Option<Role> = Some(Role::Standby);
+
+#[test]
+fn each_step_needs_an_uninterrupted_confirmation_of_its_own() {
+    let mut cluster = Cluster::new();
+    cluster.requested = Transport::Geneve;
+    assert!(
+        cluster
+            .run(60, MANAGED, PREFERRED)
+            .contains("n1 has not confirmed")
+    );
+    cluster.report(None);
+    cluster.run(9, MANAGED, PREFERRED);
+    cluster.report(Some("no tunnel"));
+    assert!(
+        cluster
+            .run(1, MANAGED, PREFERRED)
+            .ends_with("on node n1, no tunnel")
+    );
+    cluster.report(None);
+    cluster.run(9, MANAGED, PREFERRED);
+    assert_eq!(cluster.run(3, None, None), "");
+
+    cluster.requested = routed(Routing::Managed);
+    cluster.run(60, None, PREFERRED);
+    cluster.report(None);
+    cluster.run(60, MANAGED, STANDBY);
+    cluster.report(None);
+    assert_eq!(cluster.run(12, MANAGED, None), "");
+    assert_eq!(
+        cluster.state().tunneling.original,
+        Some(Original::NoOverlay)
+    );
+}
+
+#[test]
+fn unmanaged_routing_waits_for_an_advertisement_and_for_the_end_of_the_old_sessions() {
+    let mut cluster = Cluster::new();
+    cluster.requested = routed(Routing::Unmanaged);
+    assert!(
+        cluster
+            .run(60, MANAGED, None)
+            .contains("no RouteAdvertisements")
+    );
+    let (_, mut own) = fabric::plan(&cluster.world)
+        .advertisements
+        .pop_first()
+        .unwrap();
+    own.name = "own".to_owned();
+    cluster.world.ras.insert(own.name.clone(), Ok(own));
+    cluster.run(1, MANAGED, PREFERRED);
+    cluster.report(None);
+    let peer = cluster.world.nodes.values().last().unwrap().internal_ips[0];
+    cluster.evidence.sessions.push(("n1".into(), peer));
+    assert!(cluster.run(60, UNMANAGED, PREFERRED).contains("still has"));
+    cluster.evidence.sessions.clear();
+    cluster.run(60, UNMANAGED, STANDBY);
+}
+
+#[test]
+fn tunnels_outlast_the_fallback_and_a_drain_until_no_ready_node_needs_them() {
+    for is_drain in [false, true] {
+        let mut cluster = Cluster::new();
+        let set = |cluster: &mut Cluster, on: bool| {
+            let node = cluster.world.nodes.values_mut().next().unwrap();
+            (node.cordoned, node.drain) = (true, on && is_drain);
+            cluster.evidence.has_fallback = on && !is_drain;
+        };
+        set(&mut cluster, true);
+        assert_eq!(cluster.run(1, MANAGED, STANDBY), "");
+        cluster.report(None);
+        assert_eq!(cluster.run(60, MANAGED, STANDBY), "");
+        set(&mut cluster, false);
+        let (node, _) = cluster
+            .evidence
+            .reports
+            .as_mut()
+            .unwrap()
+            .pop_last()
+            .unwrap();
+        cluster.run(60, MANAGED, STANDBY);
+        cluster.world.nodes.get_mut(&node).unwrap().ready = Some(false);
+        cluster.run(11, MANAGED, None);
+    }
+}

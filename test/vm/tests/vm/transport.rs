@@ -1,0 +1,16 @@
+//! The fallback tunnel and live changes on the kernel datapath, for the default network and a user-defined one.
+
+use crate::services::every_path_works;
+
+const LAB: &str = "--fallback --network red=10.150.0.0/16/24+fd50::/48/64";
+const STEPS: &str = "--only filtered policy_ports repaired drain to_geneve to_no_overlay routing";
+
+#[test]
+fn connections_survive_with_the_shared_gateway() {
+    every_path_works(&format!("shared {LAB}"), STEPS);
+}
+
+#[test]
+fn connections_survive_without_an_uplink() {
+    every_path_works(&format!("local {LAB}"), &format!("--no-uplink {STEPS}"));
+}
