@@ -43,6 +43,11 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "cluster-manager",
         "update clusteruserdefinednetworks/finalizers.k8s.ovn.org",
     ),
+    // By earlier releases, which run with these roles during an upgrade.
+    (
+        "node-agent",
+        "get network-attachment-definitions.k8s.cni.cncf.io",
+    ),
     // Beside OVN-Kubernetes: beside::.
     ("node-agent", "list clusteruserdefinednetworks.k8s.ovn.org"),
     ("node-agent", "watch clusteruserdefinednetworks.k8s.ovn.org"),
