@@ -161,6 +161,8 @@ catalog! {
         "Give the node a subnet with room for its router, its management port and pods.";
     NoTunnels = "NoTunnels", Node, Network, Routing, UNBUILT,
         "Set ovn-encap-type=geneve, ovn-encap-ip and ovn-is-interconn=true in Open vSwitch's external_ids.";
+    NoRoutedLink = "NoRoutedLink", Node, Network, Routing, UNBUILT,
+        "Check that the node has a BGP session, and that it receives a route.";
     MtuTooLarge = "MtuTooLarge", Node, Network, Routing, UNBUILT,
         "Lower the network's MTU, or raise that of the node's uplink.";
     MtuTooSmall = "MtuTooSmall", Node, Network, Routing, UNBUILT,
