@@ -269,8 +269,13 @@ pub(crate) fn reported(lab: &Lab, node: &str) -> Result<(u64, u64)> {
         .flatten()
         .find(|network| network.get("name").and_then(Value::as_str) == Some("default"));
     let number = |key: &str| default?.get(key)?.as_u64();
+    let usable = if lab.is_host_routed() {
+        "inKernel"
+    } else {
+        "imported"
+    };
     number("expected")
-        .zip(number("imported"))
+        .zip(number(usable))
         .with_context(|| format!("NodeRoutes of {node}: {object}"))
 }
 

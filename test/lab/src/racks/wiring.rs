@@ -77,13 +77,16 @@ fn management_port(node: &Node) -> String {
     format!("mgmt{}", node.index)
 }
 
-/// The underlay's ports that exist for a node.
+/// The underlay's ports that lead to a node. Its leaves keep theirs: zebra 10.3 crashes if the device of an unnumbered session is deleted.
 pub(crate) fn ports(lab: &Lab, node: &Node) -> Vec<String> {
     if !lab.values.layout.dual_homed {
         return vec![underlay_port(node)];
     }
     let leaves = lab.values.layout.leaves_of(node.index);
-    let links = leaves.iter().flat_map(|leaf| link_ports(node, leaf));
+    let links = leaves
+        .iter()
+        .map(|leaf| link_ports(node, leaf))
+        .map(|[near, _]| near);
     links.chain([management_port(node)]).collect()
 }
 
@@ -101,7 +104,9 @@ pub(crate) fn connect_dual_homed(lab: &Lab, node: &Node) -> Result<()> {
             &near,
             segment,
         )?;
-        plug(lab, (&leaf.name, &far), &far, segment)?;
+        if batch(&lab.namespace(&leaf.name), &format!("link show {far}")).is_err() {
+            plug(lab, (&leaf.name, &far), &far, segment)?;
+        }
         let neighbor = format!("neighbor {far} interface peer-group NODES");
         vtysh(lab, &leaf.name, &["configure", "router bgp", &neighbor])
             .words("-d bgpd")
