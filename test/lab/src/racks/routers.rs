@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use anyhow::{Context, Result};
 
 use super::layout::{GATEWAY, Leaf, subnet};
-use super::wiring::{CORE, MULTIPATH, plug, separate_segments, sysctl};
+use super::wiring::{CORE, MULTIPATH, nft, plug, separate_segments, sysctl};
 use crate::family::Family;
 use crate::netns;
 use crate::node::frr;
@@ -63,6 +63,12 @@ pub(crate) fn start(lab: &Lab) -> Result<()> {
 
 fn create(lab: &Lab, name: &str) -> Result<()> {
     netns::add(&lab.namespace(name), true)?;
+    // While routes converge, a packet can return from a leaf. Linux would then redirect its sender to a router on another link, and
+    // has no sysctl against that for IPv6.
+    let no_redirects = "table ip6 router {
+        chain sent { type filter hook output priority 0; icmpv6 type nd-redirect drop; }
+    }";
+    nft(lab, name, no_redirects)?;
     let settings = "net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 \
         net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.default.rp_filter=0 \
         net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.default.send_redirects=0";
