@@ -14,6 +14,7 @@ pub mod refusal;
 pub mod reload;
 mod scratch;
 pub mod show;
+mod sources;
 mod surplus;
 mod version;
 pub mod vty;

@@ -146,6 +146,7 @@ impl Frr {
         let missing = || ReloadError::NoFile(self.config_file.display().to_string());
         let wanted = wanted.ok_or_else(missing)?;
         self.clear_surplus(&wanted).await?;
+        let before = self.host_config().await?;
         let output = self.tool(RELOAD, &wanted).await?;
         let corrections = forwarding::corrections(&output.text, &wanted);
         if !corrections.is_empty() {
@@ -158,6 +159,7 @@ impl Frr {
         };
         evaluated.and(completed)?;
         self.apply_filters().await?;
+        self.refresh_sources(&before, &wanted).await?;
         Ok(self.clear_unused_filters(&wanted).await?)
     }
 
