@@ -112,6 +112,11 @@ pub(crate) fn remove(lab: &mut Lab, name: &str, steps: Steps) -> Result<()> {
     if lab.ovn_kubernetes.is_some() || lab.outward.pod_network {
         ovn_kubernetes::cni::forget(lab, name)?;
     }
+    if lab.peers_with_leaves() {
+        // The leaves would keep its routes for a graceful restart. Its FRR may be down already.
+        let shutdown = node::frr::vtysh(lab, name, &["configure", "router bgp", "bgp shutdown"]);
+        drop(shutdown.words("-d bgpd").run());
+    }
     down::node(lab, &node)?;
     // Goes with the namespace, but later than the name does.
     let underlay = lab.namespace("underlay");

@@ -127,6 +127,10 @@ pub(crate) fn attach_pod(lab: &Lab, node: &Node) -> Result<()> {
 
 /// Gives a host on the underlay routes to the subnets of a node's pod.
 fn route(lab: &Lab, host: &str, node: &Node, pod: &Pod) -> Result<()> {
+    if lab.values.layout.has_racks() {
+        // Its default route leads to the spine.
+        return Ok(());
+    }
     pod.addresses.iter().try_for_each(|own| {
         let via = lab.values.address_of(node.index, own.family())?;
         let route = format!("route replace {} via {via}", own.subnet);

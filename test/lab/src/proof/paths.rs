@@ -222,7 +222,7 @@ fn of_node(
 }
 
 /// The address from which a node reaches the API server.
-fn source_for_api(lab: &Lab, node: &Node) -> IpAddr {
+pub(super) fn source_for_api(lab: &Lab, node: &Node) -> IpAddr {
     match lab.values.core_addresses(node.index).first() {
         Some(management) if lab.values.layout.dual_homed => *management,
         Some(_) | None => lab.address(node),

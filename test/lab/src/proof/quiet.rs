@@ -224,7 +224,14 @@ fn young_sessions(lab: &Lab, quiet: u64) -> Result<Vec<Complaint>> {
         let others = lab.nodes.iter();
         let others = others.filter(|other| has_neighbors && *other != node);
         let others = others.flat_map(|other| lab.addresses(other));
-        let others: Vec<String> = others.map(|address| address.to_string()).collect();
+        let others: Vec<String> = if lab.values.layout.dual_homed {
+            vec!["eth0".to_owned(), "eth1".to_owned()]
+        } else if lab.peers_with_leaves() {
+            let leaves = lab.values.default_routers(node.index);
+            leaves.iter().map(ToString::to_string).collect()
+        } else {
+            others.map(|address| address.to_string()).collect()
+        };
         found.extend(unsteady(
             &node.name,
             &others,

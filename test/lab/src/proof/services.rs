@@ -145,6 +145,7 @@ fn targets(
     let by_node = Seen::Exactly(node_address);
     let mut targets = Vec::new();
     if own.family() == Family::of(api) {
+        let by_node = Seen::Exactly(super::paths::source_for_api(lab, node));
         targets.push(("API server".to_owned(), api, by_node));
         // OVN-Kubernetes has it by its own port alone, where nobody tells whom he sees.
         if lab.ovn_kubernetes.is_none() && !lab.outward.pod_network {
