@@ -1,7 +1,8 @@
 //! The kernel settings that the pod network needs.
 //! Invariant: a limit is only ever raised, and no interface loses a default route.
 
-use std::net::IpAddr;
+pub(crate) mod multipath;
+
 use std::path::Path;
 
 use anyhow::{Context, Result};
@@ -42,28 +43,6 @@ pub(crate) fn apply(root: &Path, ipv6: bool) -> Result<()> {
     if ipv6 && number(root, "ipv6/conf/all/forwarding") != Some(1) {
         keep_router_advertisements(root)?;
         set(root, "ipv6/conf/all/forwarding", "1")?;
-    }
-    Ok(())
-}
-
-/// Spreads connections over the links of a node whose address is on a loopback or dummy device, and avoids a link without carrier
-/// even while FRR restarts.
-pub(crate) fn allow_multipath(root: &Path, node: IpAddr) -> Result<()> {
-    let dummy = system::output(&mut system::command(&format!(
-        "ip -brief address show type dummy to {node}"
-    )))?;
-    if dummy.trim().is_empty() && !system::addresses()?.any(|(name, ip)| name == "lo" && ip == node)
-    {
-        return Ok(());
-    }
-    for family in ["ipv4", "ipv6"] {
-        // The default hashes no ports, so a tunnel would use only one link.
-        raise(root, &format!("{family}/fib_multipath_hash_policy"), 1)?;
-        raise(
-            root,
-            &format!("{family}/conf/all/ignore_routes_with_linkdown"),
-            1,
-        )?;
     }
     Ok(())
 }

@@ -8,6 +8,7 @@ use model::names::is_management_device;
 use nix::net::if_::{if_nameindex, if_nametoindex};
 
 use super::{Directories, Options};
+use crate::sysctls::multipath;
 use crate::system::{self, command, log, output};
 use crate::uplink::steps::{Datapath, Kind, Record};
 use crate::{bridge, resolver};
@@ -21,9 +22,20 @@ pub(super) struct Maintenance {
     known_ports: BTreeSet<u32>,
     /// The index of the node's interface when the management ports were last checked.
     node_index: Option<u32>,
+    is_multipath: Option<bool>,
 }
 
 impl Maintenance {
+    fn keep_multipath(&mut self, options: &Options) -> Result<()> {
+        if self.is_multipath.is_none() {
+            self.is_multipath = Some(multipath::is_needed(options.node_address()?)?);
+        }
+        if self.is_multipath == Some(true) {
+            multipath::apply(&options.host.sysctl_dir)?;
+        }
+        Ok(())
+    }
+
     pub(super) fn run(&mut self, options: &Options, record: &Record) {
         let host = &options.host;
         let mut results = vec![disable_offloads(record, &mut self.known_ports)];
@@ -32,6 +44,9 @@ impl Maintenance {
             if self.round.is_multiple_of(ROUNDS_PER_DNS_CHECK) {
                 results.push(resolver::copy_to_bridge(host, record));
             }
+        }
+        if record.kind == Kind::NoUplink {
+            results.push(self.keep_multipath(options));
         }
         results.push(keep_node_interface_first(
             options,

@@ -13,6 +13,7 @@ use super::flows::{self, INTEGRATION_BRIDGE};
 use super::{Options, guard, maintenance};
 use crate::bridge::inspect;
 use crate::children::Children;
+use crate::sysctls::multipath;
 use crate::system::{self, command, log, output};
 use crate::uplink::Uplink;
 use crate::uplink::steps::{Datapath, Kind, Record};
@@ -33,8 +34,8 @@ pub(super) fn start(options: &Options, children: &mut Children) -> Result<Record
         None => plan(options)?,
     };
     sysctls::apply(&host.sysctl_dir, options.has_ipv6())?;
-    if record.kind == Kind::NoUplink {
-        sysctls::allow_multipath(&host.sysctl_dir, options.node_address()?)?;
+    if record.kind == Kind::NoUplink && multipath::is_needed(options.node_address()?)? {
+        multipath::apply(&host.sysctl_dir)?;
     }
     start_daemons(options, &record, children)?;
     if let Some(directory) = options

@@ -193,13 +193,8 @@ fn of_node(
     let (api, seen_by_api) = (lab.values.api_address(), source_for_api(lab, node));
     if Family::of(api) == family {
         // It needs no way back to pods, whether the rest of their traffic is translated or not.
-        let to_api = Path::new(
-            format!("pod on {name} -> API server"),
-            &inner,
-            api,
-            seen_by_api,
-        );
-        paths.push(to_api.translated_if(by_ovn));
+        let title = format!("pod on {name} -> API server");
+        paths.push(Path::new(title, &inner, api, seen_by_api).translated_if(by_ovn));
     }
     paths.extend(by_services(lab, (name, &inner), (inside, seen_by_api)));
     for (other, far) in pods.iter().filter(|(other, _)| other != node) {

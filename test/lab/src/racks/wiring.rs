@@ -127,7 +127,13 @@ pub(crate) fn connect_dual_homed(lab: &Lab, node: &Node) -> Result<()> {
 
 /// Configures a dual-homed node's kernel and zebra as the overlay `cni-routed` does.
 pub(crate) fn allow_multipath(lab: &Lab, node: &Node) -> Result<()> {
-    sysctl(lab, &node.name, MULTIPATH)?;
+    let filters =
+        ["all", "eth0", "eth1"].map(|device| format!("net.ipv4.conf.{device}.rp_filter=0"));
+    sysctl(
+        lab,
+        &node.name,
+        &format!("{MULTIPATH} {}", filters.join(" ")),
+    )?;
     let commands = ["configure", "no zebra nexthop kernel enable"];
     vtysh(lab, &node.name, &commands)
         .words("-d zebra")
