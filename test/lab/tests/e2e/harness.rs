@@ -14,7 +14,8 @@ use serde_json::Value;
 use crate::records::Record;
 
 /// The commands that are called with `--json`.
-const REPORTING: [&str; 10] = [
+const REPORTING: [&str; 11] = [
+    "cut-links",
     "up",
     "status",
     "prove",

@@ -45,6 +45,7 @@ mod network_policy;
 mod one_lab;
 mod overlay;
 mod policies;
+mod racks;
 mod records;
 mod reference;
 mod repairs;

@@ -3,6 +3,7 @@
 mod beside;
 mod beside_vrf;
 mod changes;
+mod dual_homed;
 mod ipv6_off;
 mod isolation;
 mod layer2;
