@@ -189,7 +189,7 @@ fn the_packet_filter_sees_a_packet_of_a_vrf_by_each_of_its_devices() {
     let mut both = host::ruleset(mk_view(1).get(), &[]);
     both.extend(ruleset);
     assert_eq!(both.sets.len(), 2);
-    assert_eq!(both.chains["raw"].rules.len(), 6);
+    assert_eq!(both.chains["raw"].rules.len(), 5);
 }
 
 /// A plan for both networks at the last step.
