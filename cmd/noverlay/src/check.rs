@@ -8,6 +8,7 @@ mod installation;
 mod ovn_kubernetes;
 mod report;
 mod routing;
+mod shared_frr;
 
 use std::path::PathBuf;
 
@@ -73,6 +74,7 @@ fn report(snapshot: &Snapshot, pre: bool) -> Report {
     let diagnosis = Diagnosis::of(snapshot);
     let mut checks = installation::checks(snapshot, &diagnosis.verdict.findings);
     let is_installed = installation::is_installed(snapshot);
+    checks.extend(shared_frr::checks(snapshot));
     checks.extend(routing::checks(snapshot, &diagnosis, is_installed));
     Report::new(checks)
 }

@@ -9,13 +9,16 @@ mod cluster;
 mod evidence;
 mod explained;
 mod finding;
+mod links;
 mod lost;
 mod nodes;
 mod ovn_advertisements;
 mod peers;
+mod skipped;
 mod symptoms;
 #[cfg(test)]
 pub(crate) mod tests;
+mod underlay;
 mod verdict;
 
 use std::cmp::Reverse;
@@ -29,7 +32,9 @@ pub(crate) use self::evidence::{Evidence, Freshness, NodeEvidence, Session, is_c
 use self::explained::Explained;
 pub(crate) use self::finding::{Finding, list};
 use self::nodes::{Context, Examination};
+pub(crate) use self::skipped::skip_advice;
 use self::symptoms::{Kind, Symptoms};
+pub(crate) use self::underlay::FALLBACK_ADVICE;
 use crate::facts::{NodeLine, Report};
 use crate::snapshot::Snapshot;
 
@@ -98,6 +103,7 @@ impl<'a> Diagnosis<'a> {
         let lost = lost::nodes(&evidence, &symptoms);
         let outage = outage(&evidence, &symptoms, &lost);
         let (mut findings, states) = examine(snapshot, &evidence, &report, &symptoms, &lost);
+        underlay::suggest_fallback(&evidence, &mut findings);
         // What breaks traffic with the most peers comes first.
         let most = outage.values().max().copied().unwrap_or(0);
         findings.sort_by_cached_key(|finding| {

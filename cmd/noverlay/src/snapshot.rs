@@ -141,6 +141,8 @@ pub(crate) struct Snapshot {
     pub(crate) definitions: Vec<String>,
     /// Those in the FRR namespace. Only with [`Scope::frr_configurations`].
     pub(crate) frr_configurations: Vec<FRRConfiguration>,
+    /// The names of those in other namespaces.
+    pub(crate) other_frr_configurations: Vec<model::ObjectKey>,
     /// Only with [`Scope::namespaces`].
     pub(crate) namespaces: Vec<Namespace>,
     /// With name, namespace, labels, network annotations, node, ports, phase, conditions and addresses. Only with [`Scope::pods`].

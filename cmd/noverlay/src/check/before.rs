@@ -9,11 +9,12 @@ use kube::ResourceExt;
 use model::network::Routing;
 use model::node::Node;
 use model::{Family, Prefix};
-use settings::{Settings, Topology};
+use settings::{OvnTopology, Settings, Topology};
 
 use super::ovn_kubernetes::{self, name_of};
 use super::report::{Check, Outcome, group};
 use super::unreadable;
+use crate::diagnosis::FALLBACK_ADVICE;
 use crate::snapshot::{Kind, Snapshot, Workload};
 use crate::why::{Section, listed};
 
@@ -129,9 +130,17 @@ fn segments(snapshot: &Snapshot, nodes: &[Node]) -> Outcome {
         let own = segments.iter().filter(|(s, _)| s.family() == family);
         if own.clone().count() > 1 {
             let own = own.map(|(subnet, members)| format!("{subnet} ({})", listed(members)));
+            let mut fix = "The routers between them need the pod subnets. Peer with them, and set [no-overlay] routing = unmanaged.".to_owned();
+            if snapshot
+                .settings
+                .as_ref()
+                .is_some_and(|s| s.ovn.topology == OvnTopology::Build)
+            {
+                fix = format!("{fix} {FALLBACK_ADVICE}");
+            }
             let problem = Outcome::failed(
                 format!("nodes are on different segments: {}", listed(own)),
-                "The routers between them need the pod subnets. Peer with them, and set [no-overlay] routing = unmanaged.",
+                fix,
                 Section::SEGMENTS,
             );
             return if_managed(snapshot, problem);

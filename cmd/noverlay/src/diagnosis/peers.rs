@@ -10,7 +10,9 @@ use model::cause::{Cause, Step};
 use super::blame::{self, Blame};
 use super::evidence::{Evidence, NodeEvidence};
 use super::explained::{Effect, Explained};
-use super::symptoms::{Kind, Symptom, Symptoms};
+use super::links;
+use super::skipped::skip_advice;
+use super::symptoms::{Detail, Kind, Symptom, Symptoms};
 use super::{Finding, list};
 use crate::facts::sessions::is_from_frr_agent;
 
@@ -29,6 +31,11 @@ pub(super) fn findings<'a>(
     let mut findings = Vec::new();
     for kind in symptoms.kinds() {
         let mut all: Vec<Symptom<'a>> = symptoms.of_kind(kind).collect();
+        if kind == Kind::Session {
+            let (known, mut open) = all.into_iter().partition(|s| explained.covers(kind, s));
+            findings.extend(links::take(evidence, &mut open));
+            all = [known, open].concat();
+        }
         let is_explained = |symptom: &Symptom<'a>| explained.covers(kind, symptom);
         let peers = |end: &'a str| {
             if matches!(kind, Kind::Session | Kind::Bfd) {
@@ -77,8 +84,10 @@ fn common_network<'a>(symptoms: &[Symptom<'a>]) -> Option<&'a str> {
 fn describe(evidence: &Evidence<'_>, kind: Kind, blame: &Blame<'_>) -> Vec<Finding> {
     let name = |end: &str| match evidence.node(end) {
         None if matches!(kind, Kind::Session | Kind::Bfd) => {
-            let address = api::reports::peer_address(end).map(|ip| ip.to_string());
-            format!("external peer {}", address.as_deref().unwrap_or(end))
+            match api::reports::peer_address(end) {
+                Some(ip) => format!("external peer {ip}"),
+                None => format!("the router on link {end}"),
+            }
         }
         Some(_) | None => end.to_owned(),
     };
@@ -100,7 +109,7 @@ fn describe(evidence: &Evidence<'_>, kind: Kind, blame: &Blame<'_>) -> Vec<Findi
         }
         let finding = Finding::new(cause, message).in_network(common_network(symptoms));
         if matches!(kind, Kind::Import | Kind::Steering) {
-            finding.at_step(Step::OvnRoute)
+            not_imported(evidence, symptoms, finding)
         } else {
             finding
         }
@@ -129,6 +138,29 @@ fn describe(evidence: &Evidence<'_>, kind: Kind, blame: &Blame<'_>) -> Vec<Findi
         findings.push(finding(&blame.widespread, list(&names), true));
     }
     findings
+}
+
+/// The kernel has the route, so BGP filters are not the cause.
+fn not_imported(
+    evidence: &Evidence<'_>,
+    symptoms: &[Symptom<'_>],
+    mut finding: Finding,
+) -> Finding {
+    let advice = symptoms.first().and_then(|symptom| {
+        let Detail::Gap(gap) = symptom.detail else {
+            return None;
+        };
+        let networks = evidence.node(symptom.reporter)?.current_networks().iter();
+        let mut lacking = networks.filter(|network| api::reports::gaps(network).contains(&gap));
+        lacking.find_map(|network| skip_advice(network, gap.subnet))
+    });
+    let general = "Run noverlay why for the two nodes, and read the node-agent's log.";
+    finding.fix = advice.map_or(general, |(_, fix)| fix).to_owned();
+    finding
+        .message
+        .extend(advice.map(|(reason, _)| format!("; it skips routes as {reason}")));
+    "docs/troubleshooting.md#a-route-is-missing-from-ovn".clone_into(&mut finding.docs);
+    finding.at_step(Step::OvnRoute)
 }
 
 fn ends<'a>(symptoms: &[Symptom<'a>]) -> BTreeMap<&'a str, usize> {

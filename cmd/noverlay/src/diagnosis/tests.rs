@@ -4,6 +4,7 @@ pub(crate) mod adopt;
 mod large;
 mod overlaps;
 pub(crate) mod pod_network;
+mod racks;
 pub(crate) mod wording;
 
 use serde_json::json;

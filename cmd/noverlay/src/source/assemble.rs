@@ -11,6 +11,7 @@ use futures::future::{OptionFuture, join4, join5};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
+use model::ObjectKey;
 use serde::de::DeserializeOwned;
 use settings::{File, Settings};
 
@@ -187,8 +188,10 @@ async fn select_frr_namespace(
     let is_inside = |namespace: &Option<String>| namespace.as_ref() == Some(&name);
     let keep = |object: &BGPSessionState| is_inside(&object.metadata.namespace);
     out.sessions.retain(keep);
-    let keep = |object: &FRRConfiguration| is_inside(&object.metadata.namespace);
-    out.frr_configurations.retain(keep);
+    let is_outside = |object: &mut FRRConfiguration| !is_inside(&object.metadata.namespace);
+    out.other_frr_configurations = (out.frr_configurations.extract_if(.., is_outside))
+        .map(|object| ObjectKey::new(object.namespace().unwrap_or_default(), object.name_any()))
+        .collect();
     // Before installation, a missing namespace is a result of the checks.
     if scope.frr_namespace.is_some() && out.sessions.is_empty() && !scope.environment {
         let all: List<Namespace> = store.list(Kind::Namespace, None).await?;

@@ -10,6 +10,7 @@ use model::{Cause, Family, Prefix};
 use super::Section;
 use super::answer::{Step, StepName, listed};
 use super::walk::Walk;
+use crate::diagnosis::skip_advice;
 
 /// Whether the destination's subnets have routes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -139,10 +140,17 @@ impl Walk<'_> {
             Presence::Missing(subnets) => match self.not_imported_because() {
                 Some(reason) => step.skipped(format!("{from} imports no route: {reason}")),
                 None => {
+                    let advice = subnets
+                        .iter()
+                        .find_map(|s| skip_advice(self.counted()?, *s));
                     let subnets = listed(subnets);
                     let evidence = format!("OVN on {from} has no route to {subnets} ({counts})");
                     let step = step.failed(Cause::RouteMissing.name(), evidence).on(from);
-                    step.run_on(from, &command).docs(Section::OVN_ROUTE)
+                    let step = step.run_on(from, &command).docs(Section::OVN_ROUTE);
+                    match advice {
+                        Some((_, fix)) => step.fix(fix),
+                        None => step,
+                    }
                 }
             },
             Presence::Unknown(reason) => step.unknown(reason).run_on(from, &command),

@@ -19,6 +19,7 @@ impl Section {
     pub(crate) const CONFIGURATION: Self = Self("the-configuration-is-not-in-effect");
     pub(crate) const OVN_KUBERNETES: Self = Self("ovn-kubernetes-prevents-the-switch");
     pub(crate) const FRR_K8S: Self = Self("frr-k8s-is-missing-or-does-not-listen");
+    pub(crate) const FRR_CONFLICT: Self = Self("frr-rejects-the-configuration");
     pub(crate) const MESH: Self = Self("the-full-mesh-is-too-large");
     pub(crate) const SEGMENTS: Self = Self("nodes-are-on-different-segments");
 
