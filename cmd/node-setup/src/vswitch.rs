@@ -7,7 +7,7 @@
 
 mod flows;
 pub(crate) mod guard;
-mod handover;
+pub(crate) mod handover;
 mod maintenance;
 mod options;
 mod startup;

@@ -8,13 +8,13 @@ use std::path::Path;
 use anyhow::{Context, Result};
 
 #[derive(Debug)]
-pub(super) struct Locks {
+pub(crate) struct Locks {
     owner: File,
     successor: File,
 }
 
 impl Locks {
-    pub(super) fn open(directory: &Path) -> Result<Self> {
+    pub(crate) fn open(directory: &Path) -> Result<Self> {
         let open = || -> std::io::Result<Self> {
             std::fs::create_dir_all(directory)?;
             Ok(Self {
@@ -26,24 +26,24 @@ impl Locks {
     }
 
     /// Asks the owner, if there is one, to stop, and waits until it has.
-    pub(super) fn take_over(&self) -> Result<()> {
+    pub(crate) fn take_over(&self) -> Result<()> {
         self.successor.lock()?;
         self.owner.lock()?;
         Ok(self.successor.unlock()?)
     }
 
-    pub(super) fn successor_waits(&self) -> Result<bool> {
+    pub(crate) fn successor_waits(&self) -> Result<bool> {
         let free = acquired(self.successor.try_lock_shared())?;
         self.successor.unlock()?;
         Ok(!free)
     }
 
-    pub(super) fn release(&self) -> Result<()> {
+    pub(crate) fn release(&self) -> Result<()> {
         Ok(self.owner.unlock()?)
     }
 
     /// Becomes the owner if no other pod is, or wants to be.
-    pub(super) fn take_if_unused(&self) -> Result<bool> {
+    pub(crate) fn take_if_unused(&self) -> Result<bool> {
         Ok(!self.successor_waits()? && acquired(self.owner.try_lock())?)
     }
 }
