@@ -12,7 +12,7 @@ from typing import Any
 
 from . import disks, host, images, lan, machine, registry
 from .machine import Machine
-from .setups import REGISTRY
+from .setups import BGP_ONLY, REGISTRY
 
 KUBECONFIG = host.RUN / "kubeconfig"
 ADMIN = "export KUBECONFIG=/etc/kubernetes/admin.conf"
@@ -48,8 +48,9 @@ def boot(setups: Sequence[str]) -> list[Machine]:
     lan.up(machines, registry.build(disks.base(hypervisor)))
     host.each(disks.create, machines)
     host.each(Machine.boot, machines)
-    online = f"systemctl start containerd; getent hosts {REGISTRY}"
-    host.until("the machines' network", lambda: _run_on(machines, online), 120)
+    host.until("containerd", lambda: _run_on(machines, "systemctl start containerd"), 120)
+    online = [m for m in machines if m.setup != BGP_ONLY]
+    host.until("the machines' network", lambda: _run_on(online, f"getent hosts {REGISTRY}"), 120)
     host.say("booted " + " and ".join(f"{m.name} ({m.setup})" for m in machines))
     return machines
 

@@ -9,6 +9,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from . import host
+from .setups import BGP_ONLY
 
 MEMORY_MIB = 3072
 # With the default of 65530, a large process in User Mode Linux hangs without a message.
@@ -35,7 +36,8 @@ class Machine:
 
     @property
     def address(self) -> str:
-        return f"192.0.2.1{self.number}"
+        network = "198.18.0" if self.setup == BGP_ONLY else "192.0.2"
+        return f"{network}.1{self.number}"
 
     @property
     def address_v6(self) -> str:

@@ -3,10 +3,10 @@
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
-from . import checks, cluster, host, images, workload
+from . import bgp, checks, cluster, host, images, workload
 from .cluster import kubectl
 from .machine import Machine
-from .setups import DOMAIN, LEASE_SECONDS, MANAGERS, ROUTER
+from .setups import BGP_ONLY, DOMAIN, LEASE_SECONDS, MANAGERS, ROUTER
 
 Machines = Sequence[Machine]
 CNI = {"overlays/cni-routed": "overlays/cni"}
@@ -227,5 +227,6 @@ SCENARIOS: dict[str, tuple[Sequence[str], Callable[[Machines], None]]] = {
     "cni": (("nm-resolved", "networkd-vlan"), partial(life_cycle, edits=CNI)),
     "host-bridge": (("networkd-bridge", "nm-bridge"), partial(life_cycle, edits=CNI)),
     "dual-stack": (("nm-dhcp", "networkd-dhcp"), dual_stack),
+    "bgp": (("networkd-static", BGP_ONLY), bgp.join_and_reboot),
     "upgrade": (("networkd-static", "networkd-dhcp"), upgrade),
 }

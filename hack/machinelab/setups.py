@@ -16,6 +16,8 @@ MANAGERS = {"networkd": "systemd-networkd", "nm": "NetworkManager"}
 SETUPS = [f"{m}-{kind}" for m in MANAGERS for kind in ("dhcp", "static", "vlan", "bridge")]
 # Static addresses, with systemd-resolved as on Fedora and Ubuntu.
 SETUPS.append("nm-resolved")
+# An address on lo and a dummy interface, and no route. Only the scenario `bgp` can connect it.
+BGP_ONLY = "networkd-bgp"
 
 
 class Configuration(NamedTuple):
@@ -25,6 +27,8 @@ class Configuration(NamedTuple):
 
 
 def configuration(setup: str, address: str, address_v6: str, mac: str) -> Configuration:
+    if setup == BGP_ONLY:
+        return _unnumbered(address)
     manager, kind = setup.split("-")
     build = _networkd if manager == "networkd" else _network_manager
     units, files = build(kind, address, address_v6)
@@ -40,6 +44,18 @@ def configuration(setup: str, address: str, address_v6: str, mac: str) -> Config
             "[Install]\nWantedBy=multi-user.target"
         )
     return Configuration(units, files)
+
+
+def _unnumbered(address: str) -> Configuration:
+    files = {
+        "systemd/network/10-nic.network": "[Match]\nName=nic0\n[Network]\nIPv6AcceptRA=no",
+        # kubeadm looks for an address only on the default route's interface and on lo.
+        "systemd/network/10-lo.network": f"[Match]\nName=lo\n[Network]\nAddress={address}/32",
+        "systemd/network/10-node.netdev": "[NetDev]\nName=node0\nKind=dummy",
+        "systemd/network/10-node.network": f"[Match]\nName=node0\n[Network]\nAddress={address}/32",
+        "systemd/resolved.conf": f"[Resolve]\nDNS={ROUTER}\nDomains={DOMAIN}",
+    }
+    return Configuration(["systemd-networkd", "systemd-resolved"], files)
 
 
 def _networkd(kind: str, address: str, address_v6: str) -> Configuration:

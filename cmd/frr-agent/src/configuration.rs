@@ -4,6 +4,8 @@
 //! only; the API server is not waited for.
 //! Not here: merge and text (`frr`), when a text is loaded (`applier`), FRRNodeState (`report`).
 
+use std::path::PathBuf;
+
 use frr::config::{NodeConfig, NodeInput};
 use model::node::Node;
 use model::{NodeName, ObjectKey, Problem};
@@ -14,6 +16,7 @@ use tokio::time::{Duration, Instant};
 use crate::Shared;
 use crate::applier::{Applier, Outcome};
 use crate::beside::{self, Beside};
+use crate::bootstrap::{self, Bootstrap};
 use crate::caches::Caches;
 use crate::key::{Configuration, Report};
 use crate::metrics::Metrics;
@@ -26,6 +29,11 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// The loop's subject.
 pub(crate) struct ConfigurationReconciler {
     node: NodeName,
+    bootstrap_file: Option<PathBuf>,
+    /// The file as last read, or why it is invalid.
+    bootstrap: Result<Option<Bootstrap>, String>,
+    /// Nothing was saved when the agent started, and no object of the cluster has been applied since.
+    is_bootstrapping: bool,
     caches: Caches,
     secrets: Secrets,
     applier: Applier,
@@ -52,9 +60,12 @@ enum Wanted {
 }
 
 impl ConfigurationReconciler {
-    pub(crate) fn new(shared: &Shared) -> Self {
+    pub(crate) fn new(shared: &Shared, bootstrap_file: Option<PathBuf>) -> Self {
         let (node, queue) = (shared.node.clone(), shared.queues.configuration.clone());
         Self {
+            bootstrap_file,
+            bootstrap: Ok(None),
+            is_bootstrapping: shared.frr.loaded().is_none() && shared.frr.kept().is_none(),
             caches: shared.caches.clone(),
             secrets: Secrets::new(shared.client.clone(), &shared.namespace, queue.clone()),
             applier: Applier::new(
@@ -81,6 +92,7 @@ impl ConfigurationReconciler {
             // The watch of FRRNodeState tells when that is over.
             return Action::AwaitChange;
         }
+        self.read_bootstrap_file().await;
         if !self.caches.ready() {
             // The caches tell when they are filled.
             return self.last_good().await;
@@ -102,9 +114,13 @@ impl ConfigurationReconciler {
                 self.metrics.conflicts(problems.len());
                 self.metrics.behind(true);
                 let conversion = failed(&problems, "keeping the last good configuration");
-                (conversion, self.applier.restore().await)
+                (conversion, self.restore().await)
             }
             Wanted::Config(config, left_out) => {
+                if std::mem::take(&mut self.is_bootstrapping) {
+                    // If FRR rejects the merged configuration, the node still needs the file's sessions.
+                    self.apply_bootstrap().await;
+                }
                 self.metrics.conflicts(left_out.len());
                 let outcome = self.applier.apply(&frr::render(&config), &config).await;
                 self.metrics.behind(outcome != Outcome::Holds);
@@ -127,10 +143,39 @@ impl ConfigurationReconciler {
 
     /// Nothing is known that could be applied: FRR is to run what it ran last.
     async fn last_good(&mut self) -> Action {
-        if let Some(outcome) = self.applier.restore().await {
+        if let Some(outcome) = self.restore().await {
             self.evaluate(outcome);
         }
         Action::AwaitChange
+    }
+
+    /// A saved configuration takes precedence over the bootstrap file, which lacks the cluster's routes.
+    async fn restore(&mut self) -> Option<Outcome> {
+        if self.is_bootstrapping
+            && let Some(outcome) = self.apply_bootstrap().await
+        {
+            return Some(outcome);
+        }
+        self.applier.restore().await
+    }
+
+    async fn apply_bootstrap(&mut self) -> Option<Outcome> {
+        let config = &self.bootstrap.as_ref().ok()?.as_ref()?.config;
+        Some(self.applier.apply(&frr::render(config), config).await)
+    }
+
+    async fn read_bootstrap_file(&mut self) {
+        let Some(path) = &self.bootstrap_file else {
+            return;
+        };
+        let read = bootstrap::load(path, &self.node).await;
+        let read = read.map_err(|error| format!("{error:#}"));
+        if let Err(error) = &read
+            && self.bootstrap.as_ref().err() != Some(error)
+        {
+            tracing::error!("{error}");
+        }
+        self.bootstrap = read;
     }
 
     /// Two writers of one FRR would undo each other for ever.
@@ -170,10 +215,21 @@ impl ConfigurationReconciler {
     }
 
     fn wanted(&mut self, node: &Node) -> Wanted {
-        let selected = self
+        let mut selected = self
             .caches
             .sources
             .with(|map| frr::select(map.values().map(|e| &e.value), &node.labels));
+        match &self.bootstrap {
+            Ok(file) => selected
+                .objects
+                .extend(file.iter().flat_map(|file| file.objects.clone())),
+            Err(error) => {
+                let subject = format!("Node/{}", self.node);
+                selected
+                    .broken
+                    .push(Problem::new(subject, "ConversionFailed", error));
+            }
+        }
         if !selected.broken.is_empty() {
             return Wanted::Refused(selected.broken);
         }

@@ -12,6 +12,7 @@
 
 mod applier;
 mod beside;
+mod bootstrap;
 mod caches;
 mod configuration;
 mod key;
@@ -40,6 +41,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::beside::Beside;
+pub use crate::bootstrap::save_bootstrap;
 use crate::caches::{Caches, State, watch_state};
 use crate::configuration::ConfigurationReconciler;
 use crate::key::{Configuration, Queues, Sessions};
@@ -94,6 +96,19 @@ pub async fn serve(
     configuration: impl Into<daemon::Configuration>,
     ended: impl Future<Output = std::io::Result<()>>,
 ) -> anyhow::Result<()> {
+    serve_with_bootstrap(node, None, configuration, ended).await
+}
+
+/// Like [`serve`], and also applies the FRRConfigurations in `bootstrap_file` while that exists.
+///
+/// # Errors
+/// As [`serve`]. An invalid file is logged and reported in FRRNodeState.
+pub async fn serve_with_bootstrap(
+    node: &str,
+    bootstrap_file: Option<PathBuf>,
+    configuration: impl Into<daemon::Configuration>,
+    ended: impl Future<Output = std::io::Result<()>>,
+) -> anyhow::Result<()> {
     let configuration = configuration.into();
     let settings = configuration.now().settings.clone();
     let client = connect(settings.kubeconfig.as_deref()).await?;
@@ -105,7 +120,7 @@ pub async fn serve(
     daemon.tell_watches().context("cannot register metrics")?;
     let readiness = daemon.readiness.clone();
     let shared = Shared::start(client, node, settings, metrics, readiness);
-    spawn_tasks(&mut daemon, shared);
+    spawn_tasks(&mut daemon, shared, bootstrap_file);
     // Neither a reload under way nor an API server is waited for longer than the loops are.
     daemon.run(ended).await.context("ending")
 }
@@ -175,8 +190,12 @@ impl Shared {
 }
 
 /// Starts the loops, and what looks at FRR for them.
-fn spawn_tasks(daemon: &mut Daemon, shared: Shared) {
-    let configuration = ConfigurationReconciler::new(&shared);
+fn spawn_tasks(daemon: &mut Daemon, shared: Shared, bootstrap_file: Option<PathBuf>) {
+    let configuration = ConfigurationReconciler::new(&shared, bootstrap_file.clone());
+    if let Some(path) = bootstrap_file {
+        let queue = shared.queues.configuration.clone();
+        daemon.spawn_source("the bootstrap file", bootstrap::watch(path, queue));
+    }
     let report = ReportReconciler::new(&shared);
     let sessions = SessionReconciler::new(&shared);
     daemon.spawn_source("heartbeat", heartbeat(&shared));

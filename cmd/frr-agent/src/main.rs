@@ -1,8 +1,50 @@
 //! `frr-agent`: arguments in, exit status out; everything else is wired in `lib.rs`.
 
+use std::path::PathBuf;
+
 use clap::Parser;
 use frr_agent::Arguments;
+use frr_edge::Frr;
+
+#[derive(Debug, Parser)]
+#[command(name = "frr-agent")]
+struct CommandLine {
+    #[command(flatten)]
+    arguments: Arguments,
+    /// File with FRRConfigurations that apply without the API server, in addition to the cluster's. It need not exist.
+    #[arg(long, value_name = "FILE")]
+    bootstrap_file: Option<PathBuf>,
+    /// Replace the saved FRR configuration with that of the bootstrap file, and exit. Fails if an agent is running.
+    #[arg(long, requires = "bootstrap_file")]
+    bootstrap_only: bool,
+}
+
+fn run(line: CommandLine) -> anyhow::Result<()> {
+    let Arguments { config, node } = line.arguments;
+    let (file, exits) = (line.bootstrap_file, line.bootstrap_only);
+    daemon::run(
+        &config,
+        settings::Daemon::FrrAgent,
+        |configuration| async move {
+            match file {
+                Some(file) if exits => {
+                    let paths = configuration.now().settings.frr.clone();
+                    frr_agent::save_bootstrap(
+                        &file,
+                        &node,
+                        &Frr::new(paths.vty_socket, paths.config_file),
+                    )
+                    .await
+                }
+                file => {
+                    frr_agent::serve_with_bootstrap(&node, file, configuration, telemetry::ended())
+                        .await
+                }
+            }
+        },
+    )
+}
 
 fn main() -> std::process::ExitCode {
-    telemetry::exit_code(frr_agent::run(Arguments::parse()))
+    telemetry::exit_code(run(CommandLine::parse()))
 }

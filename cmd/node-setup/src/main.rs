@@ -52,6 +52,8 @@ enum Command {
     Database(database::Options),
     /// Run the FRR daemons.
     Frr(vswitch::Directories),
+    /// Run the FRR daemons on the host whenever no pod does.
+    FrrStandby(frr::standby::Options),
     /// Check that FRR has loaded its configuration and established its BGP sessions.
     FrrStarted,
     /// Wait for the external bridge, then add this node's settings to the node-agent's configuration.
@@ -76,6 +78,7 @@ fn run(command: Command) -> Result<()> {
         Command::WaitForBridge(directories) => bridge::wait(&directories).map(drop),
         Command::Database(options) => database::serve(&options),
         Command::Frr(directories) => frr::run(&directories),
+        Command::FrrStandby(options) => frr::standby::run(&options),
         Command::AgentConfig(options) => agent_config::write(&options),
         Command::InstallPlugin(options) => plugin::install(&options),
     }

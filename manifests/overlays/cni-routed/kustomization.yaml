@@ -7,6 +7,8 @@ components:
 - ../../components/local-images
 patches:
 - path: openvswitch.yaml
+- path: frr-agent.yaml
+  target: {group: apps, name: frr-agent}
 # These daemons start only when the API server has given them kubeadm's ranges.
 - patch: |
     - op: add

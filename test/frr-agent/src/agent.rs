@@ -9,6 +9,9 @@ use std::time::Duration;
 
 use kube_tests::until;
 
+/// In the directory of frr.conf.
+pub(crate) const BOOTSTRAP_FILE: &str = "bootstrap.yaml";
+
 /// The agent.
 pub struct Agent {
     runtime: Option<tokio::runtime::Runtime>,
@@ -23,6 +26,7 @@ impl Agent {
     pub fn start(node: &'static str, config: &str) -> Self {
         let settings =
             settings::parse("noverlay.toml", config, "127.0.0.1:0".parse().unwrap()).unwrap();
+        let bootstrap = settings.frr.config_file.with_file_name(BOOTSTRAP_FILE);
         let metrics = settings.metrics.address;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
@@ -39,7 +43,8 @@ impl Agent {
                 }
                 Ok(())
             };
-            let ended = frr_agent::serve(node, settings, reported).await;
+            let ended =
+                frr_agent::serve_with_bootstrap(node, Some(bootstrap), settings, reported).await;
             let words = ended.map_or_else(|error| format!("{error:#}"), |()| "no error".to_owned());
             println!("frr-agent ended: {words}");
             // Nobody may be there to hear it.

@@ -141,6 +141,12 @@ impl Fixture {
         self.frr.dir().join("conf")
     }
 
+    /// The agent's bootstrap file. It exists only if a test writes it.
+    #[must_use]
+    pub fn bootstrap_file(&self) -> PathBuf {
+        self.folder().join(agent::BOOTSTRAP_FILE)
+    }
+
     fn mount_folder(&self, flags: MsFlags) {
         let data = if flags.is_empty() {
             Some(FOLDER_SIZE)

@@ -13,7 +13,7 @@ pub(crate) fn check() -> Result<()> {
     let summary = output(command("vtysh -d bgpd -c").arg("show bgp vrf all summary json"))?;
     let summary = serde_json::from_str(&summary).context("bgpd's summary is not JSON")?;
     // A new node has no file yet.
-    let configuration = std::fs::read_to_string(super::CONFIGURATION).unwrap_or_default();
+    let configuration = std::fs::read_to_string(super::daemons::CONFIGURATION).unwrap_or_default();
     evaluate(&configuration, &summary)
 }
 

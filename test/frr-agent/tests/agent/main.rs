@@ -1,4 +1,5 @@
 //! The frr-agent on a real FRR, a real API server and peers in network namespaces. One program: each more costs its linking.
+mod bootstrap;
 mod failures;
 mod forwarding;
 mod frozen;

@@ -1,0 +1,209 @@
+//! The bootstrap file: FRRConfigurations on the node, for the sessions that lead to the API server.
+//! In: a YAML or JSON file. Out: its objects, and the configuration that they give without a cluster.
+//! Invariant: the file is used completely or not at all, and nothing in it depends on the API server.
+//! Not here: when it is applied (`configuration`).
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use frr::config::{NodeConfig, NodeInput};
+use frr_edge::Frr;
+use model::frr::FrrConfiguration;
+use model::selector::{LabelSelector, Labels};
+use model::{NodeName, ObjectKey, Problem};
+use reconcile::WorkQueue;
+use serde_json::Value;
+
+use crate::key::Configuration;
+
+const API_VERSION: &str = "frrk8s.metallb.io/v1beta1";
+const MAX_BYTES: usize = 1 << 20;
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A valid file.
+pub(crate) struct Bootstrap {
+    /// Their namespace is the file's path, so that messages name it.
+    pub(crate) objects: Vec<Arc<FrrConfiguration>>,
+    pub(crate) config: NodeConfig,
+}
+
+/// Returns `None` if the file does not exist.
+pub(crate) async fn load(path: &Path, node: &NodeName) -> Result<Option<Bootstrap>> {
+    let name = path.display().to_string();
+    let text = match read(path).await {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        result => result.with_context(|| format!("cannot read the bootstrap file {name}"))?,
+    };
+    let parsed = parse(&input::File { name, text }, node);
+    parsed.map(Some).context("invalid bootstrap file")
+}
+
+async fn read(path: &Path) -> std::io::Result<String> {
+    let path = path.to_owned();
+    tokio::task::spawn_blocking(move || input::read_path(&path, MAX_BYTES)).await?
+}
+
+/// Requests a reconcile whenever the file changes.
+pub(crate) async fn watch(path: PathBuf, queue: WorkQueue<Configuration>) {
+    let mut known = None;
+    loop {
+        let current = Some(read(&path).await.map_err(|error| error.kind()));
+        if current != known {
+            known = current;
+            queue.enqueue(Configuration);
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Makes the file's configuration the saved one, which FRR and the agent start from. It does not contact FRR.
+///
+/// # Errors
+/// If the file is missing or invalid. The saved configuration is then unchanged.
+pub async fn save_bootstrap(path: &Path, node: &str, frr: &Frr) -> Result<()> {
+    let name = path.display();
+    let bootstrap = load(path, &node.into()).await?;
+    let bootstrap =
+        bootstrap.with_context(|| format!("the bootstrap file {name} does not exist"))?;
+    let text = frr::render(&bootstrap.config);
+    let prepared = frr.prepare(&text).await;
+    prepared.with_context(|| format!("cannot use the bootstrap file {name}"))?;
+    Ok(frr.keep(&text).await?)
+}
+
+fn parse(file: &input::File, node: &NodeName) -> Result<Bootstrap> {
+    let documents = file.documents()?;
+    if let Some(duplicate) = documents.duplicates.first() {
+        bail!("{duplicate}");
+    }
+    let (mut objects, mut names) = (Vec::new(), BTreeSet::new());
+    for object in documents.objects() {
+        let object = object?;
+        let decoded = decode(&file.name, &object).with_context(|| object.place.to_string())?;
+        let name = &decoded.key.name;
+        ensure!(
+            names.insert(name.clone()),
+            "{}: the name {name} is used twice",
+            object.place
+        );
+        objects.push(decoded);
+    }
+    ensure!(!objects.is_empty(), "{} has no FRRConfiguration", file.name);
+    let config = frr::merge(&NodeInput {
+        name: node.clone(),
+        labels: &Labels::new(),
+        hostname: node.to_string(),
+        objects: &objects,
+        passwords: &frr::Passwords::new(),
+    })
+    .map_err(|problems| describe(&problems))?;
+    let refused = frr::lint::refused(&config);
+    ensure!(refused.is_empty(), describe(&refused));
+    ensure!(
+        config.routers.iter().all(|router| router.id.is_some()),
+        "{}: routers[].id is required, because setting it later resets the sessions; use the node's IPv4 address",
+        file.name
+    );
+    Ok(Bootstrap { objects, config })
+}
+
+fn decode(file: &str, object: &input::Object) -> Result<Arc<FrrConfiguration>> {
+    let text = |path| {
+        object
+            .value
+            .pointer(path)
+            .and_then(Value::as_str)
+            .unwrap_or_default()
+    };
+    let (version, kind, name) = (text("/apiVersion"), object.kind(), text("/metadata/name"));
+    ensure!(
+        (version, kind) == (API_VERSION, "FRRConfiguration"),
+        "the object is a {version} {kind}; allowed: {API_VERSION} FRRConfiguration"
+    );
+    ensure!(!name.is_empty(), "metadata.name is required");
+    ensure!(
+        object.value.get("spec").is_some_and(Value::is_object),
+        "spec is required"
+    );
+    let mut typed: api::frr_configuration::FRRConfiguration =
+        serde_path_to_error::deserialize(&object.value)?;
+    typed.metadata.namespace = Some(file.to_owned());
+    let warnings = api::warnings(name, &object.value, &typed);
+    ensure!(warnings.is_empty(), describe(&warnings));
+    let source = api::decode_source(ObjectKey::new(file, name), Ok(typed));
+    let decoded = source.object.map_err(|problems| describe(&problems))?;
+    if let Some(problem) = decoded.evpn() {
+        bail!(problem.message);
+    }
+    ensure!(
+        decoded.node_selector == LabelSelector::default(),
+        "spec.nodeSelector needs the API server; remove it"
+    );
+    let mut neighbors = decoded.routers.iter().flat_map(|router| &router.neighbors);
+    ensure!(
+        neighbors.all(|neighbor| neighbor.session.password_secret.is_none()),
+        "neighbors[].passwordSecret needs the API server; use password"
+    );
+    Ok(decoded)
+}
+
+fn describe(problems: &[Problem]) -> anyhow::Error {
+    let messages: Vec<&str> = problems.iter().map(|p| p.message.as_str()).collect();
+    anyhow!(messages.join("; "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const EXAMPLE: &str =
+        include_str!("../../../manifests/overlays/cni-routed/bootstrap/bootstrap.yaml");
+
+    fn parsed(text: String) -> Result<Bootstrap> {
+        let name = "node.yaml".to_owned();
+        parse(&input::File { name, text }, &"n1".into())
+    }
+
+    #[test]
+    fn the_example_is_valid() {
+        let config = parsed(EXAMPLE.to_owned()).unwrap().config;
+        assert!(frr::render(&config).contains("neighbor eth2 interface remote-as external"));
+    }
+
+    #[test]
+    fn an_error_names_the_file_and_the_fault() {
+        let twice = format!("{EXAMPLE}---\n{EXAMPLE}");
+        for (old, new, expected) in [
+            (EXAMPLE, "", "has no FRRConfiguration"),
+            (EXAMPLE, "a: [", "line"),
+            (EXAMPLE, &twice, "used twice"),
+            ("kind: FRRConfiguration", "kind: Secret", "allowed: frrk8s"),
+            ("spec:", "spek:", "spec is required"),
+            (
+                "spec:",
+                "spec:\n  nodeSelector: {matchLabels: {a: b}}",
+                "nodeSelector",
+            ),
+            ("asn: 65011", "asn: many", "routers[0].asn"),
+            (" id:", " # id:", "id is required"),
+            ("toReceive", "toRecieve", "toRecieve"),
+            ("/32", "/33", "/33"),
+            ("bfdProfile: uplink", "bfdProfile: other", "other"),
+            (
+                "bfdProfile: uplink",
+                "passwordSecret: {name: a}",
+                "use password",
+            ),
+        ] {
+            let error = format!("{:#}", parsed(EXAMPLE.replace(old, new)).err().expect(new));
+            assert!(
+                error.contains("node.yaml") && error.contains(expected),
+                "{error}"
+            );
+        }
+    }
+}

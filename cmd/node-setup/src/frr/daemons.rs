@@ -1,0 +1,113 @@
+//! The FRR daemons, and the locks that decide whether a pod or the host runs them.
+//! Invariant: they start and stop together, because bgpd does not resend its routes to a new zebra.
+//! They stop without a BGP NOTIFICATION or a BFD Down message, so peers keep the node's routes for a graceful restart.
+
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail};
+
+use crate::children::Children;
+use crate::system::{self, command, log};
+use crate::vswitch::handover::Locks;
+
+const PROGRAMS: &str = "/usr/lib/frr";
+/// The image has this library if its bgpd would otherwise wait for BFD (crate `bgpd-preload`).
+const BGPD_PRELOAD: &str = "/usr/lib/frr/bfd-optional.so";
+pub(super) const CONFIGURATION: &str = "/etc/frr/frr.conf";
+/// Well below the 120 s for which peers keep the routes.
+pub(super) const AGENT_TIMEOUT: Duration = Duration::from_secs(15);
+const RUN_DIRECTORY: &str = "/var/run/frr";
+
+/// In start order. bfdd is killed first, so that it cannot report the end of bgpd.
+const DAEMONS: [(&str, &str); 5] = [
+    ("mgmtd", ""),
+    // Keeps the previous zebra's kernel routes for as long as peers keep theirs.
+    ("zebra", "--graceful_restart 120 --nl-bufsize 90000000"),
+    ("staticd", ""),
+    ("bgpd", ""),
+    ("bfdd", ""),
+];
+
+pub(super) fn locks() -> Result<Locks> {
+    Locks::open(Path::new(RUN_DIRECTORY))
+}
+
+pub(super) fn configure_vtysh() -> Result<()> {
+    let integrated = b"service integrated-vtysh-config\n";
+    system::replace(Path::new("/etc/frr/vtysh.conf"), integrated, 0o644)
+}
+
+/// Dropping this kills the daemons.
+pub(super) struct Daemons {
+    children: Children,
+    load_at: Option<Instant>,
+}
+
+impl Daemons {
+    /// They get the saved configuration unless frr-agent configures them within `agent_timeout`.
+    pub(super) fn start(agent_timeout: Duration) -> Result<Self> {
+        let mut children = Children::default();
+        start(&mut children)?;
+        let load_at = Some(system::now() + agent_timeout);
+        Ok(Self { children, load_at })
+    }
+
+    /// Must be called regularly. Fails if a daemon has exited.
+    pub(super) fn supervise(&mut self) -> Result<()> {
+        if self.load_at.take_if(|at| *at <= system::now()).is_some() {
+            // vtysh can block on a daemon, which must not stop the supervision.
+            std::thread::spawn(|| {
+                if let Err(error) = load_saved_configuration() {
+                    log(&format!("warning: {error:#}"));
+                }
+            });
+        }
+        if let Some(reason) = self.children.exited() {
+            bail!(reason);
+        }
+        Ok(())
+    }
+}
+
+/// frr-agent refuses an FRR of another version. During an upgrade, its rollout and this pod's would wait for each other.
+fn load_saved_configuration() -> Result<()> {
+    let running = system::output(command("vtysh -d bgpd -c").arg("show running-config"))?;
+    if !running.contains("\nrouter bgp ") && Path::new(CONFIGURATION).exists() {
+        log("frr-agent has not configured BGP; loading the configuration that it saved");
+        system::output(command("vtysh -f").arg(CONFIGURATION))?;
+    }
+    Ok(())
+}
+
+fn start(children: &mut Children) -> Result<()> {
+    for (name, arguments) in DAEMONS {
+        // FRR 8 has no mgmtd.
+        if name == "mgmtd" && !Path::new(PROGRAMS).join(name).exists() {
+            continue;
+        }
+        let common = "--user root --group root --vty_port 0 --log stdout --log-level informational";
+        let mut daemon = command(&format!("{PROGRAMS}/{name} {common} {arguments}"));
+        if name == "bgpd" && Path::new(BGPD_PRELOAD).exists() {
+            daemon.env("LD_PRELOAD", BGPD_PRELOAD);
+        }
+        children.start(&mut daemon)?;
+        let socket = format!("{RUN_DIRECTORY}/{name}.vty");
+        system::retry(Duration::from_secs(60), || {
+            Ok(UnixStream::connect(&socket)?)
+        })
+        .with_context(|| {
+            children
+                .exited()
+                .unwrap_or_else(|| format!("{name} did not open {socket}"))
+        })?;
+        if name == "zebra" {
+            // systemd-networkd deletes nexthop objects. The kernel then silently drops their routes, which zebra never restores.
+            system::output(
+                command("vtysh -d zebra -c configure -c").arg("no zebra nexthop kernel enable"),
+            )?;
+        }
+    }
+    Ok(())
+}
