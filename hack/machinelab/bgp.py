@@ -40,6 +40,26 @@ for name in zebra bfdd bgpd; do
 done
 exec sleep infinity
 """
+UPLINK = """
+apiVersion: frrk8s.metallb.io/v1beta1
+kind: FRRConfiguration
+metadata: {name: uplinks}
+spec:
+  bgp:
+    bfdProfiles:
+    - name: uplink
+    routers:
+    - asn: 65011
+      id: 198.18.0.12
+      prefixes: [198.18.0.12/32]
+      neighbors:
+      - interface: nic0
+        dynamicASN: external
+        bfdProfile: uplink
+        enableGracefulRestart: true
+        toAdvertise: {allowed: {mode: all}}
+        toReceive: {allowed: {mode: all}}
+"""
 OBJECTS = f"""
 apiVersion: frrk8s.metallb.io/v1beta1
 kind: FRRConfiguration
@@ -78,8 +98,7 @@ def start_router() -> None:
 def install_service(node: Machine) -> None:
     for name in ("install.sh", "noverlay-frr.service"):
         node.upload(BOOTSTRAP / name, f"bootstrap/{name}")
-    one_link = (BOOTSTRAP / "bootstrap.yaml").read_text().partition("      - interface: eth2")[0]
-    node.shell(f"install -D /dev/stdin {FILE}", stdin=one_link.replace("eth1", "nic0"))
+    node.shell(f"install -D /dev/stdin {FILE}", stdin=UPLINK)
     node.shell(f"sed -i 's/$/ --node-ip={node.address}/' /etc/default/kubelet")
     workload.expect(node, None, {f"http,{REMOTE},80": "failed.*unreachable"})
     host.say(node.shell("bootstrap/install.sh").strip())

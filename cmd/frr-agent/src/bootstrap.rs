@@ -171,7 +171,7 @@ mod tests {
     #[test]
     fn the_example_is_valid() {
         let config = parsed(EXAMPLE.to_owned()).unwrap().config;
-        assert!(frr::render(&config).contains("neighbor eth2 interface remote-as external"));
+        assert!(frr::render(&config).contains("neighbor eth1 interface remote-as external"));
     }
 
     #[test]
@@ -188,13 +188,13 @@ mod tests {
                 "spec:\n  nodeSelector: {matchLabels: {a: b}}",
                 "nodeSelector",
             ),
-            ("asn: 65011", "asn: many", "routers[0].asn"),
+            ("asn: 64512", "asn: many", "routers[0].asn"),
             (" id:", " # id:", "id is required"),
             ("toReceive", "toRecieve", "toRecieve"),
             ("/32", "/33", "/33"),
-            ("bfdProfile: uplink", "bfdProfile: other", "other"),
+            ("bfdProfile: leaf", "bfdProfile: other", "other"),
             (
-                "bfdProfile: uplink",
+                "bfdProfile: leaf",
                 "passwordSecret: {name: a}",
                 "use password",
             ),
