@@ -8,7 +8,7 @@ import sys
 from contextlib import ExitStack
 from functools import partial
 
-from . import features, paths, table, variants
+from . import features, metallb, paths, table, variants
 from .lab import Lab, run
 from .objects import EXTERNAL_IPS, LOAD_BALANCER_IPS
 from .sockets import SILENCE, serve
@@ -21,6 +21,8 @@ STEPS = {
         paths.no_loop,
         paths.second_mac,
         paths.meters,
+        metallb.metallb_bgp,
+        metallb.metallb_layer2,
         features.source_ranges,
         features.topology,
         features.affinity,

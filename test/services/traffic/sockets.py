@@ -3,7 +3,8 @@
 import ctypes
 import socket
 import threading
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
 KINDS = {
@@ -29,15 +30,20 @@ class Peer:
     addresses: Pair
     node: str | None = None
 
-    def open(self, protocol: str, address: str) -> socket.socket:
+    @contextmanager
+    def entered(self) -> Iterator[None]:
         with open("/proc/thread-self/ns/net") as home, open(f"/run/netns/{self.netns}") as there:
             if LIBC.setns(there.fileno(), 0):
                 raise OSError(ctypes.get_errno(), f"cannot enter {self.netns}")
             try:
-                family = socket.AF_INET6 if ":" in address else socket.AF_INET
-                return socket.socket(family, *KINDS[protocol])
+                yield
             finally:
                 LIBC.setns(home.fileno(), 0)
+
+    def open(self, protocol: str, address: str) -> socket.socket:
+        with self.entered():
+            family = socket.AF_INET6 if ":" in address else socket.AF_INET
+            return socket.socket(family, *KINDS[protocol])
 
     def ask(
         self,
