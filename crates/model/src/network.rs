@@ -192,3 +192,23 @@ impl Network {
 pub fn transit_switch_key(id: u16) -> u32 {
     16_711_683 + u32::from(id)
 }
+
+impl Original {
+    /// The kind of this transport.
+    #[must_use]
+    pub fn of(transport: Transport) -> Self {
+        match transport {
+            Transport::Geneve => Self::Geneve,
+            Transport::NoOverlay(_) => Self::NoOverlay,
+        }
+    }
+}
+
+/// What all nodes are to run for a network.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct InForce {
+    /// The transport, which lags behind the requested one during a change.
+    pub transport: Transport,
+    /// The tunnels.
+    pub tunneling: Tunneling,
+}

@@ -5,8 +5,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::network::Transport;
-
 /// The annotation with the [`Step`].
 pub const STEP: &str = "noverlay.io/tunnel";
 /// The annotation with the [`Original`] transport.
@@ -66,15 +64,6 @@ pub enum Original {
 }
 
 impl Original {
-    /// The kind of this transport.
-    #[must_use]
-    pub fn of(transport: Transport) -> Self {
-        match transport {
-            Transport::Geneve => Self::Geneve,
-            Transport::NoOverlay(_) => Self::NoOverlay,
-        }
-    }
-
     const fn as_str(self) -> &'static str {
         match self {
             Self::Geneve => "geneve",
@@ -118,13 +107,4 @@ impl Tunneling {
             .map(|kind| (ORIGINAL, kind.as_str().to_owned()));
         step.into_iter().chain(original)
     }
-}
-
-/// What all nodes are to run for a network.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct InForce {
-    /// The transport, which lags behind the requested one during a change.
-    pub transport: Transport,
-    /// The tunnels.
-    pub tunneling: Tunneling,
 }

@@ -24,7 +24,7 @@ mod maker;
 mod members;
 mod message;
 mod neighbors;
-mod node_address;
+pub(crate) mod node_address;
 mod raw;
 mod select;
 mod unreachable;

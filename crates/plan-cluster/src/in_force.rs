@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use model::ObjectKey;
-use model::network::{Topology, Transport};
-use model::tunneling::{InForce, Original, Tunneling};
+use model::network::{InForce, Topology, Transport};
+use model::tunneling::{Original, Tunneling};
 use model::user_network::attachment::{ROUTING, routing_of};
 use model::user_network::{Attachment, UserTransport};
 
@@ -33,6 +33,7 @@ pub fn apply(world: &mut World, default: &ObjectKey, memory: &Memory) {
             uid: String::new(),
             in_force,
             requested: None,
+            is_attached: true,
         };
         world.running.insert(network.name.clone(), running);
     }
@@ -47,7 +48,7 @@ pub fn apply(world: &mut World, default: &ObjectKey, memory: &Memory) {
         let requested = cudn.annotated.clone().unwrap_or(Ok(network.transport));
         let requested = requested.ok().map(UserTransport::transport);
         let in_force = match stored.get(&cudn.uid) {
-            Some(stored) => *memory.get(&cudn.uid).unwrap_or(stored),
+            Some((stored, _)) => *memory.get(&cudn.uid).unwrap_or(stored),
             // A network without a NetworkAttachmentDefinition has no pods.
             None => new(spec, requested.unwrap_or(spec)),
         };
@@ -68,6 +69,7 @@ pub fn apply(world: &mut World, default: &ObjectKey, memory: &Memory) {
                 uid,
                 in_force,
                 requested,
+                is_attached: stored.get(&cudn.uid).is_some_and(|(_, count)| *count > 0),
             },
         );
     }
@@ -94,8 +96,8 @@ fn new(spec: Transport, transport: Transport) -> InForce {
     }
 }
 
-/// For each ClusterUserDefinedNetwork, what most of its objects record. Those that are being deleted are no longer updated.
-fn stored(world: &World) -> Memory {
+/// For each ClusterUserDefinedNetwork, what most of its objects record, and how many. Those that are being deleted are no longer updated.
+fn stored(world: &World) -> BTreeMap<String, (InForce, usize)> {
     let owners = Owners::of(world);
     let mut votes: BTreeMap<&str, Vec<(InForce, usize)>> = BTreeMap::new();
     for attachment in world.attachments.values() {
@@ -117,7 +119,7 @@ fn stored(world: &World) -> Memory {
     let winners = votes.into_iter().filter_map(|(uid, votes)| {
         Some((
             uid.to_owned(),
-            votes.into_iter().max_by_key(|(_, count)| *count)?.0,
+            votes.into_iter().max_by_key(|(_, count)| *count)?,
         ))
     });
     winners.collect()

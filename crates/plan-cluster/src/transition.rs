@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use model::NetworkName;
 use model::intent::Condition;
-use model::network::{Routing, Transport};
-use model::tunneling::{InForce, Original, Role, Step};
+use model::network::{InForce, Routing, Transport};
+use model::tunneling::{Original, Role, Step};
 use model::user_network::ClusterUserDefinedNetwork;
 
 pub use conditions::{Evidence, Report};
@@ -64,7 +64,11 @@ impl Transitions {
     ) -> BTreeMap<NetworkName, Outcome> {
         let before = std::mem::take(&mut self.ready);
         let mut outcomes = BTreeMap::new();
-        for (name, running) in &world.running {
+        for (name, running) in world
+            .running
+            .iter()
+            .filter(|(_, running)| running.is_attached)
+        {
             let mut state = running.in_force;
             let requested = name.is_default().then_some(default).or(running.requested);
             let requested = requested.unwrap_or(state.transport);
@@ -135,9 +139,11 @@ fn next(
             } else {
                 Role::Standby
             };
+            let then = Next::Settled(target, target.no_overlay().map(|_| role));
             confirmed(
                 step,
-                Next::Settled(target, target.no_overlay().map(|_| role)),
+                conditions::old_advertisement(world, name, state.transport)
+                    .map_or(then, Next::Wait),
             )
         }
         (Some(_), _) => Next::Now(Some(Role::Preferred)),
@@ -195,7 +201,11 @@ pub fn condition(
             format!("{why}; the network keeps its transport"),
         ),
         (_, Some(why)) => (CHANGING, why.clone()),
-        _ if is_pending => (CHANGING, "the change is about to start".to_owned()),
+        _ if is_pending => (
+            CHANGING,
+            "the change is waiting for a NetworkAttachmentDefinition that is not being deleted"
+                .to_owned(),
+        ),
         (None, None) if running?.in_force.tunneling.original.is_none() => return None,
         (_, None) => (CONDITION, "the requested transport is in force".to_owned()),
     };

@@ -148,7 +148,9 @@ pub struct Running {
     /// The uid of its ClusterUserDefinedNetwork. Empty for the default network.
     pub uid: String,
     /// What the nodes are to run.
-    pub in_force: model::tunneling::InForce,
+    pub in_force: model::network::InForce,
+    /// Whether a NetworkAttachmentDefinition can pass steps to the nodes.
+    pub is_attached: bool,
     /// What its object requests. `None` for the default network, and if the request is invalid.
     pub requested: Option<model::network::Transport>,
 }

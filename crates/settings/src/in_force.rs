@@ -183,7 +183,8 @@ impl Settings {
 fn options_of(new: Transport, old: Transport) -> Transport {
     match (new.no_overlay(), old) {
         (Some(new), Transport::NoOverlay(mut options)) => {
-            options.outbound_snat = new.outbound_snat;
+            // Without SNAT, replies need the routing that is not in force yet.
+            options.outbound_snat |= new.outbound_snat;
             if new.missing_route != MissingRoute::of(new.routing) {
                 options.missing_route = new.missing_route;
             }

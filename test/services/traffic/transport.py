@@ -277,6 +277,7 @@ def routing(lab: Lab) -> None:
         completes(lab, "unmanaged")
     with traffic(lab, "to managed routing"):
         request(lab, "managed")
+        waits_for(lab, "delete RouteAdvertisements own")
         uses(lab, "tunnel")
         lab.kubectl("delete -n frr-k8s-system routeadvertisements/own frrconfiguration/own")
         completes(lab, "managed")

@@ -238,7 +238,7 @@ impl Worlds {
     }
 
     /// Changes what is in force for a network.
-    pub(crate) fn put_in_force(&mut self, uid: &str, state: model::tunneling::InForce) {
+    pub(crate) fn put_in_force(&mut self, uid: &str, state: model::network::InForce) {
         self.transports.insert(uid.to_owned(), state);
         self.last = None;
     }

@@ -1,5 +1,5 @@
 //! Runs FRR as a service of the host whenever no pod does, for a node that reaches the API server only over BGP.
-//! Invariant: it stops as soon as a pod wants to run FRR. Unless frr-agent is running, it starts from the bootstrap file alone,
+//! Invariant: it stops as soon as a pod wants to run FRR. Unless the node has pods, it starts from the bootstrap file alone,
 //! so that a rebooted or removed node advertises no pod subnet or load-balancer IP.
 
 use std::path::{Path, PathBuf};
@@ -33,8 +33,17 @@ pub(crate) fn run(options: &Options) -> Result<()> {
             pod_seen = Some(system::now());
         } else if pod_seen.is_none_or(|at| at.elapsed() > POD_TIMEOUT) {
             log("no pod runs FRR; starting it");
-            let mut daemons = start(options)?;
-            while !termination.requested() && !locks.successor_waits()? {
+            // For example during an upgrade, while the new images are pulled.
+            let keeps_routes = has_pods() && Path::new(CONFIGURATION).exists();
+            let mut daemons = if keeps_routes {
+                Daemons::start(Duration::ZERO)?
+            } else {
+                start(options)?
+            };
+            while !termination.requested()
+                && !locks.successor_waits()?
+                && (!keeps_routes || has_pods())
+            {
                 daemons.supervise()?;
                 std::thread::sleep(2 * TICK);
             }
@@ -45,6 +54,21 @@ pub(crate) fn run(options: &Options) -> Result<()> {
         std::thread::sleep(5 * TICK);
     }
     Ok(())
+}
+
+/// Whether the host has an interface that the CNI plugin created for a pod.
+fn has_pods() -> bool {
+    let mut links = std::fs::read_dir("/sys/class/net")
+        .into_iter()
+        .flatten()
+        .flatten();
+    links.any(|link| {
+        let name = link.file_name();
+        let suffix = name.to_str().and_then(|name| name.strip_prefix("pod"));
+        suffix.is_some_and(|suffix| {
+            suffix.len() == 12 && suffix.chars().all(|c| c.is_ascii_hexdigit())
+        })
+    })
 }
 
 fn start(options: &Options) -> Result<Daemons> {

@@ -136,6 +136,15 @@ fn segments(snapshot: &Snapshot, nodes: &[Node]) -> Outcome {
                 .as_ref()
                 .is_some_and(|s| s.ovn.topology == OvnTopology::Build)
             {
+                if snapshot
+                    .settings
+                    .as_ref()
+                    .is_some_and(|s| s.paths.has_fallback)
+                {
+                    return Outcome::passed(
+                        "nodes are on different segments, which the fallback tunnel connects",
+                    );
+                }
                 fix = format!("{fix} {FALLBACK_ADVICE}");
             }
             let problem = Outcome::failed(

@@ -1,6 +1,8 @@
 //! Build mode: reports drained nodes, and whether their traffic has left the underlay. Adopt mode reports that in `Built`.
 
-use api::node_routes::MODE_BUILD;
+use std::collections::BTreeSet;
+
+use api::node_routes::{MODE_BUILD, OVN_APPLIED};
 use model::Cause;
 use model::node::Node;
 
@@ -21,9 +23,14 @@ pub(super) fn findings(snapshot: &Snapshot) -> Vec<Finding> {
         .map(api::decode_node)
         .filter(Node::is_drained)
         .collect();
+    if drained.is_empty() {
+        return Vec::new();
+    }
     let message = match still_routing(snapshot, &drained) {
         None => "the node is drained: its pod traffic uses Geneve".to_owned(),
-        Some(node) => format!("the drain is waiting for the tunnels of {node}"),
+        Some(node) => format!(
+            "the drain is waiting for the tunnels of {node}, which need probes and UDP port 6081"
+        ),
     };
     let finding = |node: &Node| Finding {
         node: Some(node.name.to_string()),
@@ -34,8 +41,20 @@ pub(super) fn findings(snapshot: &Snapshot) -> Vec<Finding> {
 
 /// A node that tunnels fewer subnets than the drain requires.
 fn still_routing<'a>(snapshot: &'a Snapshot, drained: &[Node]) -> Option<&'a str> {
+    let nodes = snapshot.nodes.iter().map(api::decode_node);
+    let live: BTreeSet<String> = nodes
+        .filter(|node| node.ready != Some(false))
+        .map(|node| node.name.to_string())
+        .collect();
     snapshot.node_routes.iter().find_map(|report| {
-        let name = report.metadata.name.as_deref()?;
+        let name = report
+            .metadata
+            .name
+            .as_deref()
+            .filter(|name| live.contains(*name))?;
+        let is_stalled =
+            api::reports::condition(&report.status.as_ref()?.conditions, OVN_APPLIED, "False")
+                .is_some();
         let is_drained = drained.iter().any(|node| node.name.as_str() == name);
         let mut networks = report.status.iter().flat_map(|status| &status.networks);
         let is_routing = networks.any(|network| {
@@ -45,13 +64,18 @@ fn still_routing<'a>(snapshot: &'a Snapshot, drained: &[Node]) -> Option<&'a str
                     .get(&model::NetworkName::from(network.name.as_str()))
             });
             let subnets = i32::try_from(subnets.flatten().count()).unwrap_or(i32::MAX);
+            let unreachable = network.paths.as_ref().map_or(0, |paths| paths.unreachable);
             let needed = if is_drained {
-                network.expected
+                network.expected - unreachable
             } else {
                 subnets.min(network.expected)
             };
-            network.paths.as_ref().map_or(0, |paths| paths.tunnel) < needed
+            network
+                .paths
+                .as_ref()
+                .map_or(0, |paths| paths.tunnel - paths.unreachable)
+                < needed
         });
-        is_routing.then_some(name)
+        (is_routing || is_stalled).then_some(name)
     })
 }

@@ -24,6 +24,14 @@ pub(super) fn suggest_fallback(evidence: &Evidence<'_>, findings: &mut [Finding]
     {
         return;
     }
+    let has_tunnels = evidence
+        .nodes()
+        .any(|node| node.routes.is_some_and(|report| !report.tunnels.is_empty()));
+    let advice = if has_tunnels {
+        "Until then, this traffic needs the Geneve tunnels (UDP port 6081)."
+    } else {
+        FALLBACK_ADVICE
+    };
     for finding in findings {
         let is_dropped = [Cause::NoReply, Cause::NoPeerReplies].contains(&finding.kind());
         let is_unrouted = finding.kind() == Cause::PeersUnreachable
@@ -33,10 +41,10 @@ pub(super) fn suggest_fallback(evidence: &Evidence<'_>, findings: &mut [Finding]
         }
         if let Some(subnets) = fabric_subnets(evidence, finding) {
             finding.message += &format!("; managed routing spans the subnets {subnets}");
-            finding.fix = format!("{PEER_WITH_ROUTERS} {FALLBACK_ADVICE}");
+            finding.fix = format!("{PEER_WITH_ROUTERS} {advice}");
             "docs/troubleshooting.md#nodes-are-on-different-segments".clone_into(&mut finding.docs);
         } else if is_dropped {
-            finding.fix = format!("{} {FALLBACK_ADVICE}", finding.fix);
+            finding.fix = format!("{} {advice}", finding.fix);
         }
     }
 }

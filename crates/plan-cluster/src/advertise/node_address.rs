@@ -6,7 +6,7 @@ use model::frr::FrrConfiguration;
 use model::node::Node;
 use model::{Family, Prefix};
 
-const ANNOTATION: &str = "noverlay.io/advertise-node-address";
+pub(crate) const ANNOTATION: &str = "noverlay.io/advertise-node-address";
 
 /// Why the source's annotation has no effect.
 pub(super) fn problem(source: &FrrConfiguration, is_adopted: bool) -> Option<String> {

@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use model::frr::Peer;
+use model::intent::{RouteAdvertisements, TargetVrf};
 use model::network::{Routing, Transport};
 use model::node::Node;
 use model::tunneling::Step;
 use model::{NetworkName, NodeName};
 
+use crate::advertise::node_address::ANNOTATION as NODE_ADDRESS;
 use crate::fabric::MANAGED_PREFIX;
 use crate::world::World;
 
@@ -30,7 +32,7 @@ pub struct Evidence {
 
 const NO_PROBES: &str = "[no-overlay] probe-interval is 0, so no path can be verified";
 
-/// A node that is not Ready follows when it returns.
+/// A node that is not Ready follows when it returns. While it answers probes, its peers wait for it.
 fn members<'a>(world: &'a World, network: &NetworkName) -> impl Iterator<Item = &'a NodeName> {
     let nodes = world.nodes.values();
     let nodes = nodes
@@ -60,10 +62,13 @@ impl Evidence {
                 "[ovnkubernetesfeature] enable-route-advertisements is false"
             }
             Some(Routing::Managed) if world.fabric.is_none() => "[bgp-managed] topology is not set",
-            Some(Routing::Unmanaged) if !advertises_later && !is_advertised(world, network) => {
+            Some(Routing::Unmanaged)
+                if !advertises_later && advertisements(world, network).next().is_none() =>
+            {
                 "no RouteAdvertisements of yours advertises the network's pods"
             }
-            _ => return None,
+            Some(routing) => return overlap(world, network, routing),
+            None => return None,
         };
         Some(why.to_owned())
     }
@@ -81,6 +86,9 @@ impl Evidence {
         let Some(reports) = &self.reports else {
             return Some("the NodeRoutes are not listed yet".to_owned());
         };
+        if members(world, network).next().is_none() {
+            return Some("no Ready node has a subnet of the network".to_owned());
+        }
         members(world, network).find_map(|node| match reports.get(node).and_then(|report| report.get(network)) {
             Some((reported, waiting)) if *reported == step => Some(format!("on node {node}, {}", waiting.as_ref()?)),
             _ => Some(format!("node {node} has not confirmed it yet, which needs a running node-agent and the CRDs of this version")),
@@ -119,16 +127,82 @@ impl Evidence {
     }
 }
 
-/// Acceptance is not required: the user's AS numbers may conflict with the managed fabric's until that is gone.
-fn is_advertised(world: &World, network: &NetworkName) -> bool {
+/// The user's RouteAdvertisements for a network's pods. Acceptance is not required: their AS numbers may conflict with the managed
+/// fabric's until that is gone.
+fn advertisements<'a>(
+    world: &'a World,
+    network: &NetworkName,
+) -> impl Iterator<Item = &'a RouteAdvertisements> {
     let cudn = world
         .cudns
         .values()
         .find(|cudn| cudn.network_name() == *network);
-    let mut all = world.ras.values().flatten();
-    all.any(|ra| {
+    let all = world.ras.values().flatten();
+    all.filter(move |ra| {
         !ra.name.starts_with(MANAGED_PREFIX)
             && ra.pod_network
             && ra.selects(cudn.map(|cudn| &cudn.labels))
     })
+}
+
+/// The user's routing must end while the tunnels carry the traffic. It would answer the probes that verify the managed fabric, and
+/// turn SNAT off for Geneve. It stays if pods' external traffic or the nodes' own addresses depend on it.
+pub(super) fn old_advertisement(
+    world: &World,
+    network: &NetworkName,
+    from: Transport,
+) -> Option<String> {
+    from.no_overlay()
+        .filter(|options| options.routing == Routing::Unmanaged && options.outbound_snat)?;
+    if world
+        .frr
+        .values()
+        .flatten()
+        .any(|source| source.annotations.contains_key(NODE_ADDRESS))
+    {
+        return None;
+    }
+    let name = &advertisements(world, network)
+        .find(|ra| ra.target_vrf == TargetVrf::Default)?
+        .name;
+    Some(format!(
+        "traffic uses the tunnels now, so delete RouteAdvertisements {name} or deselect the network in it"
+    ))
+}
+
+/// Another network that would share subnets with this one in the default VRF. Nodes would deliver its packets to the wrong network.
+fn overlap(world: &World, network: &NetworkName, routing: Routing) -> Option<String> {
+    let uses_default_vrf = |name: &NetworkName, routing: Option<Routing>| {
+        let targets: Vec<_> = advertisements(world, name)
+            .map(|ra| &ra.target_vrf)
+            .collect();
+        targets.contains(&&TargetVrf::Default)
+            || routing.is_some_and(|routing| routing == Routing::Managed || targets.is_empty())
+    };
+    let own = world
+        .networks
+        .get(network)
+        .filter(|_| uses_default_vrf(network, Some(routing)))?;
+    world
+        .networks
+        .values()
+        .filter(|other| other.name != *network)
+        .find_map(|other| {
+            let subnet = own
+                .prefixes()
+                .find(|subnet| other.prefixes().any(|theirs| theirs.overlaps(subnet)))?;
+            let requested = world
+                .running
+                .get(&other.name)
+                .and_then(|running| running.requested?.routing());
+            let is_shared = [other.transport.routing(), requested]
+                .into_iter()
+                .any(|routing| uses_default_vrf(&other.name, routing));
+            is_shared.then(|| {
+                format!(
+                    "its subnet {subnet} overlaps network {}, which is routed in the same VRF",
+                    other.name
+                )
+            })
+        })
 }

@@ -1,3 +1,5 @@
+//! The steps of a change, with injected time.
+
 use model::ObjectKey;
 use model::user_network::UserTransport;
 
@@ -150,6 +152,17 @@ fn unmanaged_routing_waits_for_an_advertisement_and_for_the_end_of_the_old_sessi
     assert!(cluster.run(60, UNMANAGED, PREFERRED).contains("still has"));
     cluster.evidence.sessions.clear();
     cluster.run(60, UNMANAGED, STANDBY);
+
+    cluster.requested = routed(Routing::Managed);
+    cluster.run(1, UNMANAGED, PREFERRED);
+    cluster.report(None);
+    assert!(
+        cluster
+            .run(60, UNMANAGED, PREFERRED)
+            .contains("delete RouteAdvertisements own")
+    );
+    cluster.world.ras.clear();
+    cluster.run(60, MANAGED, STANDBY);
 }
 
 #[test]
@@ -177,4 +190,40 @@ fn tunnels_outlast_the_fallback_and_a_drain_until_no_ready_node_needs_them() {
         cluster.world.nodes.get_mut(&node).unwrap().ready = Some(false);
         cluster.run(11, MANAGED, None);
     }
+}
+
+#[test]
+fn a_network_that_overlaps_a_routed_one_stays_on_geneve() {
+    let mut cluster = Cluster::new();
+    cluster.state().transport = Transport::Geneve;
+    let mut other = cluster.world.default_network().unwrap().clone();
+    (other.name, other.transport) = ("other".into(), routed(Routing::Managed));
+    cluster.world.networks.insert(other.name.clone(), other);
+    assert!(
+        cluster
+            .run(60, None, None)
+            .contains("overlaps network other")
+    );
+}
+
+#[test]
+fn a_network_without_attachments_takes_no_steps() {
+    let mut cluster = Cluster::new();
+    cluster.evidence.has_fallback = true;
+    cluster
+        .world
+        .cudns
+        .insert("red".to_owned(), crate::samples::mk_cudn("red", 1));
+    in_force::apply(
+        &mut cluster.world,
+        &ObjectKey::new("a", "b"),
+        &in_force::Memory::new(),
+    );
+    let outcomes = cluster.transitions.advance(
+        &cluster.world,
+        cluster.requested,
+        &cluster.evidence,
+        cluster.now,
+    );
+    assert_eq!((cluster.world.running.len(), outcomes.len()), (2, 1));
 }

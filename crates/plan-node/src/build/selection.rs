@@ -37,7 +37,7 @@ pub struct Evidence {
     pub results: BTreeMap<NetworkName, Results>,
     /// The drained nodes, which may include this one.
     pub drained: BTreeSet<NodeName>,
-    /// The nodes that are known not to be Ready. No step waits for them.
+    /// The nodes that are known not to be Ready. A step waits for them only while they answer.
     pub unready: BTreeSet<NodeName>,
 }
 
@@ -115,7 +115,8 @@ fn choose(
         let is_drained = [node, &view.node.name]
             .iter()
             .any(|end| evidence.drained.contains(*end));
-        let underlay = usable(results.underlay.get(&(*subnet, view.pod_path())));
+        let verdict = results.underlay.get(&(*subnet, view.pod_path()));
+        let underlay = usable(verdict);
         let tunnel = usable(results.tunnels.get(subnet));
         let was_routed = match installed {
             Installed::Underlay => true,
@@ -123,6 +124,12 @@ fn choose(
         };
         let is_routed = uses_underlay(underlay, tunnel, is_drained || role == Role::Preferred)
             .unwrap_or(was_routed);
+        // An underlay that passes some packets is better than a dead tunnel.
+        let is_impaired = matches!(
+            verdict,
+            Some(Verdict::Held | Verdict::Failed(Cause::LargePacketsLost))
+        );
+        let is_routed = is_routed || is_impaired && (was_routed || tunnel == Some(false));
         routed.extend(is_routed.then_some(*subnet));
         let (is_done, why) = match role {
             Role::Preferred => (
@@ -140,7 +147,8 @@ fn choose(
             .host_subnets
             .iter()
             .any(|own| own.family() == subnet.family());
-        if !is_done && has_family && !evidence.unready.contains(node) {
+        let is_down = evidence.unready.contains(node) && ![underlay, tunnel].contains(&Some(true));
+        if !is_done && has_family && !is_down {
             waiting.get_or_insert_with(|| format!("{subnet} of {node} {why}"));
         }
     }

@@ -250,8 +250,7 @@ fn transport_and_routing_of_the_default_network_stay_with_what_they_need() {
         Routing::Managed
     );
     assert!(
-        !kept
-            .settings
+        kept.settings
             .network
             .transport
             .no_overlay()
