@@ -57,6 +57,23 @@ pub struct Fallback {
     pub mtu: u16,
     /// The subnets whose traffic takes them.
     pub tunneled: BTreeSet<Prefix>,
+    /// The transit address of each subnet's node. Tunnel probes go there, because no other path can answer for it.
+    pub transit: BTreeMap<Prefix, std::net::IpAddr>,
+}
+
+fn transit_addresses(view: NetworkView<'_>) -> BTreeMap<Prefix, std::net::IpAddr> {
+    let addresses = view
+        .share
+        .remote_subnets
+        .iter()
+        .filter_map(|(subnet, node)| {
+            let transit = view.transit(view.node.remotes.get(node)?.id);
+            Some((
+                *subnet,
+                crate::snapshot::of_family(&transit, subnet.family())?,
+            ))
+        });
+    addresses.collect()
 }
 
 /// How a node routes pods' packets to other nodes.
@@ -144,6 +161,7 @@ impl NetworkProbes {
                 || Fallback {
                     mtu: u16::try_from(view.tunnel_mtu()).unwrap_or(u16::MAX),
                     tunneled: view.tunneled().collect(),
+                    transit: transit_addresses(view),
                 },
             ),
         })

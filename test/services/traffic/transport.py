@@ -15,6 +15,8 @@ from .sockets import LARGE, Peer
 
 PODS = (("ip", "10.128.0.0/9"), ("ip6", "!= { fd00:30::/64, fe80::/10, ff00::/8, 2001:db8::/32 }"))
 FILTER = [f"{ip} {end} {pods} drop" for ip, pods in PODS for end in ("saddr", "daddr")]
+# The inner frame follows 24 bytes of UDP and Geneve. These match TCP in IPv4 and IPv6.
+INNER_TCP = ("@th,288,16 0x0800 @th,376,8 6", "@th,288,16 0x86dd @th,352,8 6")
 DEFAULT = "get net-attach-def -n ovn-kubernetes default -o jsonpath={.metadata.annotations}"
 
 
@@ -30,10 +32,8 @@ def set_rules(lab: Lab, table: str, rules: list[str]) -> None:
 def wire(lab: Lab) -> set[str]:
     """How the streams cross the switch: "underlay", "tunnel" or both."""
     native = [f"{ip} saddr {pods} {ip} daddr {pods} tcp dport {streams.PORT}" for ip, pods in PODS]
-    # The inner frame follows 24 bytes of UDP and Geneve. These match TCP in IPv4 and IPv6.
-    inner = ("@th,288,16 0x0800 @th,376,8 6", "@th,288,16 0x86dd @th,352,8 6")
     rules = [f'{rule} counter comment "underlay"' for rule in native]
-    rules += [f'udp dport 6081 {rule} counter comment "tunnel"' for rule in inner]
+    rules += [f'udp dport 6081 {rule} counter comment "tunnel"' for rule in INNER_TCP]
     set_rules(lab, "wire", rules)
     counters = lab.on("underlay", "sleep 1; nft list table netdev wire")
     return set(re.findall(r'packets [1-9]\d* bytes \d+ comment "(\w+)"', counters))
@@ -216,13 +216,16 @@ def drain(lab: Lab) -> None:
 
 def to_geneve(lab: Lab) -> None:
     with traffic(lab, "to Geneve"):
-        set_rules(lab, "filter", ["udp dport 6081 drop"])
+        counted = [f"udp dport 6081 {tcp} counter" for tcp in INNER_TCP]
+        set_rules(lab, "filter", [*counted, "udp dport 6081 drop"])
         request(lab, None)
         waits_for(lab, "UDP port 6081")
         uses(lab, "underlay")
         for manager in ("cm-a", "cm-b"):
             for verb in ("end", "start"):
                 lab.call("daemon", verb, "underlay", manager)
+        lost = re.findall(r"packets [1-9]\d*", lab.on("underlay", "nft list table netdev filter"))
+        lab.check("TCP in the blocked tunnel", lost, [])
         set_rules(lab, "filter", [])
         completes(lab, "geneve")
         lab.eventually("BGP routes", partial(lab.on, "n1", "ip route show proto bgp"), "")

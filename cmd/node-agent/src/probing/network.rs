@@ -136,7 +136,7 @@ impl Network {
         let by_host = match kind {
             Kind::Path(path) => path == PodPath::Host,
             Kind::Pods => self.plan.routing == Routing::Single(PodPath::Host),
-            Kind::Tunnel => self.plan.routing.pod_source() == PodPath::Host,
+            Kind::Tunnel => self.plan.fallback.is_none(),
         };
         let needs_first_address = by_host && subnet.family() == Family::V4;
         match &self.socket {
@@ -210,11 +210,16 @@ impl Network {
                 (path, frame::TTL, port.mtu)
             }
             (Kind::Pods, routing, _) => (routing.pod_source(), frame::PODS_TTL, tunnel_mtu),
-            (Kind::Tunnel, routing, _) => (routing.pod_source(), frame::TUNNEL_TTL, tunnel_mtu),
+            (Kind::Tunnel, _, None) => (PodPath::Host, frame::TUNNEL_TTL, tunnel_mtu),
+            (Kind::Tunnel, _, Some(_)) => (PodPath::Direct, frame::TUNNEL_TTL, tunnel_mtu),
+        };
+        let target = match fallback.filter(|_| kind == Kind::Tunnel) {
+            Some(fallback) => *fallback.transit.get(&subnet)?,
+            None => probe_target(subnet)?,
         };
         Some(Request {
             source: (port.mac, self.source(path, subnet.family())?),
-            destination: (port.router_mac, probe_target(subnet)?),
+            destination: (port.router_mac, target),
             identifier,
             sequence: probe.sequence,
             size: match probe.size {

@@ -30,7 +30,8 @@ pub fn plan(view: NetworkView<'_>) -> Rows {
         rows.extend(host_routes::plan(view));
         rows.extend(marks::plan(view));
     }
-    if view.share.network.has_fallback() {
+    // A Geneve network gets them one step early, or its first probes of the underlay would be answered through the tunnel.
+    if view.share.network.tunneling.step.is_some() && view.layer2().is_none() {
         rows.extend(tunnel_fallback::plan(view));
     }
     rows

@@ -162,8 +162,8 @@ fn usable(verdict: Option<&Verdict>) -> Option<bool> {
         .is_usable()
 }
 
-/// `None` keeps the current path. A failed underlay is left even if the tunnel fails too, because the peer's replies to tunnel probes
-/// use the underlay until the peer has left it.
+/// `None` keeps the current path. A failed underlay is left even if the tunnel fails too, because the peer's replies to probes along the
+/// pods' route use the underlay until the peer has left it.
 fn uses_underlay(
     underlay: Option<bool>,
     tunnel: Option<bool>,

@@ -2,7 +2,7 @@
 
 use model::address::{Family, Prefix};
 use model::nb::{self, RowKey, Rows, Table, priority};
-use model::path::{probe_target, probe_targets};
+use model::path::{PodPath, probe_target, probe_targets};
 use probes::frame::TUNNEL_TTL;
 
 use super::rows_builder::{RowsBuilder, text, texts};
@@ -74,16 +74,21 @@ fn put_service_policy(view: NetworkView<'_>, family: Family, rows: &mut RowsBuil
 
 fn put_probe_exceptions(view: NetworkView<'_>, subnet: Prefix, rows: &mut RowsBuilder) {
     let family = subnet.family();
-    let (Some(source), Some(target), Some(routers)) = (
+    let (Some(source), Some(target), Some(management), Some(routers)) = (
         view.pod_path().probe_source(subnet),
         probe_target(subnet),
+        PodPath::Direct.probe_source(subnet),
         steering::on_every_node(view, family, probe_targets),
     ) else {
         return;
     };
     let (ip, (request, reply)) = (family.ovn_protocol(), echo_types(family));
     let requests = format!("{request} && {ip}.src == {source} && {ip}.dst == {routers}");
-    let of_tunnel = format!("{requests} && ip.ttl == {}", TUNNEL_TTL - 1);
+    // A policy for one of the host's routes could cover the transit subnet.
+    let of_tunnel = format!(
+        "{request} && {ip}.src == {management} && ip.ttl == {}",
+        TUNNEL_TTL - 1
+    );
     put_policy(
         rows,
         &view.cluster_router(),
