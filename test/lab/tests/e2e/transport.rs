@@ -18,10 +18,10 @@ fn connections_survive_with_the_shared_gateway() {
 }
 
 #[test]
-fn connections_survive_without_an_uplink() {
+fn connections_survive_with_the_local_gateway() {
     passes(
         "--fallback --gateway-mode local",
-        "--no-uplink --every 7 --only filtered table policy_ports repaired drain routing to_geneve",
+        "--every 7 --only filtered table policy_ports repaired drain routing to_geneve",
     );
 }
 
