@@ -32,7 +32,10 @@ pub(super) fn unverified(
             .collect();
         // Without a tunnel, the path's own probes pass through whatever OVN has applied.
         let is_applied = match plan.routing {
-            Routing::Single(_) => plan.fallback.is_none() || !is_stalled,
+            Routing::Single(_) => plan.fallback.as_ref().is_none_or(|fallback| {
+                // A tunnel that carries pods needs a probe in every round.
+                !is_stalled && !fallback.tunneled.contains(subnet)
+            }),
             Routing::Steered | Routing::Transition | Routing::Tunnel => {
                 !is_stalled && routes.steered.contains(subnet)
             }
