@@ -2,6 +2,7 @@
 
 import subprocess
 from contextlib import ExitStack
+from functools import partial
 
 from .lab import Lab
 from .paths import turn_off
@@ -29,6 +30,10 @@ def remove_uplinks(lab: Lab) -> None:
         with lab.reconfigured(host.name, "next-hop =", "allow-no-uplink = true\n# next-hop ="):
             lab.on(host.name, script)
             lab.address(host, "eth0", host.addresses)
+    # BFD stays bound to the bridge for as long as its BGP session lasts.
+    lab.on(lab.host.name, "vtysh -d bgpd -c 'clear bgp *'")
+    neighbors = partial(lab.on, lab.host.name, "vtysh -d bgpd -c 'show bgp neighbors'")
+    lab.eventually("BGP sessions", lambda: neighbors().count("BGP state = Established"), 2)
 
 
 def start_kube_proxy(lab: Lab, program: str, stack: ExitStack) -> Peer:

@@ -72,7 +72,10 @@ fn where_the_routing_stays_the_rest_of_no_overlay_is_the_files() {
     assert_eq!(kept.refused.len(), 1, "{kept:?}");
     let options = kept.settings.network.transport.no_overlay().unwrap();
     assert_eq!(options.routing, Routing::Managed);
-    assert!(!options.outbound_snat);
+    assert!(
+        options.outbound_snat,
+        "SNAT stays on until the routing changes"
+    );
     // Nobody asked for the one that goes with the routing that is refused.
     assert_eq!(options.missing_route, MissingRoute::Discard);
     let unmanaged = read(&file);
