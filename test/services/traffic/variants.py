@@ -30,9 +30,10 @@ def remove_uplinks(lab: Lab) -> None:
         with lab.reconfigured(host.name, "next-hop =", "allow-no-uplink = true\n# next-hop ="):
             lab.on(host.name, script)
             lab.address(host, "eth0", host.addresses)
+    vtysh = f"vtysh --vty_socket {lab.directory}/n1/frr -d bgpd -c"
     # BFD stays bound to the bridge for as long as its BGP session lasts.
-    lab.on(lab.host.name, "vtysh -d bgpd -c 'clear bgp *'")
-    neighbors = partial(lab.on, lab.host.name, "vtysh -d bgpd -c 'show bgp neighbors'")
+    lab.on(lab.host.name, f"{vtysh} 'clear bgp *'")
+    neighbors = partial(lab.on, lab.host.name, f"{vtysh} 'show bgp neighbors'")
     lab.eventually("BGP sessions", lambda: neighbors().count("BGP state = Established"), 2)
 
 
