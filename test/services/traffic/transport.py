@@ -168,7 +168,9 @@ def has_no_tunnels(lab: Lab) -> None:
 
 
 def filtered(lab: Lab) -> None:
-    """Leaves the filter in place, so that later steps use the tunnel. Needs --fallback."""
+    """Leaves the filter in place, so that later steps use the tunnel."""
+    configure(lab, "fallback", "geneve")
+    lab.eventually("tunnels", lambda: "geneve" in lab.on("n1", "ovs-vsctl show"), True)
     with traffic(lab, "a filter appears"):
         uses(lab, "underlay")
         set_rules(lab, "filter", FILTER)

@@ -2,7 +2,6 @@
 
 import subprocess
 from contextlib import ExitStack
-from functools import partial
 
 from .lab import Lab
 from .paths import turn_off
@@ -30,11 +29,6 @@ def remove_uplinks(lab: Lab) -> None:
         with lab.reconfigured(host.name, "next-hop =", "allow-no-uplink = true\n# next-hop ="):
             lab.on(host.name, script)
             lab.address(host, "eth0", host.addresses)
-    vtysh = f"vtysh --vty_socket {lab.directory}/n1/frr -d bgpd -c"
-    # BFD stays bound to the bridge for as long as its BGP session lasts.
-    lab.on(lab.host.name, f"{vtysh} 'clear bgp *'")
-    neighbors = partial(lab.on, lab.host.name, f"{vtysh} 'show bgp neighbors'")
-    lab.eventually("BGP sessions", lambda: neighbors().count("BGP state = Established"), 2)
 
 
 def start_kube_proxy(lab: Lab, program: str, stack: ExitStack) -> Peer:

@@ -2,8 +2,9 @@
 
 use crate::services::every_path_works;
 
-const LAB: &str = "--fallback --network red=10.150.0.0/16/24+fd50::/48/64";
-const STEPS: &str = "--only filtered policy_ports repaired drain to_geneve to_no_overlay routing";
+const LAB: &str = "--network red=10.150.0.0/16/24+fd50::/48/64";
+/// The first two also replace the BFD sessions, which stay down after a test removes the uplinks under a running FRR.
+const STEPS: &str = "--only to_geneve to_no_overlay routing drain filtered policy_ports repaired";
 
 #[test]
 fn connections_survive_with_the_shared_gateway() {

@@ -90,6 +90,11 @@ fn routes(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
     let mut all: BTreeSet<(Prefix, IpAddr)> = BTreeSet::new();
     let via = |id: u32, family| of_family(&view.transit(id), family);
     for remote in view.node.remotes.values() {
+        if view.share.network.has_fallback() {
+            // For tunnel probes. The route by the pods' source would beat the shorter connected one.
+            let targets = view.transit(remote.id).into_iter();
+            all.extend(targets.map(|target| (Prefix::host(target.ip), target.ip)));
+        }
         for join in view.join_of(remote.id) {
             let via = via(remote.id, Family::of(join.ip));
             all.extend(via.map(|via| (Prefix::host(join.ip), via)));
