@@ -5,6 +5,7 @@
 
 mod additions;
 mod clock;
+mod default_instance;
 pub mod file;
 mod filters;
 mod forwarding;

@@ -15,7 +15,7 @@ use crate::program::{self, Output, ProgramError};
 use crate::refusal::{self, Refusal};
 use crate::scratch::Scratch;
 use crate::vty::{VtyError, says_gone};
-use crate::{additions, filters, forwarding, surplus};
+use crate::{additions, default_instance, filters, forwarding, surplus};
 
 /// A check reads one file and starts nothing.
 const CHECK_DEADLINE: Duration = Duration::from_secs(20);
@@ -145,6 +145,7 @@ impl Frr {
         let wanted = self.config().filter(|text| !text.is_empty());
         let missing = || ReloadError::NoFile(self.config_file.display().to_string());
         let wanted = wanted.ok_or_else(missing)?;
+        let wanted = self.keep_default_instance(wanted).await?;
         self.clear_surplus(&wanted).await?;
         let before = self.host_config().await?;
         let output = self.tool(RELOAD, &wanted).await?;
@@ -161,6 +162,19 @@ impl Frr {
         self.apply_filters().await?;
         self.refresh_sources(&before, &wanted).await?;
         Ok(self.clear_unused_filters(&wanted).await?)
+    }
+
+    /// The text to load for `wanted`. A default instance that cannot be deleted stays, empty.
+    async fn keep_default_instance(&self, wanted: String) -> Result<String, ReloadError> {
+        let running = self.configs_of(&["bgpd"]).await?;
+        let new = default_instance::asn(&wanted);
+        match default_instance::asn(&running) {
+            Some(old) if Some(old) != new && self.would_hide_instance().await? => match new {
+                Some(new) => Err(self.request_restart(old, new).into()),
+                None => Ok(format!("router bgp {old}\nexit\n{wanted}")),
+            },
+            _ => Ok(wanted),
+        }
     }
 
     /// Gives bgpd the file if it lacks a filter, and fails if it still does. Its sessions would be up and exchange no routes.

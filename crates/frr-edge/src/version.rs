@@ -60,7 +60,7 @@ fn compare(show_version: &str, help: &str) -> Result<(), VersionError> {
 }
 
 /// Major and minor number of `8.4.4`, `10.3` or `10.4_git`.
-fn release(version: &str) -> Option<(u32, u32)> {
+pub(crate) fn release(version: &str) -> Option<(u32, u32)> {
     let mut numbers = version.split(|c: char| !c.is_ascii_digit());
     Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
 }

@@ -339,7 +339,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: '192.0.2.1:9161 has no route to 2 node subnets of network default'
-        description: 'In build mode, pods cannot reach these subnets. In adopt mode, they use Geneve. Run `noverlay status` to find the nodes, then check their BGP sessions.'
+        description: 'Pods cannot reach these subnets, unless adopt mode or the fallback tunnel sends their traffic through Geneve. Run `noverlay status` to find the nodes, then check their BGP sessions.'
 - name: the tunnel carries the subnets without a route
   interval: 30s
   input_series:
@@ -362,7 +362,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: '192.0.2.1:9161 has no route to 2 node subnets of network default'
-        description: 'In build mode, pods cannot reach these subnets. In adopt mode, they use Geneve. Run `noverlay status` to find the nodes, then check their BGP sessions.'
+        description: 'Pods cannot reach these subnets, unless adopt mode or the fallback tunnel sends their traffic through Geneve. Run `noverlay status` to find the nodes, then check their BGP sessions.'
 - name: probes overrule missing routes in build mode
   interval: 30s
   input_series:
@@ -419,7 +419,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: '192.0.2.1:9161 has no route to 2 node subnets of network default'
-        description: 'In build mode, pods cannot reach these subnets. In adopt mode, they use Geneve. Run `noverlay status` to find the nodes, then check their BGP sessions.'
+        description: 'Pods cannot reach these subnets, unless adopt mode or the fallback tunnel sends their traffic through Geneve. Run `noverlay status` to find the nodes, then check their BGP sessions.'
 - name: NoverlayOvnStalled
   interval: 30s
   input_series:
@@ -736,7 +736,7 @@ tests:
         severity: warning
       exp_annotations:
         summary: 'The host path from 192.0.2.1:9161 to 2 pod subnets of network default fails: NoReply'
-        description: 'In build mode, pod traffic to these subnets is lost. In adopt mode, it uses another path or Geneve. Run `noverlay status` for the nodes and what to check.'
+        description: 'Pod traffic to these subnets is lost, unless adopt mode or the fallback tunnel gives it another path. Run `noverlay status` for the nodes and what to check.'
 - name: NoverlayPathMtuNarrow
   interval: 30s
   input_series:

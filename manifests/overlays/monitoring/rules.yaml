@@ -107,7 +107,7 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: '{{ $labels.instance }} has no route to {{ $value }} node subnets of network {{ $labels.network }}'
-        description: 'In build mode, pods cannot reach these subnets. In adopt mode, they use Geneve. Run `noverlay status` to find the nodes, then check their BGP sessions.'
+        description: 'Pods cannot reach these subnets, unless adopt mode or the fallback tunnel sends their traffic through Geneve. Run `noverlay status` to find the nodes, then check their BGP sessions.'
     - alert: NoverlayOvnStalled
       expr: 'noverlay_ovn_stalled == 1'
       for: 1m
@@ -212,7 +212,7 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: 'The {{ $labels.path }} path from {{ $labels.instance }} to {{ $value }} pod subnets of network {{ $labels.network }} fails: {{ $labels.cause }}'
-        description: 'In build mode, pod traffic to these subnets is lost. In adopt mode, it uses another path or Geneve. Run `noverlay status` for the nodes and what to check.'
+        description: 'Pod traffic to these subnets is lost, unless adopt mode or the fallback tunnel gives it another path. Run `noverlay status` for the nodes and what to check.'
     - alert: NoverlayPathMtuNarrow
       expr: 'noverlay_path_mtu_bytes > 0'
       for: 5m

@@ -270,6 +270,22 @@ def _own_routing(addresses: list[str]) -> list[Object]:
     ]
 
 
+def renumbers(lab: Lab, asn: int) -> None:
+    """Restarts bgpd if frr-agent asks for that, as an administrator would."""
+
+    def has_asn(node: str) -> bool:
+        sockets = lab.directory / node / "frr"
+        if (sockets / "restart-requested").exists():
+            for verb in ("end", "start"):
+                lab.call("daemon", verb, node, "bgpd")
+            (sockets / "restart-requested").unlink()
+        shown = lab.on(node, f"vtysh --vty_socket {sockets} -d bgpd -c 'show running-config'")
+        return f"router bgp {asn}\n" in shown
+
+    for node in ("n1", "n2"):
+        lab.eventually(f"{node} has AS {asn}", partial(has_asn, node), True)
+
+
 def routing(lab: Lab) -> None:
     with traffic(lab, "to unmanaged routing"):
         request(lab, "unmanaged")
@@ -277,6 +293,7 @@ def routing(lab: Lab) -> None:
         reports(lab, "TransportChanging")
         # The first attempt names a router that does not exist.
         lab.apply(_own_routing(["172.30.0.99"]))
+        renumbers(lab, 64600)
         waits_for(lab, "does not answer through the underlay")
         lab.apply(_own_routing([*lab.host.addresses, *lab.other_host.addresses]))
         completes(lab, "unmanaged")
@@ -285,6 +302,7 @@ def routing(lab: Lab) -> None:
         waits_for(lab, "delete RouteAdvertisements own")
         uses(lab, "tunnel")
         lab.kubectl("delete -n frr-k8s-system routeadvertisements/own frrconfiguration/own")
+        renumbers(lab, 64512)
         completes(lab, "managed")
         reports(lab, "Healthy")
 

@@ -19,6 +19,8 @@ pub(super) const CONFIGURATION: &str = "/etc/frr/frr.conf";
 /// Well below the 120 s for which peers keep the routes.
 pub(super) const AGENT_TIMEOUT: Duration = Duration::from_secs(15);
 const RUN_DIRECTORY: &str = "/var/run/frr";
+/// frr-agent creates this file if the running bgpd cannot apply a change.
+const RESTART_REQUEST: &str = "/var/run/frr/restart-requested";
 
 /// In start order. bfdd is killed first, so that it cannot report the end of bgpd.
 const DAEMONS: [(&str, &str); 5] = [
@@ -50,12 +52,18 @@ impl Daemons {
     pub(super) fn start(agent_timeout: Duration) -> Result<Self> {
         let mut children = Children::default();
         start(&mut children)?;
+        drop(std::fs::remove_file(RESTART_REQUEST));
         let load_at = Some(system::now() + agent_timeout);
         Ok(Self { children, load_at })
     }
 
     /// Must be called regularly. Fails if a daemon has exited.
     pub(super) fn supervise(&mut self) -> Result<()> {
+        if std::fs::remove_file(RESTART_REQUEST).is_ok() {
+            log("frr-agent requested a restart of FRR");
+            self.children = Children::default();
+            *self = Self::start(AGENT_TIMEOUT)?;
+        }
         if self.load_at.take_if(|at| *at <= system::now()).is_some() {
             // vtysh can block on a daemon, which must not stop the supervision.
             std::thread::spawn(|| {

@@ -74,6 +74,10 @@ pub fn parse(text: &str) -> Config {
     let mut config = reader.config;
     drop_internal_multihop(&mut config);
     drop_empty_frames(&mut config);
+    // frr-agent leaves an empty instance if bgpd cannot delete it.
+    config.retain(|context, lines| {
+        !(lines.is_empty() && matches!(&context[..], [only] if only.starts_with("router bgp ")))
+    });
     config
 }
 

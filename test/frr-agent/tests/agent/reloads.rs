@@ -184,3 +184,40 @@ fn frr_of_another_release_is_reported_and_left_unchanged() {
     std::fs::rename(&real, &socket).unwrap();
     fixture.loads("network 10.2.0.0/24");
 }
+
+/// The peer has to open the session, so bgpd must listen.
+fn leak(fixture: &Fixture, asn: u32, prefix: &str) {
+    let allowed = format!("{{allowed: {{prefixes: [{prefix}]}}}}");
+    let neighbor = format!("{{address: {NEAR}, asn: 64512, port: 9, toAdvertise: {allowed}}}");
+    let default = format!("prefixes: [{prefix}], imports: [{{vrf: red}}], neighbors: [{neighbor}]");
+    let red = "vrf: red, imports: [{vrf: default}]";
+    let routers = format!("{{asn: {asn}, {default}}}, {{asn: {asn}, {red}}}");
+    fixture.object("base", &format!("  bgp: {{routers: [{routers}]}}"));
+}
+
+#[test]
+fn bgp_returns_after_a_router_with_vrf_imports_was_removed_or_renumbered() {
+    if lacks_tools() {
+        return;
+    }
+    let mut fixture = Fixture::start("");
+    fixture.start_agent();
+    leak(&fixture, 64512, "10.1.0.0/24");
+    peer_learns(&fixture, "10.1.0.0/24");
+    fixture.delete("base");
+    fixture.bgpd_loses("network 10.1.0.0/24", 30);
+    leak(&fixture, 64512, "10.2.0.0/24");
+    peer_learns(&fixture, "10.2.0.0/24");
+
+    leak(&fixture, 64600, "10.3.0.0/24");
+    let version = fixture.frr.ask("bgpd", "show version").unwrap();
+    if !version.starts_with("FRRouting 8.") {
+        fixture.state_says("lastReloadResult", "from AS 64512 to 64600", 30);
+        assert!(fixture.established(NEAR));
+        assert!(fixture.frr.dir().join("restart-requested").exists());
+        fixture.frr.signal("bgpd", "KILL").unwrap();
+    }
+    let external = frr_agent_tests::peer(10, "10.9.0.0/24").replace("as 64512", "as 64600");
+    fixture.near().load(&external).unwrap();
+    peer_learns(&fixture, "10.3.0.0/24");
+}

@@ -49,6 +49,13 @@ fn restart_pod(name: &str, node: &str) {
     assert!(replaced, "{name} on {node} is not ready");
 }
 
+/// As frr-agent does for a change that a running bgpd cannot apply.
+fn request_frr_restart() {
+    kubectl("exec daemonset/frr-agent -- python3 -c open('/var/run/frr/restart-requested','x')");
+    let logs = "logs --selector=app.kubernetes.io/name=frr --tail=-1";
+    assert!(wait(LIMIT, || kubectl(logs).contains("requested a restart")));
+}
+
 const HOST_PORT_POD: &str = "{apiVersion: v1, kind: Pod, metadata: {name: host-port, labels: {app: host-port}}, spec: {
     nodeName: n1, terminationGracePeriodSeconds: 1, containers: [{name: web, image: lab/toolbox, imagePullPolicy: Never,
     command: [httpd, -f, -p, '8080', -h, /etc], ports: [{containerPort: 8080, hostPort: 8081}]}]}}";
@@ -95,6 +102,7 @@ fn the_overlay_installs_restarts_and_uninstalls_the_pod_network() {
         restart_pod(name, &node);
         assert_traffic(&lab);
     }
+    request_frr_restart();
     kubectl("rollout restart daemonset/openvswitch");
     kubectl("rollout status daemonset/openvswitch --timeout=300s");
     // A rollout is complete while old pods are still terminating.
