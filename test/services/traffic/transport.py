@@ -140,8 +140,12 @@ def request(lab: Lab, routing: str | None) -> None:
 
 
 def completes(lab: Lab, word: str) -> None:
-    in_force = partial(annotation, lab, "configuration-in-force")
-    lab.eventually(f"{word} is in force", lambda: f'"{word}"' in in_force(), True)
+    def obstacle() -> str:
+        if f'"{word}"' in annotation(lab, "configuration-in-force"):
+            return ""
+        return annotation(lab, "transport-change") or "no change is under way"
+
+    lab.eventually(f"{word} is in force", obstacle, "")
     lab.eventually("the change ends", partial(annotation, lab, "transport-change"), "")
     if has_red(lab):
         lab.eventually(
