@@ -133,11 +133,16 @@ class Lab:
 
     def eventually(self, what: str, observe: Callable[[], object], expected: object) -> None:
         """Waits for a change to take effect, and ends the run if it does not."""
-        deadline = time.monotonic() + CHANGE
-        while not matches(seen := observe(), expected) and time.monotonic() < deadline:
+        began = time.monotonic()
+        history: list[tuple[float, object]] = []
+        while not matches(seen := observe(), expected) and time.monotonic() < began + CHANGE:
+            if not history or history[-1][1] != seen:
+                history.append((time.monotonic() - began, seen))
             time.sleep(0.3)
         self.check(what, seen, expected)
         if not matches(seen, expected):
+            for elapsed, value in history[-20:]:
+                print(f"  from {elapsed:.0f} s: {value!r}")
             raise SystemExit("the remaining checks depend on this change")
 
 
