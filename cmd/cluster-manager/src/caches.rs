@@ -85,7 +85,7 @@ pub(crate) struct Caches {
     pub(crate) cudns: Cache<UserNetwork>,
     pub(crate) namespaces: Cache<Namespace>,
     /// Only where they may be advertised.
-    pub(crate) egress_ips: Option<Cache<EgressIp>>,
+    pub(crate) egress_ips: Option<Cache<(EgressIp, model::egress::Request)>>,
     /// Objects of features that work by the overlay; nothing waits for them, and no kind of them need be installed.
     pub(crate) features: BTreeMap<Feature, Cache<Reach>>,
     /// Only on OpenShift.
@@ -157,7 +157,7 @@ impl Caches {
             namespaces: watch(namespaces, None, api::decode_namespace, everything(queue)),
             egress_ips: settings.features.egress_ip.then(|| {
                 let objects = untyped::<EgressIP>(client.clone(), None);
-                installed.watch(objects, None, api::read_egress_ip, everything(queue))
+                installed.watch(objects, None, decode_egress_ip, everything(queue))
             }),
             installed,
         }
@@ -240,6 +240,13 @@ impl Caches {
             })
             .collect()
     }
+}
+
+fn decode_egress_ip(object: &kube::core::DynamicObject) -> (EgressIp, model::egress::Request) {
+    (
+        api::read_egress_ip(object),
+        api::egress_request::read(object),
+    )
 }
 
 /// What nodes report of their sessions, where there is a fabric.

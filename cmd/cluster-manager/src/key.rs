@@ -9,6 +9,8 @@ pub(crate) enum Key {
     Operator,
     /// Node ids and node subnets.
     Networks,
+    /// The nodes of EgressIPs.
+    EgressIps,
     /// Changes of transport and routing, and the fallback tunnels.
     Transitions,
     /// The managed fabric's base object and RouteAdvertisements.
@@ -33,6 +35,7 @@ impl Key {
         match self {
             Self::Operator => "operator",
             Self::Networks => "networks",
+            Self::EgressIps => "egress_ips",
             Self::Transitions => "transitions",
             Self::Fabric => "fabric",
             Self::Sessions => "sessions",

@@ -10,6 +10,7 @@
 //! ```
 
 mod caches;
+mod egress_health;
 mod key;
 mod metrics;
 mod reconcilers;

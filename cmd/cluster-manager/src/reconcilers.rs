@@ -30,6 +30,7 @@ use crate::routes_ready::{Assignment, Handle};
 mod advertisement;
 mod attachment;
 mod configuration;
+mod egress;
 mod fabric_objects;
 mod features;
 mod frr;
@@ -71,6 +72,7 @@ pub(crate) struct ClusterReconciler {
     watched: sessions::Watched,
     planner: Planner,
     transitions: transitions::State,
+    egress_nodes: crate::egress_health::Prober,
     refusals: writes::Refusals,
     /// RouteAdvertisements whose last pass came to nothing.
     failing: BTreeSet<String>,
@@ -109,6 +111,7 @@ impl ClusterReconciler {
             watched: sessions::Watched::new(),
             planner: Planner::default(),
             transitions: transitions::State::default(),
+            egress_nodes: crate::egress_health::Prober::default(),
             refusals: writes::Refusals::default(),
             failing: BTreeSet::new(),
             refused_before: BTreeMap::new(),
@@ -151,6 +154,7 @@ impl ClusterReconciler {
         self.worlds.follows();
         self.follow_stored();
         self.transitions = transitions::State::default();
+        self.egress_nodes = crate::egress_health::Prober::default();
         self.watched.follows();
         self.written = networks::Written::default();
         self.renumbered = None;
@@ -258,6 +262,7 @@ impl ClusterReconciler {
         match key {
             Key::Operator => self.operator().await,
             Key::Networks => self.networks(&world, &complete).await,
+            Key::EgressIps => self.assign_egress_ips(&world).await,
             Key::Transitions => self.advance_transitions(&world),
             Key::Fabric => self.fabric(&fabric, &complete).await,
             Key::Sessions => self.sessions(&complete, &fabric).await,
@@ -316,6 +321,7 @@ impl Reconciler for ClusterReconciler {
             Key::Sessions,
             Key::UserNetworks,
         ];
+        keys.extend(self.settings.pod_network.cni.then_some(Key::EgressIps));
         keys.extend(advertise::names(&world).into_iter().map(Key::Advertisement));
         keys.extend([Key::Attachment, Key::Features, Key::Leftovers]);
         // What the default network is made from is others'.

@@ -152,8 +152,8 @@ pub async fn serve(
         )?),
     };
     let world = world(&kube, &sources, nodes.clone(), tell, blocked.clone(), adopt);
+    crate::pod_network::start(&mut daemon, &kube, &sources, &planned, &world.networks)?;
     daemon.spawn_source("plan", world.run(sources.facts.clone(), publish));
-    crate::pod_network::start(&mut daemon, &kube, &sources, planned.clone())?;
     spawn::north(&mut daemon, &sources, planned.clone(), tell_blocked);
     spawn::filter(&mut daemon, &sources, planned.clone());
     let reports = spawn::import(&mut daemon, &sources, planned.clone());

@@ -24,7 +24,7 @@ use plan_node::{Declared, declare};
 /// The watches, and what was declared when they were looked at last.
 #[derive(Debug)]
 pub struct Networks {
-    installed: Installed,
+    pub(crate) installed: Installed,
     attachments: Cache<Option<Statement>>,
     advertisements: Cache<(PodAdvertisement, Option<OverlayAdvertisement>)>,
     /// Beside OVN-Kubernetes: what annotations of ClusterUserDefinedNetworks ask for.

@@ -49,6 +49,8 @@ pub(crate) struct Planned {
     pub(crate) networks: Option<Arc<pod_network::Networks>>,
     /// The additional input of the Services component.
     pub(crate) services: Option<agent_services::NodeState>,
+    /// The input of the EgressIP component.
+    pub(crate) egress: Option<Arc<plan_egress::Site>>,
 }
 
 impl Planned {

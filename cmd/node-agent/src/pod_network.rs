@@ -21,7 +21,8 @@ pub(crate) fn start(
     daemon: &mut Daemon,
     kube: &kube::Client,
     sources: &Sources,
-    planned: PlannedReceiver,
+    planned: &PlannedReceiver,
+    watches: &crate::networks::Networks,
 ) -> anyhow::Result<()> {
     let enabled = &sources.settings.pod_network;
     if !sources.is_beside() {
@@ -31,7 +32,10 @@ pub(crate) fn start(
         return Ok(());
     }
     let (sender, networks) = watch::channel(None);
-    daemon.spawn_source("pod networks", publish(planned.clone(), sender));
+    daemon.spawn_source(
+        "pod networks",
+        publish(planned.clone(), sender, |plan| plan.networks.clone()),
+    );
     let context = Context {
         node: sources.node.clone(),
         kube: kube.clone(),
@@ -47,7 +51,7 @@ pub(crate) fn start(
             ovs_rundir: sources.settings.ovs_rundir.clone(),
             bridge: sources.settings.gateway.interface.clone(),
         };
-        let node = crate::service_state::start(daemon, sources, planned);
+        let node = crate::service_state::start(daemon, sources, planned.clone());
         let (load_balancers, host) = agent_services::start_on(&context, options, node)?;
         daemon.spawn_source("load balancers", load_balancers);
         daemon.spawn_source("node ports", host);
@@ -61,16 +65,50 @@ pub(crate) fn start(
         None
     };
     if enabled.cni {
-        let options = agent_pods::Options {
-            socket: enabled.cni_socket.clone(),
-            ovs_rundir: sources.settings.ovs_rundir.clone(),
+        let (sender, site) = watch::channel(None);
+        let sites = publish(planned.clone(), sender, |plan| plan.egress.clone());
+        daemon.spawn_source("egress networks", sites);
+        start_pods(
+            daemon,
+            &context,
+            &sources.settings,
             policies,
-        };
-        daemon.spawn_source("pods", agent_pods::start(&context, options)?);
-        // The rules would also hide the client addresses that another proxy preserves.
-        if enabled.services {
-            daemon.spawn_source("host ports", host_ports::run(context.networks.clone()));
-        }
+            (site, &watches.installed),
+        )?;
+    }
+    Ok(())
+}
+
+fn start_pods(
+    daemon: &mut Daemon,
+    context: &Context,
+    settings: &settings::Settings,
+    policies: Option<agent_policy::Policies>,
+    (site, definitions): (
+        watch::Receiver<Option<Arc<plan_egress::Site>>>,
+        &kube_edge::Installed,
+    ),
+) -> anyhow::Result<()> {
+    let definitions = settings.features.egress_ip.then_some(definitions);
+    let (egress, task) = agent_egress::start(
+        context.clone(),
+        databases::south(settings)?,
+        site,
+        definitions,
+    );
+    daemon.spawn_source("egress addresses", task);
+    let options = agent_pods::Options {
+        socket: settings.pod_network.cni_socket.clone(),
+        ovs_rundir: settings.ovs_rundir.clone(),
+        policies,
+    };
+    daemon.spawn_source(
+        "pods",
+        agent_pods::start_with_egress(context, options, Some(egress))?,
+    );
+    // The rules would also hide the client addresses that another proxy preserves.
+    if settings.pod_network.services {
+        daemon.spawn_source("host ports", host_ports::run(context.networks.clone()));
     }
     Ok(())
 }
@@ -92,10 +130,14 @@ fn remove_disabled(sources: &Sources) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Forwards the networks of each plan. The last known value stays in place while a plan has none.
-async fn publish(mut planned: PlannedReceiver, sender: watch::Sender<Option<Arc<Networks>>>) {
+/// Forwards a part of each plan. The last known value stays in place while a plan has none.
+async fn publish<T: PartialEq>(
+    mut planned: PlannedReceiver,
+    sender: watch::Sender<Option<T>>,
+    part: fn(&crate::planned::Planned) -> Option<T>,
+) {
     while planned.changed().await.is_ok() {
-        let next = planned.borrow().as_ref().and_then(|p| p.networks.clone());
+        let next = planned.borrow().as_deref().and_then(part);
         if next.is_some() && next != *sender.borrow() {
             sender.send_replace(next);
         }

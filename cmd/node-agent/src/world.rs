@@ -328,7 +328,16 @@ impl World {
             chassis: snapshot.machine.gateway.as_ref().map(|g| g.chassis.clone()),
             networks: self.pod_networks(snapshot),
             services: service_facts::node_state(snapshot, &self.nodes),
+            egress: self.egress_site(snapshot),
         }
+    }
+
+    fn egress_site(&self, snapshot: &Snapshot) -> Option<Arc<plan_egress::Site>> {
+        self.settings
+            .pod_network
+            .cni
+            .then(|| plan_egress::Site::of(snapshot))?
+            .map(Arc::new)
     }
 
     fn pod_networks(&self, snapshot: &Snapshot) -> Option<Arc<pod_network::Networks>> {

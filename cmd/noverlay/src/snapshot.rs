@@ -131,6 +131,8 @@ pub(crate) struct Snapshot {
     pub(crate) advertisements: Vec<RouteAdvertisements>,
     pub(crate) networks: Vec<ClusterUserDefinedNetwork>,
     pub(crate) attachments: Vec<NetworkAttachmentDefinition>,
+    /// `None` unless noverlay implements EgressIP and the user may list them.
+    pub(crate) egress_ips: Option<model::egress::Requests>,
     /// The pods in [`NAMESPACE`], with labels, node, container names and images, phase, conditions and addresses.
     pub(crate) daemon_pods: Vec<Pod>,
     /// The Leases in [`NAMESPACE`], except the leader's.

@@ -8,6 +8,7 @@ pub(crate) mod causes;
 mod configuration;
 mod connection;
 mod doubts;
+mod egress;
 mod endpoint;
 mod explain;
 mod external;

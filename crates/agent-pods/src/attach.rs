@@ -1,6 +1,6 @@
 //! ADD and CHECK, and the restoration of a running pod's ports.
 //!
-//! Invariant: a port carries traffic only after the pod's network policies apply.
+//! Invariant: a port carries traffic only after the pod's network policies and EgressIP apply.
 
 use std::time::Duration;
 
@@ -144,7 +144,7 @@ pub(crate) async fn restore(node: &Node, ports: &[Port]) -> Result<(), Failure> 
         .apply(north::Change::Restore(ports.to_vec()))
         .await?;
     // Without policies, the repair does not depend on the API server.
-    if node.policies.is_some() {
+    if node.policies.is_some() || node.has_egress_ips() {
         attaching.admit().await.map_err(|e| e.failure().clone())?;
     }
     attaching.plug().await?;
@@ -185,7 +185,9 @@ impl<'a> Attaching<'a> {
     async fn connect(&self, plugin: &mut Plugin) -> Result<(), AddError> {
         let namespace = &self.publication.primary.pod.key.namespace;
         let policies = self.node.policies.as_ref();
-        let (admitted, connected) = if policies.is_some_and(|p| p.may_exist_in(namespace)) {
+        let must_wait =
+            policies.is_some_and(|p| p.may_exist_in(namespace)) || self.node.has_egress_ips();
+        let (admitted, connected) = if must_wait {
             let (admitted, created) = tokio::join!(self.admit(), plugin.create(&self.attachment));
             admitted.and(created.map_err(Ambiguous))?;
             (Ok(()), self.activate(plugin).await)
@@ -200,16 +202,16 @@ impl<'a> Attaching<'a> {
         admitted.and(connected)
     }
 
-    /// Publishes the addresses, and waits until the pod's network policies apply.
+    /// Publishes the addresses, and waits until the pod's network policies and EgressIP apply.
     async fn admit(&self) -> Result<(), AddError> {
         let published = self.node.api.publish(&self.publication).await;
         let pod = published.map_err(Ambiguous)?;
         if !self.attachment.existing {
             self.limit(&pod).await?;
         }
-        let Some(policies) = &self.node.policies else {
+        if self.node.policies.is_none() && !self.node.has_egress_ips() {
             return Ok(());
-        };
+        }
         let north = self.node.north.view().await?;
         let uuids = self.ports.iter().map(|port| {
             let deleted = || format!("logical switch port {} was deleted", port.name());
@@ -217,8 +219,15 @@ impl<'a> Attaching<'a> {
             row.map(|row| row.uuid)
         });
         let uuids: Vec<_> = uuids.collect::<Result<_, _>>()?;
-        let admitted = policies.admit(&pod, &uuids).await;
-        admitted.map_err(|error| Failure::try_again(telemetry::Chain(&error).to_string()).into())
+        if let Some(policies) = &self.node.policies {
+            let admitted = policies.admit(&pod, &uuids).await;
+            admitted.map_err(|error| Failure::try_again(telemetry::Chain(&error).to_string()))?;
+        }
+        if let Some(egress) = &self.node.egress {
+            let admitted = egress.admit(&pod, &uuids).await;
+            admitted.map_err(|error| Failure::try_again(error.to_string()))?;
+        }
+        Ok(())
     }
 
     /// Applies the pod's bandwidth annotations to its primary port.

@@ -73,11 +73,24 @@ pub fn start(
     context: &Context,
     options: Options,
 ) -> Result<impl Future<Output = ()> + Send + use<>, StartError> {
+    start_with_egress(context, options, None)
+}
+
+/// Like [`start`], but new pods also wait for their EgressIPs.
+///
+/// # Errors
+/// As for [`start`].
+pub fn start_with_egress(
+    context: &Context,
+    options: Options,
+    egress: Option<agent_egress::EgressIps>,
+) -> Result<impl Future<Output = ()> + Send + use<>, StartError> {
     let path = options.socket.clone();
     let listener = server::listen(&path).map_err(|source| StartError::Listen { path, source })?;
     let links = netlink::PodLinkWatcher::open()?;
     let check = Check::new("pods", &context.readiness);
-    let (node, writers) = Node::new(context, options)?;
+    let (mut node, writers) = Node::new(context, options)?;
+    node.egress = egress;
     let node = Arc::new(node);
     let serve = server::serve(Arc::clone(&node), listener);
     let (faults, gauge) = (node.faults.clone(), node.metrics.failing.clone());

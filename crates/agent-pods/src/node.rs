@@ -33,6 +33,7 @@ pub(crate) struct Node {
     pub(crate) switch: Arc<Database<switch::Writer>>,
     pub(crate) api: ApiServer,
     pub(crate) policies: Option<Policies>,
+    pub(crate) egress: Option<agent_egress::EgressIps>,
     /// The OpenFlow socket of the integration bridge.
     pub(crate) openflow: PathBuf,
     pub(crate) locks: Locks,
@@ -44,6 +45,13 @@ pub(crate) struct Node {
 }
 
 impl Node {
+    /// Whether an EgressIP may select a pod.
+    pub(crate) fn has_egress_ips(&self) -> bool {
+        self.egress
+            .as_ref()
+            .is_some_and(agent_egress::EgressIps::may_exist)
+    }
+
     /// Returns the node and the task that writes to the databases.
     pub(crate) fn new(
         context: &Context,
@@ -72,6 +80,7 @@ impl Node {
             switch,
             api: ApiServer::new(context.kube.clone(), context.node.clone()),
             policies: options.policies,
+            egress: None,
             openflow: (options.ovs_rundir).join(format!("{INTEGRATION_BRIDGE}.mgmt")),
             locks: Locks::default(),
             metrics: Metrics::new(&context.registry)?,

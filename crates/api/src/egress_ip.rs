@@ -1,5 +1,5 @@
 //! `k8s.ovn.org/v1` EgressIP.
-//! In: the object. Invariant: the schema is OVN-Kubernetes'. Not here: who assigns addresses to nodes (OVN-Kubernetes).
+//! In: the object. Invariant: the schema is OVN-Kubernetes'. Not here: assignments (`egress_request`).
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::{CustomResource, KubeSchema};

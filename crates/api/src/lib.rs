@@ -19,6 +19,7 @@ mod direct_path;
 mod discovered;
 pub mod duration;
 pub mod egress_ip;
+pub mod egress_request;
 mod encode_frr;
 pub mod features;
 pub mod frr_configuration;

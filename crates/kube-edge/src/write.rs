@@ -287,7 +287,10 @@ impl Writer {
     }
 
     /// Changes fields of an object that is there, whoever owns them.
-    async fn merge<K>(
+    ///
+    /// # Errors
+    /// If the API server rejects the patch, or does not respond.
+    pub async fn merge<K>(
         &self,
         verb: &'static str,
         key: &ObjectKey,

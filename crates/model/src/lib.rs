@@ -9,6 +9,7 @@ pub mod cause;
 pub mod diff;
 pub mod direct;
 pub mod discovery;
+pub mod egress;
 pub mod frr;
 pub mod gap;
 pub mod gateway;

@@ -32,6 +32,12 @@ pub mod priority {
     pub const PROBES: i64 = 1012;
     /// The policy for pod addresses that have their own route on the cluster router, such as migrated virtual machines.
     pub const MIGRATED: i64 = 1013;
+    /// Build mode: drops what a pod with an EgressIP cannot send to its egress node. Above the host's routes (700 to 828).
+    pub const EGRESS_DROP: i64 = 900;
+    /// Build mode: leads such a pod to its egress node.
+    pub const EGRESS_REROUTE: i64 = 901;
+    /// Build mode: exempts the pod's own network from both.
+    pub const EGRESS_INTERNAL: i64 = 902;
     /// The policy for the outside: below those of EgressIP and EgressService (95 to 103), which keep their ways.
     pub const TO_HOST: i64 = 90;
     /// Its exceptions.

@@ -30,6 +30,9 @@ const IFLA_VRF_TABLE: u16 = 1;
 const IFA_ADDRESS: u16 = 1;
 const IFA_LOCAL: u16 = 2;
 const IFA_FLAGS: u16 = 8;
+pub(crate) const IFA_RT_PRIORITY: u16 = 9;
+/// The metric that marks an egress address.
+pub(crate) const EGRESS_METRIC: u32 = 850_085;
 /// `IFA_F_NOPREFIXROUTE`.
 const NO_PREFIX_ROUTE: u32 = 0x200;
 /// `IFA_F_DEPRECATED`.
@@ -151,6 +154,8 @@ pub(crate) struct Address {
     pub(crate) prefix_route: bool,
     /// The kernel avoids it as a source.
     pub(crate) is_deprecated: bool,
+    /// It belongs to an EgressIP, not to the node.
+    pub(crate) is_egress: bool,
     /// The message, to be sent back where the address has to go.
     pub(crate) payload: Vec<u8>,
 }
@@ -161,12 +166,13 @@ pub(crate) fn link_address(payload: &[u8]) -> Result<Address, &'static str> {
         .split_first_chunk::<8>()
         .ok_or("truncated address message")?;
     let mut ip: Option<IpAddr> = None;
-    let mut flags = 0;
+    let (mut flags, mut is_egress) = (0, false);
     for attribute in attributes(rest) {
         // On point-to-point links Address is the peer, Local is ours.
         match attribute? {
             (IFA_LOCAL, value) => ip = address(value).or(ip),
             (IFA_ADDRESS, value) => ip = ip.or_else(|| address(value)),
+            (IFA_RT_PRIORITY, value) => is_egress = number(value) == Some(EGRESS_METRIC),
             (IFA_FLAGS, value) => flags = number(value).ok_or("truncated flags")?,
             _ => {}
         }
@@ -177,14 +183,15 @@ pub(crate) fn link_address(payload: &[u8]) -> Result<Address, &'static str> {
         address: ip.and_then(checked),
         prefix_route: flags & NO_PREFIX_ROUTE == 0,
         is_deprecated: flags & DEPRECATED != 0,
+        is_egress,
         payload: payload.to_vec(),
     })
 }
 
-/// Addresses by link, sorted.
+/// The node's own addresses by link, sorted.
 pub(crate) fn by_link(addresses: Vec<Address>) -> BTreeMap<u32, Vec<InterfaceAddr>> {
     let mut out: BTreeMap<u32, Vec<InterfaceAddr>> = BTreeMap::new();
-    for one in addresses {
+    for one in addresses.into_iter().filter(|one| !one.is_egress) {
         out.entry(one.link).or_default().extend(one.address);
     }
     out.values_mut().for_each(|of| of.sort_unstable());

@@ -5,6 +5,7 @@
 
 pub mod conntrack;
 pub mod dump;
+pub mod egress;
 mod facts;
 pub mod filter;
 mod kernel;

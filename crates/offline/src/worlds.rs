@@ -110,6 +110,11 @@ pub fn world(settings: &Settings, objects: &Objects) -> World {
     for object in objects.all(EGRESS_IP) {
         let egress_ip = api::read_egress_ip(object);
         world.egress_ips.insert(name_of(object), egress_ip);
+        if settings.pod_network.cni && settings.features.egress_ip {
+            world
+                .egress_requests
+                .insert(name_of(object), api::egress_request::read(object));
+        }
     }
     for object in objects.all(NAD) {
         let attachment = api::read_attachment(object);

@@ -7,6 +7,7 @@ pub mod advertise;
 pub mod attachments;
 pub mod check;
 pub mod discovery;
+pub mod egress;
 pub mod fabric;
 pub mod generated;
 pub mod in_force;

@@ -130,7 +130,8 @@ fn next(
             .map_or(then, Next::Wait)
     };
     let is_routed = state.transport.no_overlay().is_some();
-    let needs_tunnels = is_routed && evidence.needs_tunnels(world);
+    let needs_tunnels =
+        is_routed && (evidence.needs_tunnels(world) || crate::egress::uses(world, name));
     match (target, state.tunneling.step) {
         (Some(target), Some(step)) if step.role == Role::Preferred => {
             // The old routes would still answer probes for a while.

@@ -70,7 +70,9 @@ pub fn plan(world: &World) -> BTreeMap<(Feature, ObjectKey), String> {
         routed,
     };
     for (name, egress) in &world.egress_ips {
-        if let Ok(selector) = &egress.namespaces {
+        if let Ok(selector) = &egress.namespaces
+            && !world.assigns_egress_ip(name)
+        {
             let reached = networks.of(|_, namespace| selector.matches(&namespace.labels));
             tell(
                 &mut out,

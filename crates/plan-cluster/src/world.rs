@@ -115,6 +115,8 @@ pub struct World {
     pub known_ids: BTreeMap<String, u16>,
     /// EgressIPs by name.
     pub egress_ips: BTreeMap<String, EgressIp>,
+    /// The same objects in full, if noverlay attaches the pods and therefore implements EgressIP.
+    pub egress_requests: model::egress::Requests,
     /// The API server's status where it does not list EgressIPs and never has: which there are is not known.
     pub egress_ips_refused: Option<u16>,
     /// Objects of features that work by the overlay, and what each is about; EgressIPs are in `egress_ips`.
@@ -156,6 +158,22 @@ pub struct Running {
 }
 
 impl World {
+    /// Whether noverlay assigns and translates the addresses of this EgressIP.
+    pub(crate) fn assigns_egress_ip(&self, name: &str) -> bool {
+        self.egress_requests
+            .get(name)
+            .is_some_and(|request| !request.is_external())
+    }
+
+    /// The primary network of each namespace that has one of its own.
+    pub(crate) fn primary_networks(&self) -> BTreeMap<&str, NetworkName> {
+        let primary = self.attachments.iter().filter_map(|(key, attachment)| {
+            let (network, primary) = attachment.network.as_ref()?;
+            primary.then(|| (key.namespace.as_str(), network.clone()))
+        });
+        primary.collect()
+    }
+
     /// The tunnel annotations that a network's NetworkAttachmentDefinitions are to have.
     #[must_use]
     pub fn tunneling(&self, network: &NetworkName) -> model::tunneling::Tunneling {

@@ -16,6 +16,9 @@ rules:
 - apiGroups: [""]
   resources: [services]
   verbs: [list, watch]
+- apiGroups: [k8s.ovn.org]
+  resources: [egressips]
+  verbs: [list, watch]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list, watch]
@@ -38,4 +41,27 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: node-agent
+  namespace: noverlay-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: noverlay-egress-ip
+rules:
+# The status of this kind is not a subresource.
+- apiGroups: [k8s.ovn.org]
+  resources: [egressips]
+  verbs: [patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: noverlay-egress-ip
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: noverlay-egress-ip
+subjects:
+- kind: ServiceAccount
+  name: cluster-manager
   namespace: noverlay-system

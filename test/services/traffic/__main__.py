@@ -8,7 +8,7 @@ import sys
 from contextlib import ExitStack
 from functools import partial
 
-from . import features, metallb, paths, table, transport, variants
+from . import egress, features, metallb, paths, table, transport, variants
 from .lab import Lab, run
 from .objects import EXTERNAL_IPS, LOAD_BALANCER_IPS
 from .sockets import SILENCE, serve
@@ -40,6 +40,7 @@ STEPS = {
         paths.turn_off,
     )
 }
+ON_REQUEST = transport.STEPS | egress.STEPS
 # ICMP errors are results here, so none may be suppressed.
 SETTINGS = """
     sysctl -q net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
@@ -65,7 +66,7 @@ def main(stack: ExitStack) -> bool:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", help="hack/lab, or the program that it runs")
     parser.add_argument("name", help="the lab's name")
-    parser.add_argument("--only", nargs="+", choices=["table", *STEPS, *transport.STEPS])
+    parser.add_argument("--only", nargs="+", choices=["table", *STEPS, *ON_REQUEST])
     parser.add_argument("--no-uplink", action="store_true", help="needs local gateway mode")
     parser.add_argument("--kube-proxy", help="a program to compare with; implies --no-uplink")
     parser.add_argument("--every", type=int, default=1, help="sample the table; use a prime")
@@ -84,7 +85,7 @@ def main(stack: ExitStack) -> bool:
             serve(external := lab.on_segment("server", 110))
             table.check(lab, neighbor, external, 64 if options.kube_proxy else 8, options.every)
         else:
-            (STEPS | transport.STEPS)[name](lab)
+            (STEPS | ON_REQUEST)[name](lab)
         print(f"after {name}: {lab.failed} of {lab.checked} checks failed", flush=True)
     return lab.failed == 0
 

@@ -26,12 +26,13 @@ router bgp 65000
  no bgp ebgp-requires-policy
  neighbor nodes peer-group
  neighbor nodes remote-as 64512
+ neighbor nodes bfd
  bgp listen range 172.30.0.0/24 peer-group nodes
  bgp listen range fd00:30::/64 peer-group nodes
  address-family ipv6 unicast
   neighbor nodes activate
 END
-for name in zebra bgpd; do
+for name in zebra bfdd bgpd; do
     touch /etc/frr/$name.conf
     /usr/lib/frr/$name --daemon --vty_port 0 --config_file /etc/frr/$name.conf
 done

@@ -90,14 +90,7 @@ impl Caches {
                 .map(|(k, e)| (k.name.clone(), e.value.spec.clone()))
                 .collect()
         });
-        if let Some(egress_ips) = &self.egress_ips {
-            world.egress_ips_refused = self.egress_ips_refused();
-            world.egress_ips = egress_ips.with(|map| {
-                map.iter()
-                    .map(|(k, e)| (k.name.clone(), e.value.clone()))
-                    .collect()
-            });
-        }
+        self.add_egress_ips(&mut world, settings);
         for (feature, cache) in &self.features {
             cache.with(|map| {
                 let used = map.iter();
@@ -118,6 +111,21 @@ impl Caches {
         let networks = user_networks::networks(&world);
         world.networks.extend(networks);
         (world, generations)
+    }
+
+    fn add_egress_ips(&self, world: &mut World, settings: &Settings) {
+        world.egress_ips_refused = self.egress_ips_refused();
+        for (key, entry) in self
+            .egress_ips
+            .iter()
+            .flat_map(|cache| cache.with(Clone::clone))
+        {
+            let (advertised, request) = entry.value;
+            if settings.pod_network.cni {
+                world.egress_requests.insert(key.name.clone(), request);
+            }
+            world.egress_ips.insert(key.name, advertised);
+        }
     }
 
     /// The namespaces that something selects, or in which a network has an object: no change of another one is a change of the

@@ -106,7 +106,7 @@ fn disable_offloads(record: &Record, known: &mut BTreeSet<u32>) -> Result<()> {
     }
     for device in &if_nameindex()? {
         let name = device.name().to_string_lossy();
-        let is_internal = name == record.bridge || name.starts_with("ovn-k8s-mp");
+        let is_internal = name == record.bridge || name.starts_with("ovn-k8s-");
         if is_internal && known.insert(device.index()) {
             output(&mut command(&format!("ethtool -K {name} tx off")))?;
         }

@@ -96,6 +96,25 @@ fn outdated_definition(snapshot: &Snapshot) -> Option<Finding> {
     Some(Finding::new(Cause::CrdOutdated, message))
 }
 
+fn unassigned_egress_ips(snapshot: &Snapshot) -> impl Iterator<Item = Finding> {
+    snapshot
+        .egress_ips
+        .iter()
+        .flatten()
+        .filter_map(|(name, request)| {
+            let pending = request
+                .assignment
+                .nodes
+                .is_empty()
+                .then_some("the cluster-manager has not assigned it yet");
+            let problem = request.assignment.problem.as_deref().or(pending)?;
+            Some(Finding::new(
+                Cause::EgressIpNotAssigned,
+                format!("EgressIP {name}: {problem}"),
+            ))
+        })
+}
+
 /// A leader stops working when it misses its renewal deadline, which is before its Lease expires.
 fn no_leader(snapshot: &Snapshot) -> Option<String> {
     let Some(lease) = &snapshot.leader else {
@@ -124,6 +143,7 @@ pub(super) fn others(
     let mut findings: Vec<Finding> = malformed.collect();
     findings.extend(outdated_definition(snapshot));
     findings.extend(super::drained::findings(snapshot));
+    findings.extend(unassigned_egress_ips(snapshot));
     let is_advertised =
         !report.route_advertisements.is_empty() && !has(Cause::AdvertisementNotAccepted);
     for line in report.networks.iter().filter(|line| !line.is_well()) {

@@ -95,6 +95,7 @@ async fn with_connections(
     scope: &Scope,
     mut out: Snapshot,
 ) -> anyhow::Result<Snapshot> {
+    add_egress_ips(store, scope, &mut out).await?;
     if scope.connections {
         let (policies, services, slices) = futures::join!(
             store.list(Kind::NetworkPolicy, None),
@@ -106,6 +107,31 @@ async fn with_connections(
         out.slices = out.record(slices?)?;
     }
     Ok(out)
+}
+
+/// Also reads the namespaces, if they are needed to find a pod's EgressIP.
+async fn add_egress_ips(store: &Store, scope: &Scope, out: &mut Snapshot) -> anyhow::Result<()> {
+    let list: List<api::egress_ip::EgressIP> = store.list(Kind::EgressIp, None).await?;
+    let requests = list
+        .objects
+        .iter()
+        .map(|object| (object.name_any(), api::egress_request::read(object)));
+    let requests = model::egress::Requests::from_iter(requests);
+    // The annotations are evidence even if the settings cannot be read.
+    let is_annotated = requests
+        .values()
+        .any(|one| one.assignment.slots.is_some() || one.assignment.problem.is_some());
+    let is_implemented = out.settings.as_ref().map_or(is_annotated, |settings| {
+        settings.features.egress_ip && (settings.pod_network.cni || is_annotated)
+    });
+    if !is_implemented || matches!(list.answer, Answer::Denied(_)) {
+        return Ok(());
+    }
+    if scope.pods && !scope.namespaces && !requests.is_empty() {
+        out.namespaces = store.list(Kind::Namespace, None).await?.objects;
+    }
+    out.egress_ips = Some(requests);
+    Ok(())
 }
 
 impl Snapshot {

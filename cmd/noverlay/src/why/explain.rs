@@ -28,7 +28,7 @@ pub(super) fn explain(
     }
     let mut notes: Vec<String> = ends.iter().filter_map(|end| end.note.clone()).collect();
     notes.dedup();
-    if ends.iter().any(|end| end.place == Place::External) {
+    if ends.iter().any(|end| end.place == Place::External) && snapshot.egress_ips.is_none() {
         notes.push(external_note(snapshot).to_owned());
     }
     let malformed = listed(snapshot.malformed.iter().map(|object| &object.message));

@@ -1,7 +1,7 @@
 //! The steps between a pod and a host outside the cluster.
 //! In: the pod's end and the external address. Out: both directions.
 //! Invariant: the delivery is unknown, because no probe leaves the cluster, unless noverlay itself drops the connection.
-//! Not here: EgressIPs, EgressFirewalls and external gateways.
+//! Not here: EgressIPs (`egress`), EgressFirewalls and external gateways.
 
 use std::net::IpAddr;
 
@@ -29,11 +29,18 @@ impl Context<'_> {
         let router = format!("GR_{}{name}", self.network.name.scope());
         let imported = StepName::OvnRoute.unknown("NodeRoutes covers only pod subnets");
         let probe = StepName::Probe.unknown("no probe leaves the cluster");
+        let egress = self.egress_ip(end);
+        let sent = egress
+            .as_ref()
+            .filter(|step| step.has_failed())
+            .map_or(UNKNOWN, |_| Delivery::Lost);
         let outbound = [
             network.clone(),
             route.run_on(name, &format!("ip route get {address}")),
             imported.run_on(name, &format!("ovn-nbctl lr-route-list {router}")),
-            self.outbound_snat(end, &router),
+            egress
+                .clone()
+                .unwrap_or_else(|| self.outbound_snat(end, &router)),
             probe.fix(format!("In a pod on {name}, run: ping -c 3 {address}")),
         ];
         let admission = self.admission(end, network);
@@ -43,18 +50,22 @@ impl Context<'_> {
             UNKNOWN
         };
         let mut inbound = vec![admission];
-        let otherwise = if self.network.outbound_snat == Some(true) {
+        let otherwise = if egress.is_some() {
+            "replies go to the source address of the step snat"
+        } else if self.network.outbound_snat == Some(true) {
             "replies go to the node's address"
         } else {
             "the routers outside the cluster decide"
         };
-        inbound.extend(self.advertised_to_routers(end));
+        if egress.is_none() {
+            inbound.extend(self.advertised_to_routers(end));
+        }
         [
             Direction::new(
                 (label, address),
                 &outbound,
                 "the default route suffices",
-                UNKNOWN,
+                sent,
             ),
             Direction::new((address, label), &inbound, otherwise, delivery),
         ]

@@ -268,7 +268,7 @@ impl Walk<'_> {
                 }
             };
             is_ours
-                && finding.kind() != Cause::Probing
+                && ![Cause::Probing, Cause::EgressIpsNotProgrammed].contains(&finding.kind())
                 && finding.kind().entry().scope != Scope::NewPods
                 && finding.network.as_deref().is_none_or(|n| n == network)
         })

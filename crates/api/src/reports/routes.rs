@@ -117,6 +117,7 @@ pub fn readiness_causes(status: &NodeRoutesStatus) -> BTreeSet<Cause> {
 
 fn cause_of_check(check: &str) -> Cause {
     match check {
+        "egress-ip" | "egress-node" => Cause::EgressIpsNotProgrammed,
         "pods" => Cause::PodsNotServed,
         "services" | "node-ports" => Cause::ServicesNotProgrammed,
         "network-policy" => Cause::NetworkPoliciesNotProgrammed,

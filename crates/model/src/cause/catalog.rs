@@ -243,6 +243,10 @@ catalog! {
         "Check that the node-agent can watch NetworkPolicies, Pods and Namespaces, and read its log for rejected ACLs.";
     ServicesNotProgrammed = "ServicesNotProgrammed", Node, Network, PodNetwork, "services-are-not-programmed",
         "Check that the node-agent can watch Services and EndpointSlices, and read its log for rejected load balancers, flows or nftables rules.";
+    EgressIpsNotProgrammed = "EgressIpsNotProgrammed", Node, Snat, PodNetwork, "an-egressip-does-not-work",
+        "Check that the node-agent can watch EgressIPs. Its /readyz has the error.";
+    EgressIpNotAssigned = "EgressIpNotAssigned", Node, Snat, PodNetwork, "an-egressip-does-not-work",
+        "Correct the EgressIP, or provide a node for it, as the message says.";
     PodAddressesExhausted = "PodAddressesExhausted", NewPods, Network, PodNetwork, "pod-addresses-are-exhausted",
         "Move pods to other nodes, and keep the kubelet's maxPods below the size of the node's subnet.";
     CniRequestsFailing = "CniRequestsFailing", NewPods, Network, PodNetwork, "a-pod-does-not-start",

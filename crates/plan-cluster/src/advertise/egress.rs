@@ -1,7 +1,7 @@
 //! The addresses of EgressIPs, by network and node.
 //! In: EgressIPs, namespaces, and the networks of the namespaces. Out: prefixes of one address each, and what is left out.
-//! Invariant: an address is announced by the node that holds it and by no other; never of a network without overlay.
-//! Not here: who assigns addresses (OVN-Kubernetes).
+//! Invariant: an address is announced by the node that holds it and by no other. A no-overlay network has only those that noverlay assigns.
+//! Not here: assigning addresses (`crate::egress`, or another controller).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +38,7 @@ impl<'a> EgressIps<'a> {
         if world.egress_ips.is_empty() {
             return out;
         }
-        let networks = networks_of_namespaces(world);
+        let networks = world.primary_networks();
         for (name, egress) in &world.egress_ips {
             let selector = match &egress.namespaces {
                 Ok(selector) => selector,
@@ -63,7 +63,16 @@ impl<'a> EgressIps<'a> {
                         .unwrap_or_else(NetworkName::default_network)
                 })
                 .collect();
-            for network in &of {
+            let is_routed = |network: &NetworkName| {
+                world
+                    .networks
+                    .get(network)
+                    .is_some_and(|n| n.transport.no_overlay().is_some())
+            };
+            for network in of
+                .iter()
+                .filter(|network| world.assigns_egress_ip(name) || !is_routed(network))
+            {
                 let by_node = out.by_network.entry(network.clone()).or_default();
                 for (node, ip) in &egress.assigned {
                     by_node.entry(node).or_default().insert(Prefix::host(*ip));
@@ -87,7 +96,7 @@ impl<'a> EgressIps<'a> {
         network: &Network,
         node: &NodeName,
     ) -> Vec<Prefix> {
-        if !ra.egress_ip || network.transport.no_overlay().is_some() {
+        if !ra.egress_ip {
             return Vec::new();
         }
         let by_node = self
@@ -128,15 +137,6 @@ fn standing<'a>(
     out
 }
 
-/// The primary network of each namespace that has one of its own.
-fn networks_of_namespaces(world: &World) -> BTreeMap<&str, NetworkName> {
-    let primary = world.attachments.iter().filter_map(|(key, attachment)| {
-        let (network, primary) = attachment.network.as_ref()?;
-        primary.then(|| (key.namespace.as_str(), network.clone()))
-    });
-    primary.collect()
-}
-
 /// Takes what cannot be announced out of a selection's networks of EgressIPs, and names it.
 pub(super) fn name_left_out(
     world: &World,
@@ -162,8 +162,9 @@ pub(super) fn name_left_out(
         let selected = of
             .iter()
             .filter_map(|network| selection.networks.get(network));
-        let (routed, rest): (Vec<&Served<'_>>, Vec<&Served<'_>>) =
-            selected.partition(|s| s.network.transport.no_overlay().is_some());
+        let (routed, rest): (Vec<&Served<'_>>, Vec<&Served<'_>>) = selected.partition(|s| {
+            s.network.transport.no_overlay().is_some() && !world.assigns_egress_ip(name)
+        });
         for served in routed {
             let network = &served.network.name;
             left_out.field(

@@ -71,6 +71,7 @@ fn mk_planned(missing: Option<NotYet>, both: bool) -> Arc<Planned> {
     let snapshot = mk_snapshot(&view.node, &shares);
     let default = NetworkName::default_network();
     Arc::new(Planned {
+        egress: None,
         services: None,
         networks: None,
         plan: plan_node::plan(&snapshot),

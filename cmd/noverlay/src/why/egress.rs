@@ -1,0 +1,88 @@
+//! The step `snat` for a pod that an EgressIP selects.
+
+use kube::ResourceExt;
+use model::Cause;
+use model::egress::Pod;
+
+use super::answer::{Step, StepName};
+use super::walk::{Context, End};
+
+impl Context<'_> {
+    /// `None` if no EgressIP applies. Replies to inbound connections never use one.
+    pub(super) fn egress_ip(&self, end: &End<'_>) -> Option<Step> {
+        let requests = self
+            .snapshot
+            .egress_ips
+            .as_ref()
+            .filter(|all| !all.is_empty() && !self.is_inbound)?;
+        let step = StepName::Snat;
+        let Some(pod) = self.labeled_pod(end) else {
+            return Some(step.unknown(
+                "an EgressIP may apply, depending on the labels of the pod and its namespace",
+            ));
+        };
+        let Some((name, exit)) = pod.exit(requests, *self.families.first()?) else {
+            let mut all = requests.iter();
+            let (name, _) = all.find(|(_, request)| {
+                request.selects_namespace(&pod.namespace_labels)
+                    && request.pods.matches(&pod.labels)
+            })?;
+            return Some(step.unknown(format!(
+                "another controller assigned EgressIP {name}, so noverlay does not translate to it"
+            )));
+        };
+        let Some(exit) = exit else {
+            let problem = requests
+                .get(name)?
+                .assignment
+                .problem
+                .as_deref()
+                .unwrap_or("it has no assigned address of this IP family");
+            return Some(step.failed(
+                Cause::EgressIpNotAssigned.name(),
+                format!("EgressIP {name} selects the pod, whose traffic is dropped: {problem}"),
+            ));
+        };
+        let evidence = format!(
+            "EgressIP {name} selects the pod, so its traffic leaves from {} as {}",
+            exit.node, exit.address
+        );
+        let fault = self.findings.iter().find(|finding| {
+            [
+                Cause::EgressIpsNotProgrammed,
+                Cause::TunnelDown,
+                Cause::AgentNotReporting,
+                Cause::NodeUnreachable,
+            ]
+            .contains(&finding.kind())
+                && finding
+                    .nodes()
+                    .any(|node| node == end.name || node == exit.node.as_str())
+        });
+        Some(match fault {
+            Some(finding) => step.unknown(format!(
+                "{evidence}; but {}",
+                super::causes::message_of(finding)
+            )),
+            None => step.passed(evidence),
+        })
+    }
+
+    fn labeled_pod(&self, end: &End<'_>) -> Option<Pod> {
+        let key = end.endpoint.pod.clone()?;
+        let pod = self.snapshot.pods.iter().find(|pod| {
+            pod.name_any() == key.name && pod.metadata.namespace.as_ref() == Some(&key.namespace)
+        })?;
+        let namespace = self
+            .snapshot
+            .namespaces
+            .iter()
+            .find(|namespace| namespace.name_any() == key.namespace)?;
+        Some(Pod {
+            key,
+            network: self.network.name.clone(),
+            labels: pod.labels().clone(),
+            namespace_labels: namespace.labels().clone(),
+        })
+    }
+}

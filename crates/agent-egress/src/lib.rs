@@ -1,0 +1,49 @@
+//! The node-agent's EgressIP component: one loop steers the node's pods, and one hosts its addresses.
+//!
+//! Without EgressIPs, both remove what is left, close their database sessions and watch nothing else.
+//! Not here: decisions (`plan-egress`).
+
+mod admission;
+mod announce;
+mod error;
+mod hosting;
+mod inputs;
+mod north;
+mod pods;
+mod steering;
+mod switch;
+
+use std::sync::Arc;
+
+use agent_core::Context;
+use agent_core::readiness::Check;
+use kube_edge::Installed;
+use ovsdb::ClientConfig;
+use plan_egress::Site;
+use tokio::sync::watch;
+
+pub use admission::{AdmitError, EgressIps};
+
+/// Returns the handle for admitting pods, and the task, which never ends. Without `definitions`, the feature is off.
+pub fn start(
+    context: Context,
+    south: ClientConfig,
+    site: watch::Receiver<Option<Arc<Site>>>,
+    definitions: Option<&Installed>,
+) -> (EgressIps, impl Future<Output = ()> + Send + use<>) {
+    let inputs = inputs::Inputs::watch(&context.kube, site, definitions);
+    let (progress, receiver) = watch::channel(admission::Progress::default());
+    let handle = EgressIps {
+        inputs: inputs.clone(),
+        progress: receiver,
+    };
+    let [steers, hosts] =
+        ["egress-ip", "egress-node"].map(|name| Check::new(name, &context.readiness));
+    let task = async move {
+        tokio::join!(
+            steering::run(&context, south, inputs.clone(), progress, steers),
+            hosting::run(&context, inputs, hosts)
+        );
+    };
+    (handle, task)
+}

@@ -1,0 +1,165 @@
+//! The loop that writes the Northbound rows, and publishes which pods may be connected.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use agent_core::readiness::Check;
+use agent_core::transact::transact;
+use agent_core::{Context, resync};
+use ovsdb::{Client, ClientConfig, MonitorTable, Mutation, Mutator, Uuid};
+use telemetry::Chain;
+use tokio::sync::{Notify, watch};
+
+use crate::admission::Progress;
+use crate::error::{Error, Outcomes, waiting};
+use crate::inputs::Inputs;
+use crate::north::{self, GLOBAL};
+use crate::pods::Pods;
+
+const SOUTH_GLOBAL: &str = "SB_Global";
+
+pub(crate) async fn run(
+    context: &Context,
+    south: ClientConfig,
+    mut inputs: Inputs,
+    progress: watch::Sender<Progress>,
+    check: Check,
+) {
+    let mut outcomes = Outcomes::new(check);
+    loop {
+        let tables = vec![MonitorTable::new(SOUTH_GLOBAL, &["nb_cfg"])];
+        let session = Session {
+            context,
+            north: context.connect_north(north::monitor()),
+            south: Client::connect(ClientConfig {
+                tables,
+                ..south.clone()
+            }),
+            wake: Arc::default(),
+            pods: None,
+            written: BTreeMap::new(),
+        };
+        session.run(&mut inputs, &progress, &mut outcomes).await;
+        while !inputs.may_exist() {
+            progress.send_replace(Progress::default());
+            inputs.changed().await;
+        }
+    }
+}
+
+struct Session<'a> {
+    context: &'a Context,
+    north: Client,
+    south: Client,
+    wake: Arc<Notify>,
+    /// `None` without EgressIPs.
+    pods: Option<Pods>,
+    /// For each selected port and its pod's UID, the `nb_cfg` that includes its rows.
+    written: BTreeMap<(Uuid, String), i64>,
+}
+
+impl Session<'_> {
+    /// Returns when no EgressIP and no row is left.
+    async fn run(
+        mut self,
+        inputs: &mut Inputs,
+        progress: &watch::Sender<Progress>,
+        outcomes: &mut Outcomes,
+    ) {
+        let (mut north, mut south) = (self.north.watch(), self.south.watch());
+        loop {
+            let mut settled = BTreeMap::new();
+            let result = outcomes.check.during(self.pass(inputs, &mut settled)).await;
+            let obstacle = result.as_ref().err().map(|error| Chain(error).to_string());
+            progress.send_replace(Progress { settled, obstacle });
+            let pause = outcomes.record(&result).unwrap_or(resync::PERIOD);
+            if result.is_ok() && self.pods.is_none() {
+                return;
+            }
+            tokio::select! {
+                () = inputs.changed() => {}
+                () = self.wake.notified() => {}
+                Ok(()) = north.changed() => {}
+                Ok(()) = south.changed() => {}
+                () = tokio::time::sleep(pause) => {}
+            }
+        }
+    }
+
+    async fn pass(
+        &mut self,
+        inputs: &Inputs,
+        settled: &mut BTreeMap<Uuid, String>,
+    ) -> Result<(), Error> {
+        let (requests, site) = (inputs.requests()?, inputs.site()?);
+        let offline = || waiting("a connection to the Northbound database");
+        if !self.north.watch().borrow().connection.is_synced() {
+            return Err(offline());
+        }
+        let (plan, unknown) = if requests.is_empty() {
+            self.pods = None;
+            (
+                plan_egress::steering::plan(&site, &requests, &BTreeMap::new()),
+                [].into(),
+            )
+        } else {
+            let pods = self
+                .pods
+                .get_or_insert_with(|| Pods::watch(self.context, &self.wake));
+            *settled = pods.update(
+                self.north
+                    .with_replica(north::pod_ports)
+                    .ok_or_else(offline)??,
+            )?;
+            (
+                plan_egress::steering::plan(&site, &requests, &pods.by_port),
+                site.unknown.clone(),
+            )
+        };
+        // The other pods start even if the write fails.
+        let selected =
+            Vec::from_iter(settled.extract_if(.., |port, _| plan.selected.contains(port)));
+        let transaction = self
+            .north
+            .with_replica(|replica| north::diff(replica, &plan.rows, &unknown))
+            .ok_or_else(offline)??;
+        if !transaction.is_empty() {
+            let increment = Mutation::new("nb_cfg", Mutator::Add, 1_i64);
+            let transaction = transaction
+                .mutate(GLOBAL, Vec::new(), vec![increment])
+                .comment("noverlay: EgressIPs");
+            transact(
+                "north",
+                &self.north,
+                &transaction,
+                &self.context.transactions,
+            )
+            .await?;
+        }
+        let current = sequence(&self.north, GLOBAL).ok_or_else(offline)?;
+        let (reached, before) = (
+            sequence(&self.south, SOUTH_GLOBAL),
+            std::mem::take(&mut self.written),
+        );
+        for pod in selected {
+            let needed = before
+                .get(&pod)
+                .map_or(current, |needed| current.min(*needed));
+            settled.extend((reached >= Some(needed)).then(|| pod.clone()));
+            self.written.insert(pod, needed);
+        }
+        Ok(())
+    }
+}
+
+fn sequence(client: &Client, table: &str) -> Option<i64> {
+    client.with_replica(|replica| {
+        replica
+            .table(table)
+            .ok()?
+            .values()
+            .next()?
+            .get("nb_cfg")
+            .ok()
+    })?
+}

@@ -1,0 +1,234 @@
+//! Assigns the addresses of EgressIPs to nodes, and gives them their slots.
+//!
+//! An address stays on its node until that node is ineligible, or another is healthier. A failed health check alone never
+//! unassigns it. Objects that another controller has assigned keep their status.
+
+mod placement;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use model::egress::{Assignment, Request, Slot};
+use model::intent::TargetVrf;
+use model::network::Topology;
+use model::{Family, NetworkName, Prefix, hash};
+
+pub use placement::{Liveness, probe_targets};
+use placement::{Placement, selects};
+
+use crate::world::World;
+
+const LONGEST_PROBLEM: usize = 900;
+
+type Slots = BTreeMap<(IpAddr, NetworkName), Slot>;
+
+/// Whether a network needs its tunnels to reach an egress node.
+pub(crate) fn uses(world: &World, network: &NetworkName) -> bool {
+    let mut slots = world
+        .egress_requests
+        .values()
+        .flat_map(|request| request.assignment.slots.iter().flatten());
+    slots.any(|((_, name), _)| name == network)
+}
+
+/// What each EgressIP is to record. `transit` has the transit subnets.
+#[must_use]
+pub fn assign(
+    world: &World,
+    transit: &[Prefix],
+    liveness: &Liveness,
+) -> BTreeMap<String, Assignment> {
+    let mut requests = Vec::from_iter(&world.egress_requests);
+    requests.sort_by_key(|(_, request)| (!request.is_external(), request.created));
+    let mut allocator = Allocator {
+        world,
+        transit,
+        primary: world.primary_networks(),
+        placement: Placement::new(world, liveness),
+        owners: BTreeMap::new(),
+        recorded: BTreeSet::new(),
+        given: BTreeSet::new(),
+    };
+    for (name, request) in &requests {
+        for address in request.assignment.nodes.keys() {
+            allocator.owners.entry(*address).or_insert(name);
+        }
+        allocator
+            .recorded
+            .extend(request.assignment.slots.iter().flat_map(BTreeMap::values));
+    }
+    requests
+        .into_iter()
+        .map(|(name, request)| (name.clone(), allocator.assign(name, request)))
+        .collect()
+}
+
+struct Allocator<'a> {
+    world: &'a World,
+    transit: &'a [Prefix],
+    primary: BTreeMap<&'a str, NetworkName>,
+    placement: Placement<'a>,
+    /// The EgressIP that holds each address.
+    owners: BTreeMap<IpAddr, &'a str>,
+    /// The slots that objects have now.
+    recorded: BTreeSet<Slot>,
+    /// The slots of this plan.
+    given: BTreeSet<Slot>,
+}
+
+impl<'a> Allocator<'a> {
+    fn assign(&mut self, name: &'a str, request: &Request) -> Assignment {
+        let before = &request.assignment;
+        if request.is_external() {
+            return Assignment {
+                problem: None,
+                ..before.clone()
+            };
+        }
+        let mut problems = request.errors.clone();
+        let mut networks = self.networks(request);
+        networks.retain(|network| {
+            self.unsupported(network)
+                .map(|why| problems.push(why))
+                .is_none()
+        });
+        let (mut nodes, mut slots) = (before.nodes.clone(), Slots::new());
+        nodes.retain(|address, _| request.addresses.contains(address));
+        for address in request.addresses.iter().copied() {
+            let placed = self.claim(name, address, &networks).and_then(|()| {
+                slots.extend(self.slots(address, &networks, before)?);
+                self.placement.place(address, &networks, &nodes)
+            });
+            match placed {
+                Ok(node) => drop(nodes.insert(address, node)),
+                Err(why) => {
+                    nodes.remove(&address);
+                    problems.push(format!("spec.egressIPs: {address} is not assigned: {why}"));
+                }
+            }
+        }
+        Assignment {
+            slots: (before.slots.is_some() || !nodes.is_empty()).then_some(slots),
+            nodes,
+            problem: (!problems.is_empty())
+                .then(|| model::text::abridged(&problems.join("; "), LONGEST_PROBLEM)),
+        }
+    }
+
+    fn networks(&self, request: &Request) -> BTreeSet<NetworkName> {
+        let selected = self
+            .world
+            .namespaces
+            .iter()
+            .filter(|(_, namespace)| request.selects_namespace(&namespace.labels));
+        selected
+            .map(|(name, _)| {
+                self.primary
+                    .get(name.as_str())
+                    .cloned()
+                    .unwrap_or_else(NetworkName::default_network)
+            })
+            .collect()
+    }
+
+    /// Layer 2 networks have no transit switch, and the default VRF would bypass the isolation of VRF-lite.
+    fn unsupported(&self, name: &NetworkName) -> Option<String> {
+        let world = self.world;
+        let is_layer2 = world
+            .networks
+            .get(name)
+            .is_some_and(|network| network.topology == Topology::Layer2);
+        let mut advertisements = world.ras.values().flatten();
+        let has_own_vrf = !name.is_default()
+            && advertisements
+                .any(|ra| ra.target_vrf != TargetVrf::Default && selects(world, ra, name));
+        (is_layer2 || has_own_vrf).then(|| {
+            format!("spec.namespaceSelector selects network {name}; allowed: Layer 3 networks that use the default VRF for external traffic")
+        })
+    }
+
+    fn claim(
+        &mut self,
+        name: &'a str,
+        address: IpAddr,
+        networks: &BTreeSet<NetworkName>,
+    ) -> Result<(), String> {
+        let world = self.world;
+        let owner = *self.owners.entry(address).or_insert(name);
+        if owner != name {
+            return Err(format!("EgressIP {owner} has it"));
+        }
+        if let Some(node) = self.placement.node_with(address) {
+            return Err(format!("it is an address of node {node}"));
+        }
+        if let Some((what, _)) = world
+            .reserved
+            .iter()
+            .find(|(_, range)| range.contains_ip(address))
+        {
+            return Err(format!("it is in {what}"));
+        }
+        let mut relevant = networks
+            .iter()
+            .filter_map(|name| world.networks.get(name))
+            .chain(world.default_network());
+        if let Some(network) =
+            relevant.find(|network| network.prefixes().any(|range| range.contains_ip(address)))
+        {
+            return Err(format!("it is a pod address of network {}", network.name));
+        }
+        let transit = self
+            .transit
+            .iter()
+            .find(|subnet| subnet.family() == Family::of(address));
+        match transit.filter(|subnet| {
+            subnet
+                .nth(u128::from(Slot::LAST.tunnel_key()) + 1)
+                .is_none()
+        }) {
+            Some(subnet) => Err(format!(
+                "the transit subnet {subnet} is too small; allowed: 16 host bits or more"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// The search starts at a hash, so that a freed slot is rarely reused soon.
+    fn slots(
+        &mut self,
+        address: IpAddr,
+        networks: &BTreeSet<NetworkName>,
+        before: &Assignment,
+    ) -> Result<Slots, String> {
+        let mut slots = Slots::new();
+        for network in networks {
+            let key = (address, network.clone());
+            let kept = before
+                .slots
+                .as_ref()
+                .and_then(|slots| slots.get(&key))
+                .copied();
+            let start = hash::fnv1a64(&format!("{address} {network}")) % u64::from(Slot::COUNT);
+            let start = u16::try_from(start).unwrap_or_default();
+            let free = (start..Slot::COUNT)
+                .chain(0..start)
+                .filter_map(Slot::new)
+                .filter(|slot| !self.recorded.contains(slot));
+            let slot = kept
+                .into_iter()
+                .chain(free)
+                .find(|slot| !self.given.contains(slot));
+            let slot = slot.ok_or_else(|| {
+                format!(
+                    "the limit of {} pairs of address and network is reached",
+                    Slot::COUNT
+                )
+            })?;
+            self.given.insert(slot);
+            slots.insert(key, slot);
+        }
+        Ok(slots)
+    }
+}

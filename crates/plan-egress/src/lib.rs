@@ -1,0 +1,14 @@
+//! Plans one node's part of EgressIP.
+//!
+//! ```text
+//!  pod -> cluster router policy -> transit switch -> the address's own port -> egress node's kernel: SNAT -> its routes
+//! ```
+//!
+//! The port identifies the address, so an egress node needs no knowledge of pods, and every gateway mode uses the same path.
+//! Invariant: a selected pod's external traffic reaches such a port or is dropped.
+
+pub mod hosting;
+mod site;
+pub mod steering;
+
+pub use site::Site;

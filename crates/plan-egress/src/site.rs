@@ -1,0 +1,95 @@
+//! What EgressIP needs to know about a node and its networks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use model::egress::Exit;
+use model::{Family, InterfaceAddr, NetworkName, NodeName, Prefix};
+use plan_node::{NetworkView, Snapshot};
+
+/// Node-local services, such as a DNS cache, use this range.
+const LINK_LOCAL: &str = "169.254.0.0/16";
+
+/// A node and its networks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Site {
+    pub(crate) node: NodeName,
+    /// The other nodes' chassis.
+    pub(crate) chassis: BTreeMap<NodeName, String>,
+    pub(crate) networks: BTreeMap<NetworkName, Network>,
+    /// Destinations that keep their usual path, and with it the isolation of networks. So do the nodes.
+    pub(crate) exempt: BTreeSet<Prefix>,
+    /// The networks that must be left unchanged.
+    pub unknown: BTreeSet<NetworkName>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Network {
+    pub(crate) switch: String,
+    pub(crate) router: String,
+    pub(crate) router_port: String,
+    pub(crate) subnets: Vec<Prefix>,
+    pub(crate) join_subnets: Vec<Prefix>,
+    /// The router's addresses on the transit switch. Empty without tunnels.
+    pub(crate) transit: Vec<InterfaceAddr>,
+    pub(crate) tunnel_mtu: u32,
+}
+
+impl Site {
+    /// `None` until the node and its networks have been read.
+    #[must_use]
+    pub fn of(snapshot: &Snapshot) -> Option<Self> {
+        let node = snapshot.node.as_ref().filter(|_| !snapshot.unlisted)?;
+        let routed = snapshot.here().map(|(_, view)| &view.share.network);
+        let routed =
+            routed.filter(|network| network.name.is_default() || network.advertised.default_vrf);
+        let mut exempt: BTreeSet<Prefix> = routed.flat_map(model::Network::prefixes).collect();
+        exempt.extend(node.service_cidrs.iter().chain(&node.masquerade_subnets));
+        exempt.extend(LINK_LOCAL.parse::<Prefix>());
+        Some(Self {
+            node: node.name.clone(),
+            chassis: node
+                .remotes
+                .iter()
+                .map(|(name, remote)| (name.clone(), remote.chassis.clone()))
+                .collect(),
+            networks: snapshot
+                .here()
+                .map(|(name, view)| (name.clone(), Network::of(view)))
+                .collect(),
+            exempt,
+            unknown: snapshot.unknown().map(|(name, _)| name.clone()).collect(),
+        })
+    }
+}
+
+impl Network {
+    fn of(view: NetworkView<'_>) -> Self {
+        let has_transit = view.has_tunnels() && view.layer2().is_none();
+        Self {
+            switch: view.switch(),
+            router: view.cluster_router().to_string(),
+            router_port: view.switch_router_port(),
+            subnets: view.share.network.prefixes().collect(),
+            join_subnets: view.share.network.join_subnets.clone(),
+            transit: if has_transit {
+                view.transit(view.node.id)
+            } else {
+                Vec::new()
+            },
+            tunnel_mtu: view.tunnel_mtu(),
+        }
+    }
+
+    /// The router's transit address in the family of `address`.
+    pub(crate) fn transit_for(&self, address: IpAddr) -> Option<&InterfaceAddr> {
+        self.transit
+            .iter()
+            .find(|own| Family::of(own.ip) == Family::of(address))
+    }
+}
+
+/// The name includes the node, so that a move creates a new port binding.
+pub(crate) fn port_name(exit: Exit<'_>) -> String {
+    format!("egress{}-{}", exit.slot.number(), exit.node)
+}
