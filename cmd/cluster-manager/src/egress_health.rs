@@ -37,18 +37,31 @@ impl Prober {
                 let (mut task, changed) = (JoinSet::new(), changed.clone());
                 task.spawn(monitor(move || answers(address), move |is_alive| {
                     if sender.send_replace(Some(is_alive)) != Some(is_alive) {
-                        tracing::info!(%address, port = PORT, is_alive, "the health of an egress node changed");
+                        if !is_alive {
+                            tracing::warn!(%address, "an egress node is down, or a firewall blocks its TCP port {PORT}");
+                        }
                         changed();
                     }
                 }));
                 (result, task)
             });
         }
-        self.0
+        let answers = self
+            .0
             .iter()
-            .filter_map(|(address, (result, _))| Some((*address, (*result.borrow())?)))
-            .collect()
+            .filter_map(|(address, (result, _))| Some((*address, (*result.borrow())?)));
+        Liveness {
+            answers: answers.collect(),
+            local: targets.iter().copied().find(|address| is_local(*address)),
+        }
     }
+}
+
+/// Connecting a UDP socket sends nothing.
+fn is_local(address: IpAddr) -> bool {
+    std::net::UdpSocket::bind((address, 0))
+        .and_then(|socket| socket.connect((address, PORT)))
+        .is_ok()
 }
 
 async fn answers(address: IpAddr) -> bool {

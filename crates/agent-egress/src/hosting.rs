@@ -36,6 +36,8 @@ pub(crate) async fn run(context: &Context, mut inputs: Inputs, check: Check) {
                 outcomes.check.during(host.apply(&wanted)).await,
                 Some(wanted),
             ),
+            // The steering loop reports it, if this node has used EgressIPs.
+            Err(_) if inputs.is_forbidden() => (Ok(()), None),
             Err(error) => (Err(error), None),
         };
         let pause = outcomes

@@ -66,6 +66,13 @@ impl Inputs {
         })
     }
 
+    /// Whether the role lacks EgressIPs, as an earlier release's does.
+    pub(crate) fn is_forbidden(&self) -> bool {
+        self.objects
+            .as_ref()
+            .is_some_and(|cache| !cache.ready() && cache.refused() == Some(403))
+    }
+
     pub(crate) fn site(&self) -> Result<Arc<Site>, Error> {
         self.site
             .borrow()

@@ -91,6 +91,12 @@ impl Session<'_> {
         inputs: &Inputs,
         settled: &mut BTreeMap<Uuid, String>,
     ) -> Result<(), Error> {
+        let has_no_rows = |replica: &_| {
+            north::diff(replica, &[].into(), &[].into()).is_ok_and(|deletions| deletions.is_empty())
+        };
+        if inputs.is_forbidden() && self.north.with_replica(has_no_rows) == Some(true) {
+            return Ok(());
+        }
         let (requests, site) = (inputs.requests()?, inputs.site()?);
         let offline = || waiting("a connection to the Northbound database");
         if !self.north.watch().borrow().connection.is_synced() {

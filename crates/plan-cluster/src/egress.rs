@@ -1,6 +1,6 @@
 //! Assigns the addresses of EgressIPs to nodes, and gives them their slots.
 //!
-//! An address stays on its node until that node is ineligible, or another is healthier. A failed health check alone never
+//! An address stays on its node until that node is ineligible, or is silent while another is healthier. A failed health check alone never
 //! unassigns it. Objects that another controller has assigned keep their status.
 
 mod placement;

@@ -106,7 +106,7 @@ pub fn chains(hosted: &[Hosted]) -> [(&'static str, &'static str, Vec<String>); 
         ("zones", "type filter hook prerouting priority -300", zones),
         (
             "prerouting",
-            "type filter hook prerouting priority -150",
+            "type filter hook prerouting priority -149",
             arrivals,
         ),
         (
@@ -117,7 +117,7 @@ pub fn chains(hosted: &[Hosted]) -> [(&'static str, &'static str, Vec<String>); 
         ("forward", "type filter hook forward priority 0", forward),
         (
             "icmp-errors",
-            "type route hook output priority -150",
+            "type route hook output priority -149",
             vec![restore_mark],
         ),
         ("translate", "type nat hook postrouting priority 90", snat),

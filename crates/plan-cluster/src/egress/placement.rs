@@ -5,16 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use model::egress::{ASSIGNABLE, Request};
-use model::intent::RouteAdvertisements;
+use model::intent::{RouteAdvertisements, TargetVrf};
 use model::node::Node;
 use model::{Family, InterfaceAddr, NetworkName, NodeName};
 
 use crate::world::World;
 
-const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
-
-/// Whether each of the [`probe_targets`] answers. One without a result yet is absent.
-pub type Liveness = BTreeMap<IpAddr, bool>;
+/// The results for the [`probe_targets`].
+#[derive(Debug, Default)]
+pub struct Liveness {
+    /// Whether each answers. One without a result yet is absent.
+    pub answers: BTreeMap<IpAddr, bool>,
+    /// The one on which the cluster-manager's leader runs.
+    pub local: Option<IpAddr>,
+}
 
 /// The addresses of the nodes whose health matters.
 #[must_use]
@@ -116,8 +120,10 @@ impl<'a> Placement<'a> {
                     .iter()
                     .any(|network| self.world.subnets(node, network).is_none()),
                 !is_on_link(node, address),
-                // Its failure could also take the cluster-manager's leader, which delays the move.
-                node.labels.contains_key(CONTROL_PLANE),
+                // Its failure would also take the cluster-manager's leader, which delays the move.
+                self.liveness
+                    .local
+                    .is_some_and(|ip| node.internal_ips.contains(&ip)),
                 siblings.count(),
                 self.load.get(&node.name).copied(),
             )
@@ -125,12 +131,13 @@ impl<'a> Placement<'a> {
         let best = best.ok_or_else(|| {
             format!("no node with the label {ASSIGNABLE} has it in a subnet, or advertises its IP family through a RouteAdvertisements with EgressIP")
         })?;
+        // A node that answers but is not Ready may have lost the API server, and would not give the address up.
+        let keeps =
+            |(answers, is_ready)| answers || (answers, is_ready) >= self.health(best, false);
         let current = eligible
             .iter()
             .find(|node| placed.get(&address) == Some(&node.name));
-        if let Some(node) =
-            current.filter(|node| self.health(node, true) >= self.health(best, false))
-        {
+        if let Some(node) = current.filter(|node| keeps(self.health(node, true))) {
             return Ok(node.name.clone());
         }
         *self.load.entry(&best.name).or_default() += 1;
@@ -142,6 +149,7 @@ impl<'a> Placement<'a> {
         let world = self.world;
         let advertisements = Vec::from_iter(world.ras.values().flatten().filter(|ra| {
             ra.egress_ip
+                && ra.target_vrf == TargetVrf::Default
                 && (networks.is_empty()
                     || networks.iter().any(|network| selects(world, ra, network)))
         }));
@@ -163,7 +171,7 @@ impl<'a> Placement<'a> {
         let answers = node
             .internal_ips
             .first()
-            .and_then(|ip| self.liveness.get(ip));
+            .and_then(|ip| self.liveness.answers.get(ip));
         (
             answers.copied().unwrap_or(assumed),
             node.ready != Some(false),

@@ -38,10 +38,14 @@ fn request<'a>(world: &'a mut World, name: &str, addresses: &[&str]) -> &'a mut 
 
 /// Applies a pass, checks that a second one changes nothing, and returns the nodes of all addresses.
 fn settle(world: &mut World, answers: &[bool]) -> String {
-    let liveness = probe_targets(world)
+    let answers = probe_targets(world)
         .into_iter()
         .zip(answers.iter().copied())
         .collect();
+    let liveness = Liveness {
+        answers,
+        local: None,
+    };
     let plan = assign(world, &[], &liveness);
     for (name, request) in &mut world.egress_requests {
         request.assignment = plan[name].clone();
@@ -67,7 +71,8 @@ fn addresses_are_spread_and_move_only_to_a_healthier_node() {
     assert_eq!(settle(&mut world, &[false, true]), "n2 n2");
     assert_eq!(settle(&mut world, &[true, true]), "n2 n2");
     world.nodes.get_mut(&"n2".into()).unwrap().ready = Some(false);
-    assert_eq!(settle(&mut world, &[true, true]), "n1 n1");
+    assert_eq!(settle(&mut world, &[true, true]), "n2 n2");
+    assert_eq!(settle(&mut world, &[false, false]), "n1 n1");
     assert_eq!(world.egress_requests["a"].assignment.slots, slots);
 }
 
@@ -125,4 +130,20 @@ fn pods_share_the_addresses_and_have_no_exit_in_another_family() {
         );
     }
     assert_eq!(used.len(), 2);
+}
+
+#[test]
+fn a_new_address_avoids_the_leaders_node() {
+    let mut world = cluster();
+    request(&mut world, "a", &["192.0.2.10"]);
+    let liveness = Liveness {
+        local: "192.0.2.1".parse().ok(),
+        ..Liveness::default()
+    };
+    assert!(
+        assign(&world, &[], &liveness)["a"]
+            .nodes
+            .values()
+            .eq([&"n2".into()])
+    );
 }

@@ -26,6 +26,7 @@ mod cni;
 mod cni_failures;
 mod cni_overlay;
 mod cni_runtime;
+mod egress_failover;
 mod egress_ip;
 mod external_access;
 mod failover;
