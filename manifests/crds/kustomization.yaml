@@ -6,6 +6,7 @@ resources:
 - frrk8s.metallb.io_frrnodestates.yaml
 - k8s.cni.cncf.io_network-attachment-definitions.yaml
 - k8s.ovn.org_clusteruserdefinednetworks.yaml
+- k8s.ovn.org_egressfirewalls.yaml
 - k8s.ovn.org_egressips.yaml
 - k8s.ovn.org_routeadvertisements.yaml
 - k8s.ovn.org_userdefinednetworks.yaml

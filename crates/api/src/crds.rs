@@ -7,6 +7,7 @@ use kube::CustomResourceExt;
 use serde_json::{Value, json};
 
 use crate::cluster_user_defined_network::ClusterUserDefinedNetwork;
+use crate::egress_firewall::EgressFirewall;
 use crate::egress_ip::EgressIP;
 use crate::frr_configuration::FRRConfiguration;
 use crate::frr_state::{BGPSessionState, FRRNodeState};
@@ -24,6 +25,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         ClusterUserDefinedNetwork::crd(),
         UserDefinedNetwork::crd(),
         EgressIP::crd(),
+        EgressFirewall::crd(),
         OperatorNetwork::crd(),
         NetworkAttachmentDefinition::crd(),
         NodeRoutes::crd(),

@@ -18,6 +18,7 @@ mod decode_secret;
 mod direct_path;
 mod discovered;
 pub mod duration;
+pub mod egress_firewall;
 pub mod egress_ip;
 mod encode_frr;
 pub mod features;
