@@ -8,7 +8,7 @@ use std::fmt::Debug;
 use std::time::Duration;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::core::PartialObjectMeta;
+use kube::core::{ApiResource, PartialObjectMeta};
 use kube::{Api, Resource, ResourceExt};
 use model::ObjectKey;
 use reconcile::Backoff;
@@ -85,7 +85,13 @@ impl Installed {
     /// Whether the API server is known to have no definition of a kind: then there are no objects of it.
     #[must_use]
     pub fn lacks<K: Resource<DynamicType = ()>>(&self) -> bool {
-        let name = format!("{}.{}", K::plural(&()), K::group(&()));
+        self.lacks_resource(&ApiResource::erase::<K>(&()))
+    }
+
+    /// [`Self::lacks`] for a kind that has no Rust type.
+    #[must_use]
+    pub fn lacks_resource(&self, resource: &ApiResource) -> bool {
+        let name = format!("{}.{}", resource.plural, resource.group);
         self.definition(&name) == Definition::Absent
     }
 

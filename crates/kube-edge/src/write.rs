@@ -180,12 +180,15 @@ impl Writer {
         K: Resource<DynamicType = ()>,
     {
         let resource = ApiResource::erase::<K>(&());
-        let api = if key.namespace.is_empty() {
-            Api::all_with(self.client.clone(), &resource)
+        (self.api_of(&resource, key), resource)
+    }
+
+    fn api_of(&self, resource: &ApiResource, key: &ObjectKey) -> Api<DynamicObject> {
+        if key.namespace.is_empty() {
+            Api::all_with(self.client.clone(), resource)
         } else {
-            Api::namespaced_with(self.client.clone(), &key.namespace, &resource)
-        };
-        (api, resource)
+            Api::namespaced_with(self.client.clone(), &key.namespace, resource)
+        }
     }
 
     /// Applies fields of an object of kind `K`; `body` needs neither apiVersion nor kind.

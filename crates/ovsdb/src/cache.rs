@@ -103,6 +103,14 @@ impl Replica {
             .ok_or_else(|| AccessError::Table { table: name.into() })
     }
 
+    /// Whether a column is monitored. An optional one is not if the server's schema lacks it.
+    #[must_use]
+    pub fn has_column(&self, table: &str, column: &str) -> bool {
+        self.layouts
+            .get(table)
+            .is_some_and(|layout| layout.column(column).is_some())
+    }
+
     /// Moves by one with every notification or resynchronisation that changed a row; never goes back.
     #[must_use]
     pub const fn generation(&self) -> u64 {

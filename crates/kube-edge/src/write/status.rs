@@ -6,7 +6,7 @@ use http::HeaderValue;
 use http::header::CONTENT_TYPE;
 use kube::Resource;
 use kube::api::{Patch, PatchParams};
-use kube::core::{DynamicObject, Request};
+use kube::core::{ApiResource, DynamicObject, Request};
 use model::ObjectKey;
 use serde_json::{Value, json};
 
@@ -41,20 +41,35 @@ impl Writer {
     where
         K: Resource<DynamicType = ()>,
     {
-        let (api, resource) = self.api::<K>(key);
-        let body = self.body(&resource, key, Only::default(), json!({"status": status}));
+        self.apply_status_of(&ApiResource::erase::<K>(&()), key, status, obsolete)
+            .await
+    }
+
+    /// [`Self::apply_status_without`] for a kind that has no Rust type.
+    ///
+    /// # Errors
+    /// If the API server rejects a write or does not respond.
+    pub async fn apply_status_of(
+        &self,
+        resource: &ApiResource,
+        key: &ObjectKey,
+        status: Value,
+        obsolete: &[&str],
+    ) -> Result<(), WriteError> {
+        let api = self.api_of(resource, key);
+        let body = self.body(resource, key, Only::default(), json!({"status": status}));
         let params = PatchParams::apply(self.manager).force();
         let patch = Patch::Apply(&body);
         let call = api.patch_status(&key.name, &params, &patch);
         let stored = self.call("apply status of", &resource.kind, key, call);
-        let stored = self.ended(&resource, Outcome::Status, stored.await)?;
+        let stored = self.ended(resource, Outcome::Status, stored.await)?;
         let operations = removals(&stored.data, obsolete);
         if operations.is_empty() {
             return Ok(());
         }
         let call = self.patch_status(api.resource_url(), &key.name, operations);
         let done = self.call("patch status of", &resource.kind, key, call);
-        self.ended(&resource, Outcome::Status, done.await.map(drop))
+        self.ended(resource, Outcome::Status, done.await.map(drop))
     }
 
     /// Sends a JSON patch. `kube` offers that content type only with another dependency.
