@@ -8,9 +8,11 @@ use std::sync::Arc;
 
 use model::{NetworkName, ObjectKey, Prefix};
 
+use crate::admin::{Action, Tier};
 use crate::peers::{PeerIndex, in_namespace};
 use crate::pod::Pod;
-use crate::policy::{Policy, PolicyPort, PortMatch, Protocol};
+use crate::policy::{Policy, PolicyPort, PortMatch, Protocol, Rule};
+use crate::ranking::{Ranking, Subjects};
 use crate::rows::Direction;
 
 /// A new connection, as seen at a pod's switch port.
@@ -59,18 +61,15 @@ pub(crate) fn decide(
     connection: &Connection<'_>,
 ) -> Option<Decision> {
     let pod = index.pod(connection.pod)?;
-    let address = connection.peer;
-    let peer = index.owner(connection.network, address.network());
-    let peer = peer.filter(|_| address == Prefix::host(address.network()));
     let mut decision = Decision::default();
     for (key, policy) in in_namespace(policies, &pod.key.namespace) {
         if !policy.selector.matches(&pod.labels) {
             continue;
         }
         let policy = policy.expanded();
-        let (rules, server) = match connection.direction {
-            Direction::Ingress => (&policy.ingress, Some(&**pod)),
-            Direction::Egress => (&policy.egress, peer),
+        let rules = match connection.direction {
+            Direction::Ingress => &policy.ingress,
+            Direction::Egress => &policy.egress,
         };
         let Some(rules) = rules else { continue };
         decision.isolating.push(key.clone());
@@ -78,28 +77,105 @@ pub(crate) fn decide(
             .invalid
             .extend(policy.problem.clone().map(|text| (key.clone(), text)));
         for (number, rule) in rules.iter().enumerate() {
-            let has_port = rule.ports.is_empty()
-                || rule
-                    .ports
-                    .iter()
-                    .any(|port| matches(port, connection, server));
-            let has_peer = rule.peers.as_ref().is_none_or(|peers| {
-                peers.blocks.iter().any(|block| block.contains(&address))
-                    || peer.is_some_and(|pod| peers.pods.iter().any(|p| index.selects(p, pod)))
-            });
-            let mut blocks = rule.peers.iter().flat_map(|peers| &peers.blocks);
-            let list = match (has_peer, has_port) {
-                (true, true) => &mut decision.allowing,
-                (true, false) => &mut decision.other_ports,
-                (false, true) if blocks.any(|block| block.overlaps(&address)) => {
-                    &mut decision.undecided
-                }
-                (false, _) => continue,
+            let list = match compare(index, rule, connection) {
+                Match::Full => &mut decision.allowing,
+                Match::OtherPorts => &mut decision.other_ports,
+                Match::SomeAddresses => &mut decision.undecided,
+                Match::None => continue,
             };
             list.push((key.clone(), number));
         }
     }
     Some(decision)
+}
+
+/// The rule of an administrator policy that decides a connection.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AdminDecision {
+    /// The policy.
+    pub policy: ObjectKey,
+    /// The rule's index.
+    pub rule: usize,
+    /// `None` if the rule matches only some of the addresses that the peer may have.
+    pub allows: Option<bool>,
+}
+
+/// `is_isolated`: a NetworkPolicy isolates the pod in this direction.
+pub(crate) fn decide_admin(
+    index: &PeerIndex,
+    ranking: &Ranking,
+    connection: &Connection<'_>,
+    is_isolated: bool,
+) -> Option<AdminDecision> {
+    let Connection { pod, network, .. } = *connection;
+    let mut policies = Vec::from_iter(ranking.candidates(&pod.namespace));
+    policies.sort_by_key(|(key, policy)| (policy.tier, policy.priority, *key));
+    let mut skipped = Vec::from_iter(is_isolated.then_some(Tier::Baseline));
+    for (key, policy) in policies {
+        let mut exempt = ranking.exempt(policy.tier, network).iter();
+        if skipped.contains(&policy.tier) || exempt.any(|subnet| subnet.contains(&connection.peer))
+        {
+            continue;
+        }
+        let Some(is_certain) = index.is_subject(&policy.subject, pod) else {
+            continue;
+        };
+        let subjects = Subjects {
+            network,
+            is_certain,
+        };
+        for rule in ranking.resolve(key, policy, connection.direction, subjects) {
+            let allows = match (compare(index, &rule.traffic, connection), rule.rank.action) {
+                (Match::None | Match::OtherPorts, _) => continue,
+                (Match::SomeAddresses, _) => None,
+                (Match::Full, Action::Pass) => {
+                    skipped.push(policy.tier);
+                    break;
+                }
+                (Match::Full, action) => Some(action == Action::Accept),
+            };
+            return Some(AdminDecision {
+                policy: key.clone(),
+                rule: rule.index,
+                allows,
+            });
+        }
+    }
+    None
+}
+
+/// How much of a connection a rule matches.
+enum Match {
+    Full,
+    OtherPorts,
+    SomeAddresses,
+    None,
+}
+
+fn compare(index: &PeerIndex, rule: &Rule, connection: &Connection<'_>) -> Match {
+    let address = connection.peer;
+    let peer = index.owner(connection.network, address.network());
+    let peer = peer.filter(|_| address == Prefix::host(address.network()));
+    let server = match connection.direction {
+        Direction::Ingress => index.pod(connection.pod).map(Arc::as_ref),
+        Direction::Egress => peer,
+    };
+    let has_port = rule.ports.is_empty()
+        || rule
+            .ports
+            .iter()
+            .any(|port| matches(port, connection, server));
+    let has_peer = rule.peers.as_ref().is_none_or(|peers| {
+        peers.blocks.iter().any(|block| block.contains(&address))
+            || peer.is_some_and(|pod| peers.pods.iter().any(|p| index.selects(p, pod)))
+    });
+    let mut blocks = rule.peers.iter().flat_map(|peers| &peers.blocks);
+    match (has_peer, has_port) {
+        (true, true) => Match::Full,
+        (true, false) => Match::OtherPorts,
+        (false, true) if blocks.any(|block| block.overlaps(&address)) => Match::SomeAddresses,
+        (false, _) => Match::None,
+    }
 }
 
 fn matches(allowed: &PolicyPort, connection: &Connection<'_>, server: Option<&Pod>) -> bool {

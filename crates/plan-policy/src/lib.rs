@@ -1,4 +1,4 @@
-//! Translates NetworkPolicies into OVN port groups, ACLs and address sets for one node.
+//! Translates NetworkPolicies and administrator policies into OVN port groups, ACLs and address sets for one node.
 //!
 //! In: policies, pods, namespaces and the node's switch ports, one change at a time. Out: the desired rows, and the names
 //! of those that changed.
@@ -12,7 +12,10 @@
 //!                                         1000 drop    all other IP traffic in each isolated direction
 //!   peer selector of such a policy  --> one address set per network and family, shared by equal selectors
 //! ```
+//!
+//! `tiers.rs` has the order of all ACLs.
 
+mod admin;
 mod budget;
 pub mod cidr;
 mod decision;
@@ -21,13 +24,17 @@ mod planner;
 mod pod;
 mod pods;
 mod policy;
+mod ranking;
 mod render;
 mod rows;
 mod selector;
+mod tiers;
 
-pub use decision::{Connection, Decision};
+pub use admin::{Action, AdminPolicy, AdminRule, Node, Tier};
+pub use decision::{AdminDecision, Connection, Decision};
 pub use planner::{Changes, Planner};
 pub use pod::{NamedPort, Pod, PortId, SwitchPort};
 pub use policy::{Peers, PodPeer, Policy, PolicyPort, PortMatch, Protocol, Rule};
 pub use rows::{Acl, AddressSet, Direction, NAME_PREFIX, PortGroup, Verdict};
 pub use selector::{Labels, Scope, Selector};
+pub use tiers::Rank;

@@ -109,8 +109,21 @@ pub(crate) fn in_namespace<'a, T>(
 }
 
 impl PeerIndex {
+    /// `None` also if its labels are unknown.
     pub(crate) fn pod(&self, key: &ObjectKey) -> Option<&Arc<Pod>> {
-        self.pods.get(key)
+        self.pods.get(key).filter(|pod| !pod.labels.is_unknown())
+    }
+
+    /// `None` if the subject does not select the pod, and false if that depends on unknown labels.
+    pub(crate) fn is_subject(&self, subject: &PodPeer, key: &ObjectKey) -> Option<bool> {
+        let labels = self.namespaces.get(&key.namespace);
+        let is_in_scope = subject.scope.contains(&key.namespace, labels);
+        let may_be_in_scope = labels.is_none() && matches!(subject.scope, Scope::Matching(_));
+        let matches = self
+            .pod(key)
+            .map(|pod| subject.selector.matches(&pod.labels));
+        let is_certain = is_in_scope && matches.unwrap_or(subject.selector.is_empty());
+        ((is_in_scope || may_be_in_scope) && matches != Some(false)).then_some(is_certain)
     }
 
     pub(crate) fn owner(&self, network: &NetworkName, address: IpAddr) -> Option<&Pod> {

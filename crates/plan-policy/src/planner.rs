@@ -1,5 +1,7 @@
 //! Tracks which policies a change affects, and plans only those again.
 
+mod admin;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -11,6 +13,7 @@ use crate::decision::{self, Connection, Decision};
 use crate::peers::{Filter, PeerIndex, in_namespace};
 use crate::pod::{Pod, PortId, SwitchPort};
 use crate::policy::Policy;
+use crate::ranking::Ranking;
 use crate::render::{Member, Renderer};
 use crate::rows::{self, AddressSet, PortGroup};
 use crate::selector::{Labels, Scope};
@@ -27,6 +30,7 @@ pub struct Planner {
     applied: BTreeMap<ObjectKey, Applied>,
     groups: BTreeMap<String, PortGroup>,
     budget: Budget,
+    ranking: Ranking,
 }
 
 #[derive(Debug, Default)]
@@ -38,6 +42,8 @@ struct Applied {
     has_peers: bool,
     /// Why the policy exceeds its namespace's budget.
     excess: Option<String>,
+    /// See [`Planner::fault`].
+    fault: Option<&'static str>,
 }
 
 /// What may have changed since the previous plan.
@@ -73,11 +79,15 @@ impl Planner {
     /// Sets or removes a namespace's labels.
     pub fn set_namespace(&mut self, name: &str, labels: Option<Labels>) {
         self.index.set_namespace(name, labels);
+        if in_namespace(&self.ports, name).next().is_some() {
+            self.stale
+                .extend(self.ranking.candidates(name).map(|(key, _)| key.clone()));
+        }
     }
 
     /// Sets or removes a pod.
     pub fn set_pod(&mut self, key: &ObjectKey, pod: Option<Arc<Pod>>) {
-        if self.index.pod(key) == pod.as_ref() {
+        if self.index.pods.get(key) == pod.as_ref() {
             return;
         }
         self.invalidate_policies_of(key);
@@ -115,12 +125,19 @@ impl Planner {
         if !self.has_port(key) {
             return Vec::new();
         }
+        let admin = self
+            .ranking
+            .candidates(&key.namespace)
+            .filter(|(_, policy)| self.index.is_subject(&policy.subject, key).is_some())
+            .map(|(key, _)| key.clone());
         let mut policies = in_namespace(&self.policies, &key.namespace);
         let Some(pod) = self.index.pod(key) else {
-            return Vec::from_iter(policies.next().map(|_| unknown_pods(&key.namespace)));
+            return admin
+                .chain(policies.next().map(|_| unknown_pods(&key.namespace)))
+                .collect();
         };
         let selecting = policies.filter(|(_, policy)| policy.selector.matches(&pod.labels));
-        selecting.map(|(key, _)| key.clone()).collect()
+        selecting.map(|(key, _)| key.clone()).chain(admin).collect()
     }
 
     /// All known pods.
@@ -201,7 +218,7 @@ impl Planner {
         self.index.decided_addresses()
     }
 
-    /// The policies that decide a connection of a pod on any node, or `None` if the pod is unknown. It needs no plan.
+    /// The NetworkPolicies that decide a connection of a pod on any node, or `None` if the pod is unknown. It needs no plan.
     #[must_use]
     pub fn decide(&self, connection: &Connection<'_>) -> Option<Decision> {
         decision::decide(&self.index, &self.policies, connection)
@@ -265,6 +282,9 @@ impl Planner {
     }
 
     fn apply(&mut self, key: &ObjectKey) -> Applied {
+        if let Some((policy, _)) = self.ranking.policies.get(key).cloned() {
+            return self.apply_admin(key, &policy);
+        }
         let namespace = &key.namespace;
         let policy = if key.name.is_empty() {
             let any = in_namespace(&self.policies, namespace).next();
@@ -327,6 +347,7 @@ impl Planner {
                 network,
                 members: &members,
                 probe_sources: &self.probe_sources,
+                ranking: &self.ranking,
                 index: &mut self.index,
                 used: &mut applied.sets,
             };

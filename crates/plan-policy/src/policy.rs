@@ -51,8 +51,7 @@ impl Policy {
             .chain(&mut policy.egress)
             .flatten();
         for peers in rules.filter_map(|rule| rule.peers.as_mut()) {
-            let blocks = std::mem::take(&mut peers.unexpanded);
-            peers.blocks.extend(blocks.iter().flat_map(Block::prefixes));
+            peers.expand();
         }
         policy
     }
@@ -85,7 +84,9 @@ impl Rule {
         (1 + selectors) * (1 + self.ports.iter().filter(is_named).count())
     }
 
-    fn entries(&self) -> usize {
+    /// See [`Policy::entries`].
+    #[must_use]
+    pub fn entries(&self) -> usize {
         let peers = self.peers.as_ref().map_or(1, |peers| {
             let expanded: usize = peers.unexpanded.iter().map(Block::prefix_count).sum();
             peers.pods.len() + peers.blocks.len() + expanded
@@ -112,6 +113,13 @@ pub struct Peers {
     pub unexpanded: Vec<Block>,
 }
 
+impl Peers {
+    pub(crate) fn expand(&mut self) {
+        let blocks = std::mem::take(&mut self.unexpanded);
+        self.blocks.extend(blocks.iter().flat_map(Block::prefixes));
+    }
+}
+
 /// Selects pods.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PodPeer {
@@ -119,6 +127,20 @@ pub struct PodPeer {
     pub scope: Scope,
     /// Their labels.
     pub selector: Selector,
+}
+
+impl PodPeer {
+    /// Also selects pods and namespaces whose labels are unknown.
+    pub(crate) fn or_unknown(&self) -> Self {
+        let scope = match &self.scope {
+            Scope::Named(_) => self.scope.clone(),
+            Scope::Matching(selector) => Scope::Matching(selector.or_unknown()),
+        };
+        Self {
+            scope,
+            selector: self.selector.or_unknown(),
+        }
+    }
 }
 
 /// An entry of a rule's `ports`.

@@ -9,11 +9,14 @@ use std::net::IpAddr;
 
 use model::{Family, NetworkName, ObjectKey};
 
+use crate::admin::{Action, AdminPolicy};
 use crate::peers::{Filter, PeerIndex};
 use crate::pod::{Pod, PortId, SwitchPort};
 use crate::policy::{Peers, PodPeer, Policy, PortMatch, Protocol, Rule};
+use crate::ranking::{Ranking, Subjects};
 use crate::rows::{Acl, Direction, Verdict};
 use crate::selector::{Scope, Selector};
+use crate::tiers::{NETWORK_POLICY_TIER, Rank};
 
 /// The packet mark that the gateway router gives the host's own Service traffic (`plan-node`). Its source address does not identify
 /// it, because external clients share that.
@@ -33,6 +36,7 @@ pub(crate) struct Renderer<'a> {
     pub(crate) network: &'a NetworkName,
     pub(crate) members: &'a [Member<'a>],
     pub(crate) probe_sources: &'a [IpAddr],
+    pub(crate) ranking: &'a Ranking,
     pub(crate) index: &'a mut PeerIndex,
     /// Collects the address sets that the ACLs use.
     pub(crate) used: &'a mut BTreeSet<(Scope, Filter)>,
@@ -44,24 +48,83 @@ type Terms = Vec<String>;
 impl Renderer<'_> {
     pub(crate) fn acls(&mut self, policy: &Policy) -> BTreeSet<Acl> {
         let mut acls = BTreeSet::new();
-        for (direction, field, rules) in [
-            (Direction::Ingress, "outport", &policy.ingress),
-            (Direction::Egress, "inport", &policy.egress),
+        for (direction, rules) in [
+            (Direction::Ingress, &policy.ingress),
+            (Direction::Egress, &policy.egress),
         ] {
             let Some(rules) = rules else { continue };
             let mut allowed = self.always_allowed(direction);
             for rule in rules {
                 allowed.extend(self.rule(direction, rule));
             }
-            let allowed = allowed.into_iter().map(|term| (Verdict::Allow, term));
-            let all = allowed.chain([(Verdict::Drop, "ip".to_owned())]);
-            acls.extend(all.map(|(verdict, term)| Acl {
-                direction,
-                verdict,
-                matches: format!("{field} == @{} && {term}", self.group),
-            }));
+            acls.extend(
+                allowed
+                    .iter()
+                    .map(|term| self.acl(direction, Verdict::Allow, term)),
+            );
+            acls.insert(self.acl(direction, Verdict::Drop, "ip"));
+            acls.extend(self.keep_blocked(direction, NETWORK_POLICY_TIER));
         }
         acls
+    }
+
+    pub(crate) fn admin_acls(
+        &mut self,
+        policy: &AdminPolicy,
+        subjects: Subjects<'_>,
+    ) -> BTreeSet<Acl> {
+        let (mut acls, ranking) = (BTreeSet::new(), self.ranking);
+        let top = Rank::exemption(policy.tier, ranking.has_tiers);
+        for direction in [Direction::Ingress, Direction::Egress] {
+            let rules = ranking.resolve(self.key, policy, direction, subjects);
+            if rules.is_empty() {
+                continue;
+            }
+            let mut ranked = vec![(top, self.always_allowed(direction))];
+            if ranking.has_tiers {
+                let exempt = Peers {
+                    blocks: ranking.exempt(policy.tier, self.network).to_vec(),
+                    ..Peers::default()
+                };
+                let pass = Rank {
+                    action: Action::Pass,
+                    ..top
+                };
+                ranked.push((pass, self.peers(direction, Some(&exempt))));
+            }
+            for rule in rules {
+                ranked.push((rule.rank, self.rule(direction, &rule.traffic)));
+            }
+            for (rank, terms) in ranked {
+                acls.extend(
+                    terms
+                        .iter()
+                        .map(|term| self.acl(direction, Verdict::Ranked(rank), term)),
+                );
+            }
+            acls.extend(self.keep_blocked(direction, top.tier));
+        }
+        acls
+    }
+
+    fn acl(&self, direction: Direction, verdict: Verdict, term: &str) -> Acl {
+        let field = match direction {
+            Direction::Ingress => "outport",
+            Direction::Egress => "inport",
+        };
+        Acl {
+            direction,
+            verdict,
+            matches: format!("{field} == @{} && {term}", self.group),
+        }
+    }
+
+    /// Takes an established connection that was denied through the tiers before `tier`. If no ACL of a tier matches it, OVN
+    /// allows it again without evaluating the later ones. The stage after load balancing has no such flow.
+    fn keep_blocked(&self, direction: Direction, tier: u8) -> impl Iterator<Item = Acl> {
+        let is_needed = self.ranking.has_tiers && direction == Direction::Ingress;
+        let ranks = (0..tier).filter(move |_| is_needed).map(Rank::pass_blocked);
+        ranks.map(move |rank| self.acl(direction, Verdict::Ranked(rank), "ct_mark.blocked == 1"))
     }
 
     /// Traffic that no policy blocks. Each direction needs at least one such ACL, or replies would be dropped.

@@ -6,7 +6,9 @@ use std::net::IpAddr;
 use model::{NetworkName, ObjectKey};
 use sha2::{Digest, Sha256};
 
+use crate::admin::Action;
 use crate::pod::PortId;
+use crate::tiers::{self, Rank};
 
 /// The prefix of the names of all port groups and address sets.
 pub const NAME_PREFIX: &str = "noverlay_np_";
@@ -67,6 +69,8 @@ pub enum Verdict {
     Allow,
     /// Drops the packet unless an ACL of any policy allows it.
     Drop,
+    /// Any other action and position.
+    Ranked(Rank),
 }
 
 impl Verdict {
@@ -76,15 +80,30 @@ impl Verdict {
         match self {
             Self::Allow => "allow-related",
             Self::Drop => "drop",
+            Self::Ranked(rank) => match rank.action {
+                Action::Accept => "allow-related",
+                Action::Deny => "drop",
+                Action::Pass => "pass",
+            },
         }
     }
 
-    /// The `priority` column. Both are below the ACL that isolates networks, so a policy cannot override it.
+    /// The `tier` column, if the schema has it.
+    #[must_use]
+    pub fn tier(self) -> i64 {
+        match self {
+            Self::Allow | Self::Drop => tiers::NETWORK_POLICY_TIER.into(),
+            Self::Ranked(rank) => rank.tier.into(),
+        }
+    }
+
+    /// The `priority` column.
     #[must_use]
     pub fn priority(self) -> i64 {
         match self {
-            Self::Allow => 1001,
-            Self::Drop => 1000,
+            Self::Allow => tiers::NETWORK_POLICY_ALLOW.into(),
+            Self::Drop => tiers::NETWORK_POLICY_DROP.into(),
+            Self::Ranked(rank) => rank.priority.into(),
         }
     }
 }

@@ -10,11 +10,24 @@ use model::selector::Operator;
 /// The label that the API server sets to the name of each namespace.
 const NAMESPACE_NAME: &str = "kubernetes.io/metadata.name";
 
+/// Known labels are empty or contain `=`.
+const UNKNOWN: &str = "?";
+
 /// An object's labels in one shared allocation: `key=value` pairs separated by commas, which valid labels cannot contain.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Labels(Arc<str>);
 
 impl Labels {
+    /// Stands in for labels that exceed a size limit. Only the peers of Deny rules match them.
+    #[must_use]
+    pub fn unknown() -> Self {
+        Self(UNKNOWN.into())
+    }
+
+    pub(crate) fn is_unknown(&self) -> bool {
+        &*self.0 == UNKNOWN
+    }
+
     fn get(&self, key: &str) -> Option<&str> {
         let mut pairs = self.0.split(',');
         pairs.find_map(|pair| pair.strip_prefix(key)?.strip_prefix('='))
@@ -30,7 +43,10 @@ impl From<&model::selector::Labels> for Labels {
 
 /// A label selector in normal form. The default selects everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Selector(BTreeSet<Requirement>);
+pub struct Selector {
+    requirements: BTreeSet<Requirement>,
+    matches_unknown: bool,
+}
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Requirement {
@@ -44,15 +60,32 @@ impl Selector {
     /// Whether the selector selects an object with these labels.
     #[must_use]
     pub fn matches(&self, labels: &Labels) -> bool {
-        self.0.iter().all(|requirement| {
+        if labels.is_unknown() {
+            return self.matches_unknown;
+        }
+        self.requirements.iter().all(|requirement| {
             let accepts = |value| (requirement.values.as_ref()).is_none_or(|v| v.contains(value));
             labels.get(&requirement.key).is_some_and(accepts) != requirement.negated
         })
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.requirements.is_empty()
+    }
+
+    pub(crate) fn or_unknown(&self) -> Self {
+        Self {
+            matches_unknown: true,
+            ..self.clone()
+        }
+    }
+
     /// The namespace's name, if the selector asks for one name and nothing else.
     fn namespace_name(&self) -> Option<&String> {
-        let only = self.0.first().filter(|_| self.0.len() == 1)?;
+        let only = self
+            .requirements
+            .first()
+            .filter(|_| self.requirements.len() == 1)?;
         let values = only.values.as_ref()?;
         let is_name = only.key == NAMESPACE_NAME && !only.negated && values.len() == 1;
         values.first().filter(|_| is_name)
@@ -75,14 +108,17 @@ impl From<&LabelSelector> for Selector {
                 .then(|| r.values.iter().cloned().collect()),
             negated: matches!(r.operator, Operator::NotIn | Operator::DoesNotExist),
         });
-        Self(labels.chain(expressions).collect())
+        Self {
+            requirements: labels.chain(expressions).collect(),
+            matches_unknown: false,
+        }
     }
 }
 
 /// The syntax of `kubectl --selector`.
 impl fmt::Display for Selector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, requirement) in self.0.iter().enumerate() {
+        for (index, requirement) in self.requirements.iter().enumerate() {
             let (separator, key) = (if index == 0 { "" } else { "," }, &requirement.key);
             let values = (requirement.values.as_ref())
                 .map(|values| values.iter().cloned().collect::<Vec<_>>().join(","));
@@ -92,6 +128,9 @@ impl fmt::Display for Selector {
                 (Some(values), false) => write!(f, "{separator}{key} in ({values})")?,
                 (Some(values), true) => write!(f, "{separator}{key} notin ({values})")?,
             }
+        }
+        if self.matches_unknown {
+            f.write_str(" or unknown")?;
         }
         Ok(())
     }
@@ -116,12 +155,13 @@ impl Scope {
         }
     }
 
-    /// A namespace with unknown labels satisfies no requirement, not even a negated one.
+    /// A namespace with unknown labels satisfies no requirement, not even a negated one, except in a Deny rule.
     pub(crate) fn contains(&self, namespace: &str, labels: Option<&Labels>) -> bool {
         match self {
             Self::Named(name) => name == namespace,
             Self::Matching(selector) => {
-                selector.0.is_empty() || labels.is_some_and(|labels| selector.matches(labels))
+                selector.is_empty()
+                    || labels.map_or(selector.matches_unknown, |labels| selector.matches(labels))
             }
         }
     }

@@ -26,14 +26,28 @@ impl Compiled {
         Self(acls.map(compile).collect())
     }
 
-    pub(crate) fn allows(&self, packet: &Packet<'_>) -> bool {
+    pub(crate) fn allows(&self, packet: &Packet<'_>, has_tiers: bool) -> bool {
         let matching = (self.0.iter()).filter(|(direction, _, terms)| {
             *direction == packet.direction && terms.iter().all(|term| term(packet))
         });
-        let winner = matching
-            .map(|(_, verdict, _)| *verdict)
-            .max_by_key(|verdict| verdict.priority());
-        winner != Some(Verdict::Drop)
+        let matching = Vec::from_iter(matching.map(|(_, verdict, _)| *verdict));
+        for tier in 0..=3 {
+            let verdicts = matching.iter().filter(|v| !has_tiers || v.tier() == tier);
+            let highest = verdicts.clone().map(|v| v.priority()).max();
+            let winners = verdicts.filter(|v| Some(v.priority()) == highest);
+            let actions = BTreeSet::from_iter(winners.map(|v| v.action()));
+            assert!(actions.len() <= 1, "OVN may choose any of {actions:?}");
+            assert!(
+                tier > 0 || highest < Some(1050),
+                "network isolation comes first"
+            );
+            match actions.first().copied() {
+                None => {}
+                Some("pass") => assert!(has_tiers),
+                Some(action) => return action != "drop",
+            }
+        }
+        true
     }
 }
 
@@ -72,7 +86,7 @@ fn term(planner: &Planner, direction: Direction, text: &str) -> Test {
 
 fn comparison(planner: &Planner, direction: Direction, field: &str, values: Vec<&str>) -> Test {
     match (field, direction) {
-        ("flags.loopback" | "pkt.mark", _) => Box::new(|_| false),
+        ("flags.loopback" | "pkt.mark" | "ct_mark.blocked", _) => Box::new(|_| false),
         ("outport", Direction::Ingress) | ("inport", Direction::Egress) => {
             let groups = values.iter().filter_map(|value| value.strip_prefix('@'));
             let ids: BTreeSet<PortId> = groups

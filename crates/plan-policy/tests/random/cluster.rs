@@ -7,8 +7,8 @@ use std::sync::Arc;
 use model::selector::{Labels, Operator, Requirement};
 use model::{Family, LabelSelector, ObjectKey, Prefix};
 use plan_policy::{
-    Direction, NamedPort, Peers, Planner, Pod, PodPeer, Policy, PolicyPort, PortId, PortMatch,
-    Protocol, Rule, Scope, SwitchPort, cidr,
+    Action, AdminPolicy, AdminRule, Direction, NamedPort, Node, Peers, Planner, Pod, PodPeer,
+    Policy, PolicyPort, PortId, PortMatch, Protocol, Rule, Scope, SwitchPort, Tier, cidr,
 };
 use proptest::collection::{btree_map, vec};
 use proptest::option::weighted;
@@ -28,6 +28,8 @@ const BLOCKS: &[&str] = &[
     "::/0",
     "fd00::2/127",
 ];
+/// The pod subnet of the default network.
+pub(crate) const SUBNET: &str = "10.0.0.0/31";
 const NUMBERS: [u16; 3] = [80, 81, 83];
 const NAMES: &[&str] = &["http", "dns"];
 const NAME_LABEL: &str = "kubernetes.io/metadata.name";
@@ -67,8 +69,45 @@ pub(crate) struct PolicySpec {
     pub(crate) egress: Option<Vec<RuleSpec>>,
 }
 
+/// The action, the peers and ports, and the node selectors.
+pub(crate) type AdminRuleSpec = (Action, RuleSpec, Vec<LabelSelector>);
+
+#[derive(Debug, Clone)]
+pub(crate) struct AdminSpec {
+    pub(crate) tier: Tier,
+    pub(crate) priority: u16,
+    pub(crate) namespaces: LabelSelector,
+    pub(crate) pods: LabelSelector,
+    pub(crate) ingress: Vec<AdminRuleSpec>,
+    pub(crate) egress: Vec<AdminRuleSpec>,
+}
+
+impl AdminSpec {
+    fn policy(&self) -> Arc<AdminPolicy> {
+        let rule = |(action, rule, nodes): &AdminRuleSpec| AdminRule {
+            action: *action,
+            traffic: rule.rule(""),
+            nodes: nodes.iter().map(Into::into).collect(),
+        };
+        Arc::new(AdminPolicy {
+            tier: self.tier,
+            priority: self.priority,
+            subject: PodPeer {
+                scope: Scope::selected_by((&self.namespaces).into()),
+                selector: (&self.pods).into(),
+            },
+            ingress: self.ingress.iter().map(rule).collect(),
+            egress: self.egress.iter().map(rule).collect(),
+            problems: Vec::new(),
+        })
+    }
+}
+
 #[derive(Debug, Clone)]
 pub(crate) enum Change {
+    Admin(ObjectKey, Option<AdminSpec>),
+    Nodes(BTreeMap<IpAddr, Labels>),
+    Tiers(bool),
     Namespace(&'static str, Option<Labels>),
     Pod(ObjectKey, Option<PodSpec>),
     Port(ObjectKey, Option<PortSpec>),
@@ -88,6 +127,9 @@ pub(crate) struct Packet<'a> {
 
 #[derive(Debug, Default)]
 pub(crate) struct Cluster {
+    pub(crate) admin: BTreeMap<ObjectKey, AdminSpec>,
+    pub(crate) nodes: BTreeMap<IpAddr, Labels>,
+    pub(crate) has_tiers: bool,
     pub(crate) namespaces: BTreeMap<&'static str, Labels>,
     pub(crate) pods: BTreeMap<ObjectKey, PodSpec>,
     pub(crate) ports: BTreeMap<ObjectKey, PortSpec>,
@@ -101,6 +143,9 @@ impl Cluster {
             map.extend(value.map(|value| (key, value)));
         }
         match change {
+            Change::Admin(key, policy) => set(&mut self.admin, key, policy),
+            Change::Nodes(nodes) => self.nodes = nodes,
+            Change::Tiers(has_tiers) => self.has_tiers = has_tiers,
             Change::Namespace(name, labels) => set(&mut self.namespaces, name, labels),
             Change::Pod(key, pod) => set(&mut self.pods, key, pod),
             Change::Port(key, port) => set(&mut self.ports, key, port),
@@ -111,6 +156,12 @@ impl Cluster {
     /// A new planner with the current objects.
     pub(crate) fn planned(&self) -> Planner {
         let mut planner = Planner::default();
+        planner.set_subnets(&[("default".into(), vec![SUBNET.parse().unwrap()])].into());
+        planner.set_has_tiers(self.has_tiers);
+        Change::Nodes(self.nodes.clone()).tell(&mut planner);
+        for (key, policy) in &self.admin {
+            planner.set_admin_policy(key, Some(policy.policy()));
+        }
         (self
             .policies
             .clone()
@@ -178,9 +229,19 @@ fn port_id(pod: &ObjectKey, generation: u8) -> PortId {
     id
 }
 
+fn node((address, labels): (&IpAddr, &Labels)) -> (String, Node) {
+    let (labels, addresses) = (labels.into(), vec![*address]);
+    (address.to_string(), Node { labels, addresses })
+}
+
 impl Change {
     pub(crate) fn tell(&self, planner: &mut Planner) {
         match self {
+            Self::Admin(key, policy) => {
+                planner.set_admin_policy(key, policy.as_ref().map(AdminSpec::policy))
+            }
+            Self::Nodes(nodes) => planner.set_nodes(nodes.iter().map(node).collect()),
+            Self::Tiers(has_tiers) => planner.set_has_tiers(*has_tiers),
             Self::Namespace(name, labels) => {
                 planner.set_namespace(name, labels.as_ref().map(Into::into))
             }
@@ -331,6 +392,64 @@ fn pod() -> impl Strategy<Value = PodSpec> {
     })
 }
 
+fn admin_rules(actions: &'static [Action]) -> impl Strategy<Value = Vec<AdminRuleSpec>> {
+    let rule = rule().prop_map(|mut rule| {
+        for peer in &mut rule.peers {
+            if let Peer::Pods(namespaces, _) = peer {
+                namespaces.get_or_insert_default();
+            }
+        }
+        rule
+    });
+    vec((select(actions), rule, vec(selector(), 0..2)), 0..4)
+}
+
+fn admin_change() -> BoxedStrategy<Change> {
+    let rules = || admin_rules(&[Action::Accept, Action::Deny, Action::Pass]).boxed();
+    let parts = (
+        select(vec![Tier::Admin, Tier::Baseline]),
+        0..2_u16,
+        selector().boxed(),
+        selector().boxed(),
+        rules(),
+        rules(),
+    );
+    let policy = parts.prop_map(
+        |(tier, priority, namespaces, pods, ingress, egress)| AdminSpec {
+            tier,
+            priority,
+            namespaces,
+            pods,
+            ingress,
+            egress,
+        },
+    );
+    let rules = weighted(0.7, admin_rules(&[Action::Accept, Action::Deny]));
+    let firewall = (select(NAMESPACES), rules).prop_map(|(namespace, rules)| {
+        let policy = rules.map(|mut egress| {
+            for (_, rule, _) in &mut egress {
+                rule.peers.retain(|peer| matches!(peer, Peer::Block(..)));
+            }
+            AdminSpec {
+                tier: Tier::Firewall,
+                priority: 0,
+                namespaces: LabelSelector::label(NAME_LABEL, namespace),
+                pods: LabelSelector::default(),
+                ingress: Vec::new(),
+                egress,
+            }
+        });
+        Change::Admin(ObjectKey::new(namespace, "firewall"), policy)
+    });
+    let address = select(ADDRESSES).prop_map(|address| address.parse().unwrap());
+    prop_oneof![
+        4 => (select(&["x", "y", "z"][..]), weighted(0.8, policy)).prop_map(|(name, policy)| Change::Admin(ObjectKey::new("", name), policy)),
+        1 => firewall,
+        1 => btree_map(address, labels(2), 0..3).prop_map(Change::Nodes),
+        2 => prop::bool::weighted(0.85).prop_map(Change::Tiers),
+    ].boxed()
+}
+
 pub(crate) fn change() -> impl Strategy<Value = Change> {
     let key = |names: &'static [&'static str]| {
         (select(NAMESPACES), select(names)).prop_map(|(n, name)| ObjectKey::new(n, name))
@@ -358,6 +477,7 @@ pub(crate) fn change() -> impl Strategy<Value = Change> {
             Change::Port(key, port)
         });
     prop_oneof![
+        4 => admin_change(),
         2 => namespace,
         5 => (key(&["p", "q", "r"]), weighted(0.85, pod())).prop_map(|(key, pod)| Change::Pod(key, pod)),
         2 => port,

@@ -7,6 +7,7 @@
 )]
 
 mod acls;
+mod admin;
 mod budget;
 mod cluster;
 mod naive;
@@ -37,7 +38,7 @@ proptest! {
 
     #[test]
     fn incremental_plans_equal_fresh_ones(batches in prop::collection::vec(prop::collection::vec(change(), 1..6), 1..24)) {
-        let (mut cluster, mut planner) = (Cluster::default(), Planner::default());
+        let (mut cluster, mut planner) = (Cluster::default(), Cluster::default().planned());
         for batch in batches {
             let (groups, sets) = (planner.port_groups().clone(), planner.address_sets().clone());
             for change in batch {
@@ -59,19 +60,21 @@ proptest! {
     }
 
     #[test]
-    fn acls_allow_exactly_what_the_policies_allow(changes in prop::collection::vec(change(), 20..60)) {
+    fn acls_allow_exactly_what_the_policies_allow(changes in prop::collection::vec(change(), 30..80)) {
         let mut cluster = Cluster::default();
         changes.into_iter().for_each(|change| cluster.apply(change));
         let planner = cluster.planned();
         let acls = acls::Compiled::of(&planner);
         for packet in cluster.packets() {
-            let is_allowed = acls.allows(&packet);
+            let is_allowed = acls.allows(&packet, cluster.has_tiers);
             prop_assert_eq!(is_allowed, naive::allows(&cluster, &packet), "{:?}", packet);
             let Some((protocol, port)) = packet.destination else { continue };
             let (network, peer) = (&packet.port.network.into(), model::Prefix::host(packet.peer));
-            let decision = planner.decide(&Connection { pod: packet.pod, network, direction: packet.direction, peer, protocol, port });
+            let connection = Connection { pod: packet.pod, network, direction: packet.direction, peer, protocol, port };
+            let namespaced = planner.decide(&connection).map(|decision| decision.allows());
+            let decision = planner.decide_admin(&connection).map_or(namespaced, |admin| admin.allows);
             let expected = cluster.pods.contains_key(packet.pod).then_some(is_allowed);
-            prop_assert_eq!(decision.map(|decision| decision.allows()), expected, "{:?}", packet);
+            prop_assert_eq!(decision, expected, "{:?}", packet);
         }
         for key in cluster.ports.keys() {
             let is_member = planner.port_groups().values().any(|group| group.ports.contains(&cluster.ports[key].id));

@@ -1,0 +1,138 @@
+//! The planner's inputs and port groups for administrator policies.
+//!
+//! They share address sets with NetworkPolicies, but are not charged to a namespace's budget.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use model::{NetworkName, ObjectKey, Prefix};
+
+use super::{Applied, Planner};
+use crate::admin::{AdminPolicy, Node};
+use crate::decision::{self, AdminDecision, Connection};
+use crate::peers::in_namespace;
+use crate::ranking::Subjects;
+use crate::render::{Member, Renderer};
+use crate::rows::{self, PortGroup};
+
+impl Planner {
+    /// Sets or removes an administrator policy. Its key must differ from that of any NetworkPolicy, and has a namespace only
+    /// in the firewall tier.
+    pub fn set_admin_policy(&mut self, key: &ObjectKey, policy: Option<Arc<AdminPolicy>>) {
+        self.ranking.policies.remove(key);
+        self.ranking.node_users.remove(key);
+        if let Some(policy) = policy {
+            if policy.rules().any(|rule| !rule.nodes.is_empty()) {
+                self.ranking.node_users.insert(key.clone());
+            }
+            let levels = policy.levels();
+            self.ranking.policies.insert(key.clone(), (policy, levels));
+        }
+        // The ranks of the others may change.
+        let applied = in_namespace(&self.applied, &key.namespace).map(|(key, _)| key);
+        let others = applied.filter(|key| self.ranking.policies.contains_key(key));
+        self.stale.extend(others.chain([key]).cloned());
+    }
+
+    /// Sets whether the Northbound schema has ACL tiers. A new planner assumes that it has none.
+    pub fn set_has_tiers(&mut self, has_tiers: bool) {
+        if std::mem::replace(&mut self.ranking.has_tiers, has_tiers) != has_tiers {
+            self.stale.extend(self.applied.keys().cloned());
+        }
+    }
+
+    /// Sets all nodes, by name.
+    pub fn set_nodes(&mut self, nodes: BTreeMap<String, Node>) {
+        if self.ranking.nodes != nodes {
+            self.ranking.nodes = nodes;
+            self.stale.extend(self.ranking.node_users.iter().cloned());
+        }
+    }
+
+    /// Whether any policy has node peers.
+    #[must_use]
+    pub fn needs_nodes(&self) -> bool {
+        !self.ranking.node_users.is_empty()
+    }
+
+    /// Sets each network's pod subnets, which firewalls do not filter.
+    pub fn set_subnets(&mut self, subnets: &BTreeMap<NetworkName, Vec<Prefix>>) {
+        if self.ranking.subnets != *subnets {
+            self.ranking.subnets.clone_from(subnets);
+            self.stale.extend(self.ranking.policies.keys().cloned());
+        }
+    }
+
+    /// Whether a cluster-scoped policy applies to a local pod.
+    #[must_use]
+    pub fn has_cluster_policy(&self, pod: &ObjectKey) -> bool {
+        self.policies_of(pod)
+            .iter()
+            .any(|key| key.namespace.is_empty())
+    }
+
+    /// Why the last plan is stricter than a valid administrator policy.
+    #[must_use]
+    pub fn fault(&self) -> Option<String> {
+        let mut applied = self.applied.iter();
+        applied.find_map(|(key, applied)| Some(format!("{key}: {}", applied.fault?)))
+    }
+
+    /// The administrator's rule that decides a connection, or `None` if [`Self::decide`] has the answer. It needs no plan.
+    #[must_use]
+    pub fn decide_admin(&self, connection: &Connection<'_>) -> Option<AdminDecision> {
+        let is_isolated = !self.decide(connection)?.isolating.is_empty();
+        decision::decide_admin(&self.index, &self.ranking, connection, is_isolated)
+    }
+
+    pub(super) fn apply_admin(&mut self, key: &ObjectKey, policy: &AdminPolicy) -> Applied {
+        let selected = self.ports.iter().filter_map(|(pod, ports)| {
+            let is_certain = self.index.is_subject(&policy.subject, pod)?;
+            Some((self.index.pod(pod).cloned(), ports, is_certain))
+        });
+        let selected = Vec::from_iter(selected);
+        let mut groups: BTreeMap<Subjects<'_>, Vec<Member<'_>>> = BTreeMap::new();
+        for &(ref pod, ports, is_certain) in &selected {
+            for (&id, port) in ports {
+                let (network, pod) = (&port.network, pod.as_deref());
+                let subjects = Subjects {
+                    network,
+                    is_certain,
+                };
+                groups
+                    .entry(subjects)
+                    .or_default()
+                    .push(Member { id, port, pod });
+            }
+        }
+        let mut applied = Applied::default();
+        (self.index.acquired, self.index.allowance) = (0, usize::MAX);
+        for (subjects, members) in groups {
+            let (network, is_certain) = (subjects.network, subjects.is_certain);
+            let name = rows::name(&format!(
+                "network={network} policy={key} certain={is_certain}"
+            ));
+            let mut renderer = Renderer {
+                key,
+                group: &name,
+                network,
+                members: &members,
+                probe_sources: &self.probe_sources,
+                ranking: &self.ranking,
+                index: &mut self.index,
+                used: &mut applied.sets,
+            };
+            let group = PortGroup {
+                policy: key.clone(),
+                network: network.clone(),
+                ports: members.iter().map(|member| member.id).collect(),
+                acls: renderer.admin_acls(policy, subjects),
+            };
+            self.groups.insert(name.clone(), group);
+            applied.groups.push(name);
+        }
+        applied.has_peers = !applied.sets.is_empty();
+        applied.fault = self.ranking.fault(key, policy);
+        applied
+    }
+}

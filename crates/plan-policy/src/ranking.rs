@@ -1,0 +1,152 @@
+//! Orders the administrator policies, and resolves their rules for both the ACLs and `noverlay why`.
+//!
+//! Invariant: a rule that cannot be applied as written never allows a connection.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::{Family, NetworkName, ObjectKey, Prefix};
+
+use crate::admin::{Action, AdminPolicy, AdminRule, Node, Tier};
+use crate::cidr;
+use crate::peers::in_namespace;
+use crate::policy::{Peers, Rule};
+use crate::rows::Direction;
+use crate::tiers::Rank;
+
+/// The administrator policies, and the inputs that only they use.
+#[derive(Debug, Default)]
+pub(crate) struct Ranking {
+    /// Each policy with its number of levels.
+    pub(crate) policies: BTreeMap<ObjectKey, (Arc<AdminPolicy>, usize)>,
+    /// The policies that have node peers.
+    pub(crate) node_users: BTreeSet<ObjectKey>,
+    pub(crate) nodes: BTreeMap<String, Node>,
+    pub(crate) subnets: BTreeMap<NetworkName, Vec<Prefix>>,
+    pub(crate) has_tiers: bool,
+}
+
+/// The pods that rules are resolved for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Subjects<'a> {
+    pub(crate) network: &'a NetworkName,
+    /// False if the policy's subject depends on labels that are unknown.
+    pub(crate) is_certain: bool,
+}
+
+/// A rule as it is enforced.
+pub(crate) struct Resolved {
+    pub(crate) index: usize,
+    pub(crate) rank: Rank,
+    pub(crate) traffic: Rule,
+}
+
+impl Ranking {
+    /// The policies that can select the pods of a namespace.
+    pub(crate) fn candidates<'a>(
+        &'a self,
+        namespace: &'a str,
+    ) -> impl Iterator<Item = (&'a ObjectKey, &'a AdminPolicy)> {
+        let all = in_namespace(&self.policies, "").chain(in_namespace(&self.policies, namespace));
+        all.map(|(key, (policy, _))| (key, &**policy))
+    }
+
+    /// The destinations that a tier does not filter.
+    pub(crate) fn exempt(&self, tier: Tier, network: &NetworkName) -> &[Prefix] {
+        let subnets = self.subnets.get(network).filter(|_| tier == Tier::Firewall);
+        subnets.map_or(&[], Vec::as_slice)
+    }
+
+    fn first_level(&self, key: &ObjectKey, policy: &AdminPolicy) -> usize {
+        let earlier = in_namespace(&self.policies, &key.namespace).filter(|(name, (other, _))| {
+            other.tier == policy.tier && (other.priority, *name) < (policy.priority, key)
+        });
+        earlier.map(|(_, (_, levels))| levels).sum()
+    }
+
+    /// Why this node enforces a valid policy more strictly than it is written.
+    pub(crate) fn fault(&self, key: &ObjectKey, policy: &AdminPolicy) -> Option<&'static str> {
+        policy.rules().find(|rule| rule.action != Action::Deny)?;
+        if !self.has_tiers {
+            return Some("OVN has no ACL tiers, so only Deny rules apply; use OVN 23.06 or later");
+        }
+        let last = self.first_level(key, policy) + policy.levels() - 1;
+        let is_full = Rank::rule(policy.tier, last, Action::Deny).is_none();
+        is_full.then_some(
+            "its tier has no ACL priority left, so its last rules allow nothing; use fewer rules",
+        )
+    }
+
+    pub(crate) fn resolve(
+        &self,
+        key: &ObjectKey,
+        policy: &AdminPolicy,
+        direction: Direction,
+        subjects: Subjects<'_>,
+    ) -> Vec<Resolved> {
+        let rules = match direction {
+            Direction::Ingress => &policy.ingress,
+            Direction::Egress => &policy.egress,
+        };
+        let runs =
+            (self.first_level(key, policy)..).zip(rules.chunk_by(|a, b| a.action == b.action));
+        let rules = runs.flat_map(|(level, run)| run.iter().map(move |rule| (level, rule)));
+        let resolved = rules.enumerate().filter_map(|(index, (level, rule))| {
+            let rank = self.rank(policy.tier, level, rule.action, subjects.is_certain)?;
+            let mut traffic = self.traffic(rule, rank.action);
+            if !self.has_tiers && policy.tier == Tier::Firewall {
+                exclude(&mut traffic, self.exempt(policy.tier, subjects.network));
+            }
+            Some(Resolved {
+                index,
+                rank,
+                traffic,
+            })
+        });
+        resolved.collect()
+    }
+
+    /// `None` if the rule is left out.
+    fn rank(&self, tier: Tier, level: usize, action: Action, is_certain: bool) -> Option<Rank> {
+        if !self.has_tiers {
+            return (action == Action::Deny).then(|| Rank::deny_without_tiers(tier));
+        }
+        // A Pass cannot be left out, because a later Accept would then override NetworkPolicies.
+        let strict = (action != Action::Accept).then_some(Action::Deny);
+        let action = if is_certain { action } else { strict? };
+        Rank::rule(tier, level, action).or(strict.map(|_| Rank::overflow(tier)))
+    }
+
+    fn traffic(&self, rule: &AdminRule, action: Action) -> Rule {
+        let mut traffic = rule.traffic.clone();
+        let Some(peers) = &mut traffic.peers else {
+            return traffic;
+        };
+        peers.expand();
+        for selector in &rule.nodes {
+            let nodes = self
+                .nodes
+                .values()
+                .filter(|node| selector.matches(&node.labels));
+            let addresses = nodes.flat_map(|node| &node.addresses);
+            peers.blocks.extend(addresses.copied().map(Prefix::host));
+        }
+        // Otherwise a pod could avoid the rule by exceeding the size limit for labels.
+        if action == Action::Deny {
+            peers.pods = peers.pods.iter().map(|peer| peer.or_unknown()).collect();
+        }
+        traffic
+    }
+}
+
+fn exclude(traffic: &mut Rule, subnets: &[Prefix]) {
+    let peers = traffic.peers.get_or_insert_with(|| Peers {
+        blocks: Family::ALL.map(Prefix::all).into(),
+        ..Peers::default()
+    });
+    let rest = peers
+        .blocks
+        .iter()
+        .flat_map(|block| cidr::subtract(*block, subnets));
+    peers.blocks = rest.collect();
+}

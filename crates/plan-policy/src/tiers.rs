@@ -1,0 +1,96 @@
+//! The tiers and priorities of all ACLs on a pod's switch.
+//!
+//! OVN starts in tier 0, and continues in the next tier if no ACL matches or the action is `pass`.
+//!
+//! | Tier | Priority | ACLs | Reason |
+//! |--:|--:|---|---|
+//! | 0 | 1500, 1501 | Locked ports (`agent-pods`) | No policy may open them. |
+//! | 0 | 1050 | Network isolation (`plan-node`) | No policy may connect two networks. |
+//! | 0 | 1049 | EgressFirewall exemptions | The pod's own network is not filtered. |
+//! | 0 | 1048 to 1 | EgressFirewall rules | Allow is `pass`, so it overrides no policy. It must not skip network isolation. |
+//! | 0 | 1, 2 | Source ranges (`agent-services`) | They apply before load balancing, in a stage without policies. |
+//! | 1 | 32767 | Exemptions | Probes, hairpin and neighbor discovery pass any Deny. |
+//! | 1 | 32766 to 1 | Admin rules | They are numbered by rank, so that every `spec.priority` fits. |
+//! | 2 | 1001, 1000 | NetworkPolicy allow and drop | The drop keeps isolated pods out of the baseline. |
+//! | 3 | 32767 to 1 | Baseline exemptions and rules | As in tier 1. |
+//! | 0 to 2 | 0 | `pass` for blocked connections | OVN would unblock them in the first tier in which no ACL matches. |
+//!
+//! OVN before 23.06 has neither tiers nor `pass`. Only Deny rules apply there: the baseline's at 999, the others at 1048, and
+//! all exemptions at 1049.
+//!
+//! A node-agent from before tiers moves NetworkPolicies back to tier 0, and deletes the other port groups by their name prefix.
+
+use crate::admin::{Action, Tier};
+
+pub(crate) const NETWORK_POLICY_TIER: u8 = 2;
+pub(crate) const NETWORK_POLICY_ALLOW: u16 = 1001;
+pub(crate) const NETWORK_POLICY_DROP: u16 = 1000;
+const BELOW_ISOLATION: u16 = 1049;
+const HIGHEST: u16 = 32_767;
+/// Shared by the rules for which a tier has no priority left.
+const OVERFLOW: u16 = 1;
+
+/// The position and action of an ACL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Rank {
+    pub(crate) tier: u8,
+    pub(crate) priority: u16,
+    pub(crate) action: Action,
+}
+
+impl Rank {
+    /// Above all rules of a tier.
+    pub(crate) fn exemption(tier: Tier, has_tiers: bool) -> Self {
+        let (tier, priority) = match (tier, has_tiers) {
+            (Tier::Firewall, _) | (_, false) => (0, BELOW_ISOLATION),
+            (Tier::Admin, true) => (1, HIGHEST),
+            (Tier::Baseline, true) => (3, HIGHEST),
+        };
+        Self {
+            tier,
+            priority,
+            action: Action::Accept,
+        }
+    }
+
+    /// A rule below `level` other priorities, or `None` if the tier is full.
+    pub(crate) fn rule(tier: Tier, level: usize, action: Action) -> Option<Self> {
+        let top = Self::exemption(tier, true);
+        let priority = top.priority.checked_sub(u16::try_from(level + 1).ok()?)?;
+        let is_allow = (tier, action) == (Tier::Firewall, Action::Accept);
+        let action = if is_allow { Action::Pass } else { action };
+        (priority > OVERFLOW).then_some(Self {
+            priority,
+            action,
+            ..top
+        })
+    }
+
+    pub(crate) fn overflow(tier: Tier) -> Self {
+        Self {
+            priority: OVERFLOW,
+            action: Action::Deny,
+            ..Self::exemption(tier, true)
+        }
+    }
+
+    pub(crate) fn deny_without_tiers(tier: Tier) -> Self {
+        let above = match tier {
+            Tier::Firewall | Tier::Admin => BELOW_ISOLATION,
+            Tier::Baseline => NETWORK_POLICY_DROP,
+        };
+        Self {
+            tier: 0,
+            priority: above - 1,
+            action: Action::Deny,
+        }
+    }
+
+    pub(crate) fn pass_blocked(tier: u8) -> Self {
+        Self {
+            tier,
+            priority: 0,
+            action: Action::Pass,
+        }
+    }
+}
