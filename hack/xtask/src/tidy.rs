@@ -62,6 +62,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "model",
             "ovsdb",
             "plan-policy",
+            "pod-network",
             "reconcile",
             "telemetry",
         ],
