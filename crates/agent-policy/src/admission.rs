@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use kube_edge::Cache;
+use kube::api::ApiResource;
+use kube_edge::{Cache, Installed};
 use model::ObjectKey;
 use ovsdb::Uuid;
 use tokio::sync::{mpsc, watch};
@@ -22,7 +23,7 @@ pub(crate) const ANSWER: &str = "the Northbound database to answer";
 #[derive(Debug, Clone)]
 pub struct Policies {
     pub(crate) requests: mpsc::UnboundedSender<Request>,
-    pub(crate) cache: Cache<Arc<plan_policy::Policy>>,
+    pub(crate) existing: Existing,
 }
 
 /// A pod's policies could not be applied in time.
@@ -67,19 +68,47 @@ impl Request {
     }
 }
 
-pub(crate) fn may_exist_in(cache: &Cache<Arc<plan_policy::Policy>>, namespace: &str) -> bool {
-    !cache.ready()
-        || cache.with(|all| {
-            let first = all.range(ObjectKey::new(namespace, "")..).next();
-            first.is_some_and(|(key, _)| key.namespace == namespace)
+type AdminKind = (ApiResource, Cache<Arc<plan_policy::AdminPolicy>>);
+
+/// The policies of all kinds.
+#[derive(Debug, Clone)]
+pub(crate) struct Existing {
+    pub(crate) namespaced: Cache<Arc<plan_policy::Policy>>,
+    pub(crate) admin: Arc<[AdminKind]>,
+    pub(crate) installed: Installed,
+}
+
+impl Existing {
+    /// A kind of administrator policy that may have unknown objects. Without a CRD, no permission is needed.
+    pub(crate) fn unlisted(&self) -> Option<&AdminKind> {
+        self.admin.iter().find(|(resource, cache)| {
+            cache.refused() != Some(404)
+                && !cache.ready()
+                && !self.installed.lacks_resource(resource)
         })
+    }
+
+    pub(crate) fn may_exist_in(&self, namespace: &str) -> bool {
+        let mut admin = self.admin.iter();
+        !self.namespaced.ready()
+            || self.unlisted().is_some()
+            || has_any(&self.namespaced, namespace)
+            || admin.any(|(_, cache)| has_any(cache, "") || has_any(cache, namespace))
+    }
+}
+
+fn has_any<T: Clone>(cache: &Cache<T>, namespace: &str) -> bool {
+    cache.with(|all| {
+        let first = all.range(ObjectKey::new(namespace, "")..).next();
+        first.is_some_and(|(key, _)| key.namespace == namespace)
+    })
 }
 
 impl Policies {
-    /// Whether a namespace has a policy, or the policies have not been listed yet.
+    /// Whether a namespace or the cluster has a policy, or the policies have not been listed yet.
     #[must_use]
     pub fn may_exist_in(&self, namespace: &str) -> bool {
-        may_exist_in(&self.cache, namespace)
+        self.existing.may_exist_in(namespace)
     }
 
     /// Returns when the policies that select `pod` apply to its switch `ports`, which must be committed.

@@ -7,6 +7,7 @@
 //! An admission therefore increments `nb_cfg`, and completes when `sb_cfg` has caught up. After a failed Southbound
 //! transaction, ovn-northd 25.03.0 can advance `sb_cfg` before its retry commits, so the Southbound copy of `nb_cfg` must agree.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,17 +15,19 @@ use agent_core::Context;
 use agent_core::readiness::Check;
 use agent_core::resync::Resync;
 use agent_core::transact::TransactionFailed;
+use model::{NetworkName, Prefix};
 use ovsdb::{
     AccessError, Client, ClientConfig, MonitorTable, Mutation, Mutator, OpResult, Replica,
     Transaction,
 };
 use plan_policy::Planner;
+use pod_network::Networks;
 use reconcile::Backoff;
 use telemetry::Chain;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
-use crate::admission::{ANSWER, Request, may_exist_in};
+use crate::admission::{ANSWER, Request};
 use crate::inputs::Inputs;
 use crate::north::{self, GLOBAL, Tracker};
 use crate::report::Reporter;
@@ -57,6 +60,10 @@ pub(crate) struct Controller {
     pub(crate) inputs: Inputs,
     planner: Planner,
     has_probe_sources: bool,
+    /// The last known pod subnets of each network.
+    subnets: BTreeMap<NetworkName, Vec<Prefix>>,
+    /// The value that they were last updated from.
+    networks: Option<Arc<Networks>>,
     has_planned: bool,
     tracker: Tracker,
     reporter: Reporter,
@@ -86,6 +93,8 @@ impl Controller {
             requests,
             planner: Planner::default(),
             has_probe_sources: false,
+            subnets: BTreeMap::new(),
+            networks: None,
             has_planned: false,
             tracker: Tracker::default(),
             pending: Vec::new(),
@@ -114,7 +123,8 @@ impl Controller {
             let failure = self.failure.as_ref().filter(|_| missing.is_none());
             let awaited = missing.as_deref().or(failure.map(|f| f.awaited.as_str()));
             let awaited = awaited.or((!self.inputs.is_complete()).then_some(REMOTE_PODS));
-            check.record(awaited.map(|what| format!("waiting for {what}")).as_deref());
+            let cause = awaited.map(|what| format!("waiting for {what}"));
+            check.record(cause.or_else(|| self.planner.fault()).as_deref());
             for request in &self.pending {
                 request.waits_for(
                     awaited.unwrap_or("the pod's ports to appear in the Northbound database"),
@@ -123,6 +133,7 @@ impl Controller {
             let timers = [
                 failure.map(|failure| failure.retry_at),
                 self.inputs.stop_at(),
+                self.inputs.admin.recheck_at(),
             ];
             let retry_at = timers
                 .into_iter()
@@ -147,7 +158,7 @@ impl Controller {
         }
     }
 
-    /// Passes the management port's addresses to the planner. Returns the input that has not been read yet, if any.
+    /// Passes the networks and administrator policies to the planner. Returns the input that has not been read yet, if any.
     fn load_missing(&mut self) -> Option<String> {
         let networks = self.context.networks.borrow_and_update().clone();
         if let Some(network) = networks.as_ref().and_then(|all| all.default_network()) {
@@ -155,11 +166,28 @@ impl Controller {
             self.planner.set_probe_sources(addresses.collect());
             self.has_probe_sources = true;
         }
-        // A plan without them would block the probes of running pods. Later, the last known addresses stay in place.
+        if let Some(all) = networks.filter(|all| {
+            self.networks
+                .as_ref()
+                .is_none_or(|seen| !Arc::ptr_eq(seen, all))
+        }) {
+            self.subnets.retain(|name, _| {
+                name.is_default() || all.primary.values().any(|used| used == name)
+            });
+            for (name, built) in &all.built {
+                self.subnets
+                    .insert(name.clone(), built.network.prefixes().collect());
+            }
+            self.planner.set_subnets(&self.subnets);
+            self.networks = Some(all);
+        }
+        // A plan without the probe sources would block the probes of running pods. Later, the last known addresses stay in place.
         if !self.has_probe_sources {
             return Some("the default network to be built".to_owned());
         }
-        self.inputs.missing()
+        self.inputs
+            .missing()
+            .or_else(|| self.inputs.admin.update(&mut self.planner))
     }
 
     /// Takes the new admissions, and ends those that need no plan.
@@ -170,8 +198,8 @@ impl Controller {
         self.pending.retain(|request| !request.is_abandoned());
         self.committed
             .retain(|(_, request)| !request.is_abandoned());
-        let policies = self.inputs.policies();
-        let is_exempt = |request: &mut Request| !may_exist_in(&policies, &request.key.namespace);
+        let policies = &self.inputs.admin.existing;
+        let is_exempt = |request: &mut Request| !policies.may_exist_in(&request.key.namespace);
         self.pending
             .extract_if(.., is_exempt)
             .for_each(Request::admit);
@@ -207,6 +235,7 @@ impl Controller {
         let is_planned = |request: &Request| {
             self.tracker.has_ports(&request.ports)
                 && !self.tracker.holds(&request.key.namespace)
+                && !(self.tracker.holds("") && self.planner.has_cluster_policy(&request.key))
                 && (is_complete || !self.planner.needs_remote_pods_for(&request.key))
         };
         if self.pending.iter().any(is_planned) {
@@ -233,6 +262,7 @@ impl Controller {
 
     /// Completes the admissions that need no further write, and returns the changes to write.
     fn plan(&mut self, replica: &Replica) -> Result<Transaction, AccessError> {
+        self.planner.set_has_tiers(north::has_tiers(replica));
         if !self.has_planned {
             self.planner.rebuild_sets(north::set_descriptions(replica)?);
             self.has_planned = true;

@@ -1,10 +1,13 @@
 //! Decodes Kubernetes objects into the planner's inputs.
 
+pub mod admin;
 pub mod pod;
 pub mod policy;
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::core::v1::Node;
+use kube::ResourceExt;
 use plan_policy::{Labels, Protocol};
 
 /// Nodes store the labels of all pods and namespaces, and search them for each selector.
@@ -25,6 +28,22 @@ pub fn labels(labels: &BTreeMap<String, String>) -> Result<Labels, String> {
         ));
     }
     Ok(labels.into())
+}
+
+/// A node's labels, and the IP addresses in its status.
+#[must_use]
+pub fn node(node: &Node) -> plan_policy::Node {
+    let entries = node
+        .status
+        .iter()
+        .flat_map(|status| &status.addresses)
+        .flatten();
+    plan_policy::Node {
+        labels: node.labels().into(),
+        addresses: entries
+            .filter_map(|entry| entry.address.parse().ok())
+            .collect(),
+    }
 }
 
 /// A `resourceVersion` as a number. Versions of one resource type can be compared.

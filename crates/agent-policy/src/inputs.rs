@@ -5,19 +5,23 @@
 //!
 //! Invariant: the planner never sees an older version of a pod than the one that was admitted.
 
+mod admin;
+mod source;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::{Api, ResourceExt};
-use kube_edge::Cache;
 use model::{NodeName, ObjectKey};
 use plan_policy::{Labels, Planner, Pod, Policy};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use self::admin::AdminInputs;
+use self::source::Source;
 use crate::admission::Request;
 use crate::decode;
 
@@ -29,59 +33,11 @@ const LINGER_PER_POD: Duration = Duration::from_millis(4);
 /// An unfinished list continues this long without a user. Otherwise each ADD that times out would start it again.
 const LINGER_UNLISTED: Duration = Duration::from_secs(300);
 
-/// A cache, and the keys that changed since they were last taken.
-struct Source<T> {
-    cache: Cache<T>,
-    changed: Arc<Mutex<BTreeSet<ObjectKey>>>,
-    is_loaded: bool,
-}
-
-impl<T: Clone + PartialEq + Send + Sync + 'static> Source<T> {
-    fn watch<K>(
-        api: Api<K>,
-        fields: Option<&str>,
-        wake: &Arc<Notify>,
-        decode: impl Fn(&K) -> T + Send + 'static,
-        unreadable: fn(&str) -> T,
-    ) -> Self
-    where
-        K: kube::Resource + Clone + serde::de::DeserializeOwned + std::fmt::Debug + Send + 'static,
-    {
-        let changed: Arc<Mutex<BTreeSet<ObjectKey>>> = Arc::default();
-        let (keys, wake) = (Arc::clone(&changed), Arc::clone(wake));
-        let cache = kube_edge::cache::watch_or(api, fields, decode, unreadable, move |key| {
-            (keys.lock().unwrap_or_else(PoisonError::into_inner)).extend(key.cloned());
-            wake.notify_one();
-        });
-        Self {
-            cache,
-            changed,
-            is_loaded: false,
-        }
-    }
-
-    /// The first call returns every key, so the cache must be ready.
-    fn take_changed(&mut self) -> BTreeSet<ObjectKey> {
-        let mut keys =
-            std::mem::take(&mut *self.changed.lock().unwrap_or_else(PoisonError::into_inner));
-        if !std::mem::replace(&mut self.is_loaded, true) {
-            self.cache.with(|all| keys.extend(all.keys().cloned()));
-        }
-        keys
-    }
-
-    fn missing(&self, resource: &str) -> Option<String> {
-        let refusal = self.cache.refused().map(|code| format!(" (status {code})"));
-        let refusal = refusal.unwrap_or_default();
-        (!self.cache.ready()).then(|| format!("the API server to list {resource}{refusal}"))
-    }
-}
-
-impl<T: Clone> Source<Result<T, Box<str>>> {
+impl<T: Clone, E: Clone + ToString> Source<Result<T, E>> {
     /// The UID of an object that policies cannot use, and the reason.
     fn problem(&self, key: &ObjectKey) -> Option<(String, String)> {
         let entry = self.cache.get(key)?;
-        Some((entry.uid, entry.value.err()?.into()))
+        Some((entry.uid, entry.value.err()?.to_string()))
     }
 }
 
@@ -114,6 +70,7 @@ pub(crate) struct Inputs {
     node: NodeName,
     wake: Arc<Notify>,
     policies: Source<Arc<Policy>>,
+    pub(crate) admin: AdminInputs,
     local: Pods,
     remote: Option<Remote>,
     namespaces: Source<Result<Labels, Box<str>>>,
@@ -126,11 +83,13 @@ impl Inputs {
         let policy = |object: &NetworkPolicy| Arc::new(decode::policy::decode(object));
         let unreadable = |problem: &str| Arc::new(decode::policy::unreadable(problem));
         let labels = |object: &Namespace| decode::labels(object.labels()).map_err(Box::from);
+        let policies = Source::watch(Api::all(kube.clone()), None, wake, policy, unreadable);
         Self {
             kube: kube.clone(),
             node: node.clone(),
             wake: Arc::clone(wake),
-            policies: Source::watch(Api::all(kube.clone()), None, wake, policy, unreadable),
+            admin: AdminInputs::watch(kube, wake, policies.cache.clone()),
+            policies,
             local: watch_pods(kube, &format!("spec.nodeName={node}"), wake),
             remote: None,
             namespaces: Source::watch(Api::all(kube.clone()), None, wake, labels, |problem| {
@@ -220,10 +179,6 @@ impl Inputs {
         self.local.cache.revision() + self.namespaces.cache.revision()
     }
 
-    pub(crate) fn policies(&self) -> Cache<Arc<Policy>> {
-        self.policies.cache.clone()
-    }
-
     pub(crate) fn policy_uid(&self, key: &ObjectKey) -> Option<String> {
         self.policies.cache.get(key).map(|entry| entry.uid)
     }
@@ -252,7 +207,7 @@ impl Inputs {
                         if self.ahead.contains_key(key) || self.local.cache.get(key).is_some() {
                             pods.insert(key.clone());
                         } else {
-                            planner.set_pod(key, entry.value.clone().unwrap_or_default());
+                            planner.set_pod(key, decode::pod::planned(entry.value.clone()));
                         }
                     }
                 });
@@ -290,7 +245,7 @@ impl Inputs {
         let pods = entries.map(|entry| {
             (
                 decode::version(Some(&entry.version)),
-                entry.value.unwrap_or_default(),
+                decode::pod::planned(entry.value),
             )
         });
         pods.max_by_key(|(version, _)| *version).unwrap_or_default()

@@ -1,6 +1,6 @@
-//! The node-agent's NetworkPolicy component.
+//! The node-agent's component for NetworkPolicies, administrator policies and EgressFirewalls.
 //!
-//! In: NetworkPolicies, Pods, Namespaces and the pods' switch ports. Out: port groups, ACLs and address sets; events.
+//! In: policies of all kinds, Pods, Namespaces, Nodes and the pods' switch ports. Out: port groups, ACLs and address sets; events.
 //! Invariant: nothing is written before the policies, namespaces and local pods are listed, and each pass is one transaction.
 //! Not here: what the rows contain (`plan-policy`).
 
@@ -39,7 +39,7 @@ pub fn start_with_southbound(
 ) -> Result<(Policies, impl Future<Output = ()> + Send + use<>), prometheus::Error> {
     let (requests, receiver) = tokio::sync::mpsc::unbounded_channel();
     let controller = controller::Controller::new(context, south, receiver)?;
-    let cache = controller.inputs.policies();
+    let existing = controller.inputs.admin.existing.clone();
     let check = Check::new("network-policy", &context.readiness);
-    Ok((Policies { requests, cache }, controller.run(check)))
+    Ok((Policies { requests, existing }, controller.run(check)))
 }

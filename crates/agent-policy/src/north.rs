@@ -43,6 +43,10 @@ pub(crate) fn monitor() -> Vec<MonitorTable> {
     ]
 }
 
+pub(crate) fn has_tiers(replica: &Replica) -> bool {
+    replica.has_column(ACL, "tier")
+}
+
 /// A sequence number in the only row of a table.
 pub(crate) fn sequence(replica: &Replica, table: &str, column: &str) -> Option<i64> {
     replica.table(table).ok()?.values().next()?.get(column).ok()
@@ -282,8 +286,7 @@ impl Tracker {
                 self.groups.postponed.insert(name.clone());
                 continue;
             }
-            transaction =
-                diff::port_group(transaction, name, desired, actual, replica.table(ACL)?)?;
+            transaction = diff::port_group(transaction, name, desired, actual, replica)?;
         }
         Ok(transaction)
     }

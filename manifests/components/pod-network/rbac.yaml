@@ -25,6 +25,12 @@ rules:
 - apiGroups: [networking.k8s.io]
   resources: [servicecidrs]
   verbs: [get, list, watch]
+- apiGroups: [policy.networking.k8s.io]
+  resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
+  verbs: [list, watch]
+- apiGroups: [k8s.ovn.org]
+  resources: [egressfirewalls]
+  verbs: [list, watch]
 # The ClusterRole noverlay-node-agent already allows events in every namespace.
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -38,4 +44,35 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: node-agent
+  namespace: noverlay-system
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: noverlay-policy-status
+rules:
+- apiGroups: [policy.networking.k8s.io]
+  resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
+  verbs: [list, watch]
+- apiGroups: [k8s.ovn.org]
+  resources: [egressfirewalls]
+  verbs: [list, watch]
+- apiGroups: [policy.networking.k8s.io]
+  resources: [clusternetworkpolicies/status, adminnetworkpolicies/status, baselineadminnetworkpolicies/status]
+  verbs: [patch]
+- apiGroups: [k8s.ovn.org]
+  resources: [egressfirewalls/status]
+  verbs: [patch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: noverlay-policy-status
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: noverlay-policy-status
+subjects:
+- kind: ServiceAccount
+  name: cluster-manager
   namespace: noverlay-system

@@ -13,13 +13,36 @@ use k8s_openapi::api::core::v1::{ContainerPort, Pod, PodCondition, PodIP};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use kube::ResourceExt;
 use model::{NetworkName, ObjectKey};
-use plan_policy::NamedPort;
+use plan_policy::{Labels, NamedPort};
 use serde::{Deserialize, Deserializer};
 
 const MAX_NAMED_PORTS: usize = 1024;
 
 /// `None` if the pod uses the host's network or has completed. After an error, policies treat the pod as unknown.
-pub(crate) type Decoded = Result<Option<Arc<plan_policy::Pod>>, Box<str>>;
+pub(crate) type Decoded = Result<Option<Arc<plan_policy::Pod>>, Box<Unusable>>;
+
+/// A pod that is unreadable or exceeds a size limit.
+#[derive(Debug, Clone, PartialEq, thiserror::Error)]
+#[error("{problem}")]
+pub(crate) struct Unusable {
+    problem: String,
+    /// The pod with unknown labels, so that Deny rules still match its addresses.
+    rest: Option<Arc<plan_policy::Pod>>,
+}
+
+impl From<&str> for Box<Unusable> {
+    fn from(problem: &str) -> Self {
+        Self::new(Unusable {
+            problem: problem.to_owned(),
+            rest: None,
+        })
+    }
+}
+
+/// What the planner gets.
+pub(crate) fn planned(decoded: Decoded) -> Option<Arc<plan_policy::Pod>> {
+    decoded.unwrap_or_else(|unusable| unusable.rest)
+}
 
 /// A Pod without the fields that policies do not use. Skipping them saves most of the time and memory of a list.
 #[derive(Debug, Clone, Deserialize)]
@@ -103,7 +126,7 @@ impl k8s_openapi::Metadata for SlimPod {
 /// Decodes a pod that the CNI server passes. A static pod has no UID, and no known labels, until its mirror pod exists.
 pub(crate) fn admitted(pod: &Pod) -> Option<Arc<plan_policy::Pod>> {
     pod.metadata.uid.as_ref()?;
-    from_object(pod)
+    for_planner(pod)
 }
 
 /// Decodes a complete Pod. `None` if it uses the host's network, has completed or exceeds a size limit.
@@ -111,6 +134,13 @@ pub(crate) fn admitted(pod: &Pod) -> Option<Arc<plan_policy::Pod>> {
 pub fn from_object(pod: &Pod) -> Option<Arc<plan_policy::Pod>> {
     let pod = serde_json::from_slice(&serde_json::to_vec(pod).ok()?).ok()?;
     decode(&pod, None).ok()?
+}
+
+/// Like [`from_object`], but a pod that exceeds a size limit has unknown labels.
+#[must_use]
+pub fn for_planner(pod: &Pod) -> Option<Arc<plan_policy::Pod>> {
+    let pod = serde_json::from_slice(&serde_json::to_vec(pod).ok()?).ok()?;
+    planned(decode(&pod, None))
 }
 
 /// A decoder for a watch. Replicas follow each other in a list, and then share the memory for their labels.
@@ -134,14 +164,10 @@ fn decode(pod: &SlimPod, previous: Option<&plan_policy::Pod>) -> Decoded {
     if pod.spec.host_network || matches!(pod.status.phase.as_str(), "Succeeded" | "Failed") {
         return Ok(None);
     }
-    let ports = named_ports(&pod.spec);
-    if ports.len() > MAX_NAMED_PORTS {
-        let count = ports.len();
-        return Err(format!(
-            "spec.containers: {count} named ports exceed the limit of {MAX_NAMED_PORTS}"
-        )
-        .into());
-    }
+    let (labels, ports, problem) = match labels_and_ports(pod) {
+        Ok((labels, ports)) => (labels, ports, None),
+        Err(problem) => (Labels::unknown(), Box::default(), Some(problem)),
+    };
     let attached = attached::find(&pod.status.conditions);
     let recorded = attached.and_then(attached::parse);
     let (network, addresses) = recorded.unwrap_or_else(|| {
@@ -154,17 +180,32 @@ fn decode(pod: &SlimPod, previous: Option<&plan_policy::Pod>) -> Decoded {
     });
     let attached_at = attached.and_then(|condition| condition.last_transition_time.as_ref());
     let attached_at = attached_at.or(pod.metadata.creation_timestamp.as_ref());
-    Ok(Some(Arc::new(plan_policy::Pod {
+    let decoded = Some(Arc::new(plan_policy::Pod {
         key: ObjectKey::new(pod.namespace().unwrap_or_default(), pod.name_any()),
-        labels: shared(
-            super::labels(pod.labels())?,
-            previous.map(|pod| &pod.labels),
-        ),
+        labels: shared(labels, previous.map(|pod| &pod.labels)),
         network: shared(network, previous.map(|pod| &pod.network)),
         addresses,
         attached_at: attached_at.map_or(0, |time| time.0.as_second()),
         ports,
-    })))
+    }));
+    match problem {
+        None => Ok(decoded),
+        Some(problem) => Err(Box::new(Unusable {
+            problem,
+            rest: decoded,
+        })),
+    }
+}
+
+fn labels_and_ports(pod: &SlimPod) -> Result<(Labels, Box<[NamedPort]>), String> {
+    let ports = named_ports(&pod.spec);
+    if ports.len() > MAX_NAMED_PORTS {
+        let count = ports.len();
+        return Err(format!(
+            "spec.containers: {count} named ports exceed the limit of {MAX_NAMED_PORTS}"
+        ));
+    }
+    Ok((super::labels(pod.labels())?, ports))
 }
 
 /// The named ports of the containers and sidecars.

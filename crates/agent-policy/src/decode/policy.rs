@@ -58,7 +58,7 @@ struct Decoder<'a> {
     ports: usize,
 }
 
-fn within(field: &str, count: usize, limit: usize, what: &str) -> Decoded<()> {
+pub(super) fn within(field: &str, count: usize, limit: usize, what: &str) -> Decoded<()> {
     if count > limit {
         return Err(format!(
             "{field}: the policy has at least {count} {what}, and the limit is {limit}"
@@ -209,7 +209,7 @@ fn policy_types(spec: &NetworkPolicySpec) -> Decoded<(bool, bool)> {
 }
 
 /// Clears host bits, as Kubernetes does. Rejects the forms that programs read in different ways.
-fn prefix(field: &str, text: &str) -> Decoded<Prefix> {
+pub(super) fn prefix(field: &str, text: &str) -> Decoded<Prefix> {
     let parsed = text.split_once('/').and_then(|(address, length)| {
         let address: std::net::IpAddr = address.parse().ok()?;
         let prefix = Prefix::new(address, length.parse().ok()?).ok()?;

@@ -6,10 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use agent_core::COMPONENT;
-use ovsdb::{AccessError, Atom, Condition, Datum, Mutation, Record, Row, Transaction, Uuid};
+use ovsdb::{
+    AccessError, Atom, Condition, Datum, Mutation, Record, Replica, Row, Transaction, Uuid,
+};
 use plan_policy::{Acl, AddressSet, Direction, PortGroup};
 
-use super::{ACL, ADDRESS_SET, Ids, PORT_GROUP};
+use super::{ACL, ADDRESS_SET, Ids, PORT_GROUP, has_tiers};
 
 const OWNER: (&str, &str) = (COMPONENT, "policy");
 
@@ -101,11 +103,12 @@ pub(super) fn port_group(
     name: &str,
     desired: Option<&PortGroup>,
     actual: Actual<'_>,
-    acl_rows: &BTreeMap<Uuid, Record>,
+    replica: &Replica,
 ) -> Result<Transaction, AccessError> {
     let Some(desired) = desired else {
         return Ok(delete(transaction, PORT_GROUP, actual));
     };
+    let acl_rows = replica.table(ACL)?;
     let attached: BTreeSet<Uuid> = actual
         .map(|(_, row)| row.get("acls"))
         .transpose()?
@@ -122,7 +125,7 @@ pub(super) fn port_group(
     }
     let mut acls = BTreeSet::new();
     for acl in &desired.acls {
-        let row = acl_row(acl);
+        let row = acl_row(acl, has_tiers(replica));
         let mut candidates = by_match.get(acl.matches.as_str()).into_iter().flatten();
         if let Some((uuid, _)) = candidates.find(|(_, actual)| is_equal(&row, actual)) {
             acls.insert(*uuid);
@@ -154,25 +157,28 @@ pub(super) fn port_group(
     Ok(mutate(transaction, PORT_GROUP, uuid, mutations))
 }
 
-fn acl_row(acl: &Acl) -> Row {
+fn acl_row(acl: &Acl, has_tiers: bool) -> Row {
     let (direction, options) = match acl.direction {
         Direction::Ingress => ("to-lport", Datum::empty_map()),
         Direction::Egress => ("from-lport", Datum::map([("apply-after-lb", "true")])),
     };
-    Row::new()
+    let row = Row::new()
         .with("direction", direction)
         .with("options", options)
         .with("priority", acl.verdict.priority())
         .with("action", acl.verdict.action())
         .with("match", &acl.matches)
-        .with("external_ids", Datum::map([OWNER]))
+        .with("external_ids", Datum::map([OWNER]));
+    if has_tiers {
+        row.with("tier", acl.verdict.tier())
+    } else {
+        row
+    }
 }
 
-/// Older schemas have no `tier`.
 fn is_equal(desired: &Row, actual: &Record) -> bool {
     let mut columns = desired.columns();
     columns.all(|(column, value)| actual.datum(column) == Some(value))
-        && actual.get::<i64>("tier").unwrap_or_default() == 0
 }
 
 fn named_row(name: &str, ids: Ids<'_>) -> Row {

@@ -2,6 +2,7 @@
 //!
 //! A namespace waits as a whole, because its default-deny policy must not take effect before the policies that allow its peers.
 //! Its running pods keep their previous ACLs, and its new pods are not connected.
+//! Cluster-scoped policies wait together, as the empty namespace, because their priorities depend on each other.
 
 use std::collections::BTreeSet;
 
@@ -36,5 +37,6 @@ pub(super) fn namespace_of<'a>(
         return Some(&group.policy.namespace);
     }
     let ids: Ids<'_> = actual?.get("external_ids").ok()?;
-    ids.get(diff::POLICY)?.split('/').next()
+    let parts = ids.get(diff::POLICY)?.split_once('/');
+    Some(parts.map_or("", |(namespace, _)| namespace))
 }

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test")]
 
 mod accepted;
+mod admin;
 mod fixture;
 mod lifecycle;
 mod remote_pods;
