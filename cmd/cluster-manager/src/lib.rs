@@ -12,6 +12,7 @@
 mod caches;
 mod key;
 mod metrics;
+mod policy_status;
 mod reconcilers;
 mod routes_ready;
 
@@ -106,14 +107,10 @@ pub async fn serve(
     let leadership = Leadership::new();
     let (give_back, given_back) = watch::channel(false);
     let elector = Elector::new(client.clone(), LEASE.0, LEASE.1, identity);
-    daemon.spawn_loop(
-        "leader election",
-        elector.run(leadership.clone(), given_back),
-    );
-    daemon.spawn_source(
-        "leadership",
-        follow(leadership.clone(), queue.clone(), metrics.clone()),
-    );
+    let election = elector.run(leadership.clone(), given_back);
+    daemon.spawn_loop("leader election", election);
+    let terms = follow(leadership.clone(), queue.clone(), metrics.clone());
+    daemon.spawn_source("leadership", terms);
     let gated = connect_gated(settings.kubeconfig.as_deref(), leadership.clone()).await?;
     let publisher = Publisher::new(gated.clone(), "noverlay-cluster-manager", identity);
     let (events, published) = publisher.queued(leadership.clone());
@@ -121,6 +118,10 @@ pub async fn serve(
     let clients = (&client, gated.clone());
     RoutesReconciler::new(clients, &caches, &routes, &leadership, &metrics).spawn(&mut daemon);
     let writer = Writer::new(gated, FIELD_MANAGER).gated(leadership.clone());
+    if settings.pod_network.network_policy {
+        let (writer, leadership) = (writer.clone(), leadership.clone());
+        policy_status::spawn(&mut daemon, &client, &caches.installed, writer, leadership);
+    }
     let counted = metrics.clone();
     let clients = Clients {
         client,
