@@ -300,6 +300,12 @@ rules:
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [list]
+- apiGroups: [policy.networking.k8s.io]
+  resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
+  verbs: [list]
+- apiGroups: [k8s.ovn.org]
+  resources: [egressfirewalls]
+  verbs: [list]
 # noverlay check --pre and bundle: how OVN-Kubernetes and frr-k8s are configured.
 - apiGroups: [apps]
   resources: [daemonsets, deployments]

@@ -7,7 +7,9 @@
 mod builder;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use agent_policy::decode::admin;
 use agent_services::ServiceObject;
 use api::cluster_user_defined_network::ClusterUserDefinedNetwork;
 use api::frr_configuration::FRRConfiguration;
@@ -20,6 +22,8 @@ use k8s_openapi::api::core::v1::{Namespace, Node, Pod};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt;
+use kube::api::DynamicObject;
 use serde::{Deserialize, Serialize};
 use settings::Settings;
 
@@ -83,9 +87,25 @@ pub(crate) enum Kind {
     NetworkPolicy,
     Service,
     EndpointSlice,
+    ClusterNetworkPolicy,
+    AdminNetworkPolicy,
+    BaselineAdminNetworkPolicy,
+    EgressFirewall,
 }
 
 impl Kind {
+    /// The administrator policies, whose CRDs may be absent.
+    pub(crate) const ADMIN: [(Self, admin::Kind); 4] = [
+        (Self::ClusterNetworkPolicy, admin::Kind::Cluster),
+        (Self::AdminNetworkPolicy, admin::Kind::Admin),
+        (Self::BaselineAdminNetworkPolicy, admin::Kind::Baseline),
+        (Self::EgressFirewall, admin::Kind::Firewall),
+    ];
+
+    pub(crate) fn is_admin_policy(self) -> bool {
+        Self::ADMIN.iter().any(|(kind, _)| *kind == self)
+    }
+
     /// The resource name, as in a role.
     pub(crate) const fn plural(self) -> &'static str {
         match self {
@@ -109,6 +129,10 @@ impl Kind {
             Self::NetworkPolicy => "networkpolicies",
             Self::Service => "services",
             Self::EndpointSlice => "endpointslices",
+            Self::ClusterNetworkPolicy => "clusternetworkpolicies",
+            Self::AdminNetworkPolicy => "adminnetworkpolicies",
+            Self::BaselineAdminNetworkPolicy => "baselineadminnetworkpolicies",
+            Self::EgressFirewall => "egressfirewalls",
         }
     }
 }
@@ -151,6 +175,8 @@ pub(crate) struct Snapshot {
     pub(crate) policies: Vec<NetworkPolicy>,
     pub(crate) services: Vec<ServiceObject>,
     pub(crate) slices: Vec<EndpointSlice>,
+    /// By the planner's keys. Only with [`Scope::connections`], or if noverlay enforces policies.
+    pub(crate) admin_policies: BTreeMap<model::ObjectKey, Arc<plan_policy::AdminPolicy>>,
     /// Only with [`Scope::environment`].
     pub(crate) environment: Environment,
     /// Kinds that the API server does not serve, or that an older bundle lacks.
@@ -203,6 +229,18 @@ pub(crate) struct Workload {
 }
 
 impl Snapshot {
+    pub(crate) fn add_admin_policy(&mut self, kind: admin::Kind, object: &DynamicObject) {
+        let key = model::ObjectKey::new(object.namespace().unwrap_or_default(), object.name_any());
+        self.admin_policies
+            .insert(kind.key(&key), Arc::new(admin::decode(kind, object)));
+    }
+
+    pub(crate) fn enforces_policies(&self) -> bool {
+        self.settings
+            .iter()
+            .any(|settings| settings.pod_network.network_policy)
+    }
+
     /// Whether the list of this kind is known, provided that the scope included it.
     pub(crate) fn has(&self, kind: Kind) -> bool {
         !self.not_installed.contains(&kind) && !self.denied.contains(&kind)

@@ -1,8 +1,9 @@
 //! `noverlay why`: whether packets pass between two endpoints, and which step fails if they do not.
 //! In: two pods, nodes or addresses, and a snapshot. Out: the steps of both directions, with their evidence.
 //! Invariant: evidence that is stale or incomplete never passes a step.
-//! Not here: sending packets, and policies other than NetworkPolicies.
+//! Not here: sending packets.
 
+mod admin_policies;
 mod answer;
 pub(crate) mod causes;
 mod configuration;

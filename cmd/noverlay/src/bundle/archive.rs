@@ -30,7 +30,7 @@ const OVERHEAD: u64 = 16 << 20;
 
 /// The lists and their files. FRRConfigurations come first, so that their passwords are known when messages are redacted.
 /// Likewise, selectors come before the pods whose labels they use.
-pub(super) const KINDS: [(Kind, &str); 19] = [
+pub(super) const KINDS: [(Kind, &str); 23] = [
     (Kind::FrrConfiguration, "frrconfigurations.json"),
     (Kind::Node, "nodes.json"),
     (Kind::NodeRoutes, "noderoutes.json"),
@@ -51,6 +51,13 @@ pub(super) const KINDS: [(Kind, &str); 19] = [
     (Kind::Lease, "leases.json"),
     (Kind::LeaderLease, "leader-lease.json"),
     (Kind::NetworkPolicy, "networkpolicies.json"),
+    (Kind::ClusterNetworkPolicy, "clusternetworkpolicies.json"),
+    (Kind::AdminNetworkPolicy, "adminnetworkpolicies.json"),
+    (
+        Kind::BaselineAdminNetworkPolicy,
+        "baselineadminnetworkpolicies.json",
+    ),
+    (Kind::EgressFirewall, "egressfirewalls.json"),
     (Kind::Service, "services.json"),
     (Kind::EndpointSlice, "endpointslices.json"),
     (Kind::Pod, "pods.json"),
@@ -139,7 +146,7 @@ impl Archive {
             kind,
             Kind::NetworkPolicy | Kind::Service | Kind::EndpointSlice
         );
-        if is_newer && !self.files.contains_key(file) {
+        if (is_newer || kind.is_admin_policy()) && !self.files.contains_key(file) {
             return Ok(Answer::NotInstalled);
         }
         let damaged = || format!("the bundle is damaged: {file}");

@@ -111,6 +111,17 @@ fn no_leader(snapshot: &Snapshot) -> Option<String> {
     Some(format!("no cluster-manager has renewed the Lease{since}"))
 }
 
+fn invalid_policies(snapshot: &Snapshot) -> impl Iterator<Item = Finding> {
+    let enforced = snapshot
+        .admin_policies
+        .iter()
+        .filter(|_| snapshot.enforces_policies());
+    enforced.filter_map(|(key, policy)| {
+        let message = format!("{key}: {}", policy.problems.first()?);
+        Some(Finding::new(Cause::PolicyFailsClosed, message))
+    })
+}
+
 /// The remaining findings. Conditions that only repeat one of the `known` findings are left out.
 pub(super) fn others(
     snapshot: &Snapshot,
@@ -123,6 +134,7 @@ pub(super) fn others(
     let malformed = malformed.map(|object| Finding::new(Cause::MalformedObject, &object.message));
     let mut findings: Vec<Finding> = malformed.collect();
     findings.extend(outdated_definition(snapshot));
+    findings.extend(invalid_policies(snapshot));
     findings.extend(super::drained::findings(snapshot));
     let is_advertised =
         !report.route_advertisements.is_empty() && !has(Cause::AdvertisementNotAccepted);

@@ -3,7 +3,7 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{DEFAULT_FRR_NAMESPACE, LEADER_LEASE, NAMESPACE, Snapshot};
+use super::{DEFAULT_FRR_NAMESPACE, Kind, LEADER_LEASE, NAMESPACE, Snapshot};
 
 fn push<K: DeserializeOwned>(list: &mut Vec<K>, object: Value) {
     list.push(serde_json::from_value(object).unwrap());
@@ -44,7 +44,14 @@ impl Snapshot {
                 self.leader = Some(serde_json::from_value(object).unwrap());
             }
             "Lease" => push(&mut self.leases, object),
-            other => panic!("a snapshot has no list of {other}"),
+            other => {
+                let found = Kind::ADMIN
+                    .iter()
+                    .find(|(kind, _)| kind.type_meta().1 == other);
+                let (_, kind) =
+                    found.unwrap_or_else(|| panic!("a snapshot has no list of {other}"));
+                self.add_admin_policy(*kind, &serde_json::from_value(object).unwrap());
+            }
         }
         self
     }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::bail;
 use api::frr_configuration::FRRConfiguration;
 use api::frr_state::{BGPSessionState, FRRNodeState};
-use futures::future::{OptionFuture, join4, join5};
+use futures::future::{OptionFuture, join_all, join4, join5};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -104,6 +104,14 @@ async fn with_connections(
         out.policies = out.record(policies?)?;
         out.services = out.record(services?)?;
         out.slices = out.record(slices?)?;
+    }
+    if scope.connections || out.enforces_policies() {
+        let lists = join_all(Kind::ADMIN.map(|(kind, _)| store.list(kind, None))).await;
+        for (list, (_, kind)) in lists.into_iter().zip(Kind::ADMIN) {
+            for object in out.record::<kube::api::DynamicObject>(list?)? {
+                out.add_admin_policy(kind, &object);
+            }
+        }
     }
     Ok(out)
 }

@@ -157,7 +157,11 @@ const fn of(kind: Kind) -> &'static Fields {
         Kind::Namespace => &NAMESPACE,
         Kind::DaemonPod => &DAEMON_POD,
         Kind::Pod => &POD,
-        Kind::NetworkPolicy => &NETWORK_POLICY,
+        Kind::NetworkPolicy
+        | Kind::ClusterNetworkPolicy
+        | Kind::AdminNetworkPolicy
+        | Kind::BaselineAdminNetworkPolicy
+        | Kind::EgressFirewall => &NETWORK_POLICY,
         Kind::Service => &SERVICE,
         Kind::EndpointSlice => &ENDPOINT_SLICE,
         Kind::Lease | Kind::LeaderLease => &LEASE,

@@ -119,6 +119,15 @@ impl Kind {
             Self::NetworkPolicy => ("networking.k8s.io/v1", "NetworkPolicy"),
             Self::Service => ("v1", "Service"),
             Self::EndpointSlice => ("discovery.k8s.io/v1", "EndpointSlice"),
+            Self::ClusterNetworkPolicy => {
+                ("policy.networking.k8s.io/v1alpha2", "ClusterNetworkPolicy")
+            }
+            Self::AdminNetworkPolicy => ("policy.networking.k8s.io/v1alpha1", "AdminNetworkPolicy"),
+            Self::BaselineAdminNetworkPolicy => (
+                "policy.networking.k8s.io/v1alpha1",
+                "BaselineAdminNetworkPolicy",
+            ),
+            Self::EgressFirewall => (OVN, "EgressFirewall"),
         }
     }
 

@@ -10,10 +10,11 @@ use kube::ResourceExt;
 use model::{ObjectKey, Prefix};
 use plan_policy::{Connection, Decision, Direction, Planner, Protocol};
 
+use super::admin_policies;
 use super::answer::listed;
 use super::doubts;
 use super::endpoint::{self, Endpoint};
-use super::flow::{Check, Port};
+use super::flow::{Check, Port, Verdict};
 use crate::diagnosis::Diagnosis;
 use crate::snapshot::{Kind, Snapshot};
 
@@ -43,8 +44,11 @@ impl<'a> Policies<'a> {
             );
         }
         let is_build_mode = doubts::is_build_mode(snapshot);
+        if is_build_mode {
+            admin_policies::load(snapshot, &mut planner);
+        }
         for object in &snapshot.pods {
-            let mut pod = decode::pod::from_object(object);
+            let mut pod = decode::pod::for_planner(object);
             // OVN-Kubernetes records a pod's primary network only in the annotation.
             if let Some(pod) = pod.as_mut().filter(|_| !is_build_mode).map(Arc::make_mut) {
                 let (network, addresses) = endpoint::primary_network(snapshot, object);
@@ -81,16 +85,20 @@ impl<'a> Policies<'a> {
             plan_services::Protocol::Sctp => Protocol::Sctp,
         };
         let decision = end.pod.as_ref().and_then(|pod| {
-            self.planner.decide(&Connection {
+            let connection = Connection {
                 pod,
                 network,
                 direction,
                 peer,
                 protocol,
                 port: port.number,
-            })
+            };
+            Some((
+                self.planner.decide(&connection)?,
+                self.planner.decide_admin(&connection),
+            ))
         });
-        let Some(decision) = decision else {
+        let Some((decision, admin)) = decision else {
             return Check::unknown(
                 name,
                 format!(
@@ -99,18 +107,28 @@ impl<'a> Policies<'a> {
                 ),
             );
         };
-        describe(&decision, direction, label, port).unless(self.doubt(node, &decision))
+        let check = match admin {
+            Some(admin) => admin_policies::describe(self.snapshot, &admin, words(direction)),
+            None => describe(&decision, direction, label, port),
+        };
+        let doubt = self.doubt(node, check.verdict == Verdict::Allowed);
+        check.unless(doubt)
     }
 
-    fn doubt(&self, node: &str, decision: &Decision) -> Option<String> {
+    fn doubt(&self, node: &str, is_allowed: bool) -> Option<String> {
         if !doubts::is_build_mode(self.snapshot) {
             return Some(
                 "OVN-Kubernetes enforces policies, and its AdminNetworkPolicies are not evaluated"
                     .to_owned(),
             );
         }
+        // A kind that is not installed has no objects.
+        let mut admin = Kind::ADMIN.map(|(kind, _)| kind).to_vec();
+        admin.retain(|kind| !self.snapshot.not_installed.contains(kind));
         doubts::disabled(self.snapshot, "network-policy", |on| on.network_policy)
-            .filter(|_| !decision.allows())
+            .filter(|_| !is_allowed)
+            .or_else(|| doubts::unreadable(self.snapshot, &admin))
+            .or_else(|| doubts::malformed(self.snapshot, &admin))
             .or_else(|| doubts::malformed(self.snapshot, &INPUTS))
             .or_else(|| doubts::outdated(self.diagnosis, node))
     }

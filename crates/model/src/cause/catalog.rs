@@ -247,6 +247,8 @@ catalog! {
         "Move pods to other nodes, and keep the kubelet's maxPods below the size of the node's subnet.";
     CniRequestsFailing = "CniRequestsFailing", NewPods, Network, PodNetwork, "a-pod-does-not-start",
         "Run kubectl describe pod on a pending pod of the node, and look up its CNI error.";
+    PolicyFailsClosed = "PolicyFailsClosed", NewPods, Network, PodNetwork, "networkpolicies-are-not-programmed",
+        "Correct the field that the message names. Until then, the policy denies more than it specifies.";
     Drained = "Drained", Node, Network, Routing, GENEVE,
         "After maintenance, remove the Node's annotation noverlay.io/drain.";
     NotSteered = "NotSteered", Node, OvnRoute, Routing, GENEVE,

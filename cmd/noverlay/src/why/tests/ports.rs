@@ -381,3 +381,61 @@ fn endpoints_without_a_connection_are_explained() {
         expect(&cluster, ends, 443, Broken, "PodHasNoAddress");
     }
 }
+
+#[test]
+fn administrator_policies_decide_before_and_after_network_policies() {
+    let (mut cluster, ends) = (cluster("build"), ["app/p1", "app/p2"]);
+    let object = |tier: &str, action: &str| {
+        json!({"kind": "ClusterNetworkPolicy", "metadata": {"name": tier}, "spec": {
+            "tier": tier, "priority": 1, "subject": {"namespaces": {}}, "ingress": [{"action": action, "from": [{"namespaces": {}}]}]}})
+    };
+    cluster.objects.push(object("Baseline", "Deny"));
+    expect(
+        &cluster,
+        ends,
+        80,
+        Broken,
+        "denied by ClusterNetworkPolicy:Baseline (ingress[0])",
+    );
+    policy(&mut cluster, "open", "p2", json!({"ingress": [{}]}));
+    cluster.objects.push(object("Admin", "Pass"));
+    expect(&cluster, ends, 80, Healthy, "allowed by NetworkPolicy");
+    let mut snapshot = cluster.snapshot();
+    snapshot.denied.insert(Kind::AdminNetworkPolicy);
+    assert_shows(
+        ask(&snapshot, ends, 80, Tcp),
+        Unknown,
+        "cannot list adminnetworkpolicies",
+    );
+    *cluster.get("ClusterNetworkPolicy", "Admin") = object("Admin", "Deny");
+    expect(
+        &cluster,
+        ends,
+        80,
+        Broken,
+        "denied by ClusterNetworkPolicy:Admin",
+    );
+}
+
+#[test]
+fn a_firewall_with_a_dns_name_denies_only_external_addresses() {
+    let mut cluster = cluster("build");
+    cluster.objects.push(
+        json!({"kind": "EgressFirewall", "metadata": {"namespace": "app", "name": "default"},
+        "spec": {"egress": [{"type": "Deny", "to": {"dnsName": "a.example"}}]}}),
+    );
+    expect(
+        &cluster,
+        ["app/p1", "198.51.100.1"],
+        80,
+        Broken,
+        "spec.egress[0].to.dnsName",
+    );
+    expect(
+        &cluster,
+        ["app/p1", "app/p2"],
+        80,
+        Healthy,
+        "no NetworkPolicy",
+    );
+}
