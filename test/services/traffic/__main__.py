@@ -8,7 +8,7 @@ import sys
 from contextlib import ExitStack
 from functools import partial
 
-from . import features, metallb, paths, table, transport, variants
+from . import admin, features, metallb, paths, table, transport, variants
 from .lab import Lab, run
 from .objects import EXTERNAL_IPS, LOAD_BALANCER_IPS
 from .sockets import SILENCE, serve
@@ -33,6 +33,8 @@ STEPS = {
         features.node_health,
         features.policies,
         features.policy_ports,
+        admin.admin_policies,
+        admin.egress_firewall,
         paths.host_addresses,
         paths.host_routes,
         paths.deleted_router,
