@@ -28,6 +28,12 @@ rules:
 - apiGroups: [networking.k8s.io]
   resources: [servicecidrs]
   verbs: [get, list, watch]
+- apiGroups: [policy.networking.k8s.io]
+  resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
+  verbs: [list, watch]
+- apiGroups: [k8s.ovn.org]
+  resources: [egressfirewalls]
+  verbs: [list, watch]
 # The ClusterRole noverlay-node-agent already allows events in every namespace.
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -46,21 +52,30 @@ subjects:
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
-  name: noverlay-egress-ip
+  name: noverlay-pod-network-status
 rules:
-# The status of this kind is not a subresource.
+- apiGroups: [policy.networking.k8s.io]
+  resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
+  verbs: [list, watch]
 - apiGroups: [k8s.ovn.org]
-  resources: [egressips]
+  resources: [egressfirewalls]
+  verbs: [list, watch]
+- apiGroups: [policy.networking.k8s.io]
+  resources: [clusternetworkpolicies/status, adminnetworkpolicies/status, baselineadminnetworkpolicies/status]
+  verbs: [patch]
+# The status of an EgressIP is not a subresource.
+- apiGroups: [k8s.ovn.org]
+  resources: [egressfirewalls/status, egressips]
   verbs: [patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
-  name: noverlay-egress-ip
+  name: noverlay-pod-network-status
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
-  name: noverlay-egress-ip
+  name: noverlay-pod-network-status
 subjects:
 - kind: ServiceAccount
   name: cluster-manager
