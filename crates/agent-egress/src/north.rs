@@ -173,19 +173,8 @@ fn encode(planned: &Planned<Uuid>) -> (&'static str, &str, Row) {
             key,
             chassis,
         } => {
-            let options = chassis
-                .iter()
-                .map(|chassis| ("requested-chassis", chassis.clone()));
-            let options = Datum::map(options.chain([("requested-tnl-key", key.to_string())]));
-            let row = Row::new()
-                .with("name", name)
-                .with("addresses", addresses)
-                .with("options", options);
-            (
-                PORT,
-                switch,
-                row.with("type", if chassis.is_some() { "remote" } else { "" }),
-            )
+            let row = binding(*key, chassis.as_deref()).with("name", name);
+            (PORT, switch, row.with("addresses", addresses))
         }
         Planned::Policy {
             router,
@@ -225,4 +214,15 @@ fn encode(planned: &Planned<Uuid>) -> (&'static str, &str, Row) {
                 .with("action", "allow-related"),
         ),
     }
+}
+
+fn binding(key: u32, chassis: Option<&str>) -> Row {
+    let key = key.to_string();
+    let remote = chassis.map(|chassis| ("requested-chassis", chassis));
+    let options = remote
+        .into_iter()
+        .chain([("requested-tnl-key", key.as_str())]);
+    Row::new()
+        .with("type", remote.map_or("", |_| "remote"))
+        .with("options", Datum::map(options))
 }

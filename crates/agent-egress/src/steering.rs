@@ -98,7 +98,6 @@ impl Session<'_> {
             return Ok(());
         }
         let (requests, site) = (inputs.requests()?, inputs.site()?);
-        let offline = || waiting("a connection to the Northbound database");
         if !self.north.watch().borrow().connection.is_synced() {
             return Err(offline());
         }
@@ -142,6 +141,15 @@ impl Session<'_> {
             )
             .await?;
         }
+        self.settle(selected, settled)
+    }
+
+    /// Adds the selected pods whose rows have reached the Southbound database.
+    fn settle(
+        &mut self,
+        selected: Vec<(Uuid, String)>,
+        settled: &mut BTreeMap<Uuid, String>,
+    ) -> Result<(), Error> {
         let current = sequence(&self.north, GLOBAL).ok_or_else(offline)?;
         let (reached, before) = (
             sequence(&self.south, SOUTH_GLOBAL),
@@ -156,6 +164,10 @@ impl Session<'_> {
         }
         Ok(())
     }
+}
+
+fn offline() -> Error {
+    waiting("a connection to the Northbound database")
 }
 
 fn sequence(client: &Client, table: &str) -> Option<i64> {

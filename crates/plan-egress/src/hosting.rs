@@ -50,83 +50,67 @@ fn link(site: &Site, exit: Exit<'_>) -> Option<TransitLink> {
 pub fn chains(hosted: &[Hosted]) -> [(&'static str, &'static str, Vec<String>); 7] {
     let from_pods = format!("iifname \"{DEVICE_PREFIX}*\"");
     let is_egress = format!("ct mark {}-{}", Slot::FIRST_MARK, Slot::LAST.mark());
-    let by_device = |value: fn(Slot) -> u32| {
-        list(
-            hosted
-                .iter()
-                .map(|one| format!("\"{}\" : {}", one.slot.device(), value(one.slot))),
-        )
-    };
     // Networks may share pod addresses, so each device has its own zone. Replies are unique, and use zone 0.
-    let zones = vec![format!(
-        "ct original zone set iifname map {}",
-        by_device(|slot| slot.zone().into())
-    )];
-    let restore_mark = format!("{is_egress} meta mark set ct mark accept");
-    let mut arrivals = vec![
-        format!("ct mark set iifname map {}", by_device(Slot::mark)),
-        restore_mark.clone(),
-        format!("{from_pods} drop"),
-        "icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept".to_owned(),
-    ];
+    let zones = by_device(hosted, |slot| slot.zone().into());
+    let zones = vec![format!("ct original zone set {zones}")];
+    let restore = vec![format!("{is_egress} meta mark set ct mark accept")];
+    let unmark = vec![format!("{is_egress} meta mark set 0")];
+    let drop = vec![format!("{from_pods} drop")];
+    let mut mark = vec![format!("ct mark set {}", by_device(hosted, Slot::mark))];
+    mark.extend(restore.iter().chain(&drop).cloned());
+    mark.push("icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept".to_owned());
     let mut forward = vec![
         format!("{from_pods} oifname \"ovn-k8s-*\" drop"),
         "tcp flags & syn == 0 accept".to_owned(),
     ];
+    forward.extend(hosted.iter().filter_map(clamp_segments));
     let mut snat = Vec::new();
-    for (family, ip, headers) in [(Family::V4, "ip", 40), (Family::V6, "ip6", 60)] {
-        let own = Vec::from_iter(
-            hosted
-                .iter()
-                .filter(|one| Family::of(one.address) == family),
-        );
-        if own.is_empty() {
+    for (is_ipv4, ip) in [(true, "ip"), (false, "ip6")] {
+        let own = || hosted.iter().filter(|one| one.address.is_ipv4() == is_ipv4);
+        if own().next().is_none() {
             continue;
         }
         // Anything but a reply would reach the host's services, or loop between the node and its router.
-        arrivals.push(format!(
-            "{ip} daddr {} drop",
-            list(own.iter().map(|one| one.address.to_string()))
-        ));
-        let addresses = list(
-            own.iter()
-                .map(|one| format!("{} : {}", one.slot.mark(), one.address)),
-        );
-        snat.push(format!("snat {ip} to ct mark map {addresses}"));
-        // External servers often filter the ICMP errors of path MTU discovery.
-        forward.extend(own.iter().filter_map(|one| {
-            let size = one.link.as_ref()?.mtu.saturating_sub(headers);
-            Some(format!(
-                "ct mark {} tcp option maxseg size set {size}",
-                one.slot.mark()
-            ))
-        }));
+        let addresses = list(own().map(|one| one.address.to_string()));
+        mark.push(format!("{ip} daddr {addresses} drop"));
+        let by_mark = list(own().map(|one| format!("{} : {}", one.slot.mark(), one.address)));
+        snat.push(format!("snat {ip} to ct mark map {by_mark}"));
     }
+    // The table of Services sets marks at priority -150.
     [
         ("zones", "type filter hook prerouting priority -300", zones),
-        (
-            "prerouting",
-            "type filter hook prerouting priority -149",
-            arrivals,
-        ),
-        (
-            "input",
-            "type filter hook input priority 0",
-            vec![format!("{from_pods} drop")],
-        ),
+        ("marks", "type filter hook prerouting priority -149", mark),
+        ("input", "type filter hook input priority 0", drop),
         ("forward", "type filter hook forward priority 0", forward),
         (
             "icmp-errors",
             "type route hook output priority -149",
-            vec![restore_mark],
+            restore,
         ),
         ("translate", "type nat hook postrouting priority 90", snat),
         (
             "unmark",
             "type filter hook postrouting priority 110",
-            vec![format!("{is_egress} meta mark set 0")],
+            unmark,
         ),
     ]
+}
+
+fn by_device(hosted: &[Hosted], value: fn(Slot) -> u32) -> String {
+    let elements = hosted
+        .iter()
+        .map(|one| format!("\"{}\" : {}", one.slot.device(), value(one.slot)));
+    format!("iifname map {}", list(elements))
+}
+
+/// External servers often filter the ICMP errors of path MTU discovery.
+fn clamp_segments(hosted: &Hosted) -> Option<String> {
+    let headers = if hosted.address.is_ipv4() { 40 } else { 60 };
+    let size = hosted.link.as_ref()?.mtu.saturating_sub(headers);
+    Some(format!(
+        "ct mark {} tcp option maxseg size set {size}",
+        hosted.slot.mark()
+    ))
 }
 
 fn list(elements: impl Iterator<Item = String>) -> String {

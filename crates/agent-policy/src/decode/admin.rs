@@ -170,12 +170,14 @@ impl Decoder {
         (tier, priority.unwrap_or_default())
     }
 
-    /// If one of two selectors is invalid, the other still limits the subject.
+    /// A typo in one term must not extend the policy to the whole cluster.
     fn subject(&mut self, subject: &Field<'_>) -> PodPeer {
-        const EFFECT: &str = "this selects everything, and the policy allows nothing";
+        const EFFECT: &str = "only readable terms limit the subject, and the policy allows nothing";
         let choice = self.check(subject.choice(&["namespaces", "pods"]), EFFECT);
-        let mut selector =
-            |field: Field<'_>| self.check(field.selector(), EFFECT).unwrap_or_default();
+        let mut selector = |field: Field<'_>| {
+            self.check(field.selector(), EFFECT)
+                .unwrap_or_else(|| field.readable_terms())
+        };
         match choice {
             None => all_pods(Scope::Matching(Selector::default())),
             Some(("namespaces", field)) => all_pods(Scope::selected_by(selector(field))),

@@ -10,6 +10,14 @@ use crate::decode::policy::prefix;
 
 pub(super) type Decoded<T> = Result<T, String>;
 
+/// Kubernetes accepts it neither as a label key nor as a value.
+const NO_LABEL: &str = "/";
+
+fn is_label(word: &str) -> bool {
+    word.chars()
+        .all(|c| c.is_ascii_alphanumeric() || "-_./".contains(c))
+}
+
 /// A value with its path. An absent field is null.
 #[derive(Clone)]
 pub(super) struct Field<'a> {
@@ -107,6 +115,40 @@ impl<'a> Field<'a> {
         prefix(&self.path, self.text()?)
     }
 
+    /// The terms of an invalid selector that have a clear meaning. An invalid key or value equals no label.
+    pub(super) fn readable_terms(&self) -> Selector {
+        let word = |word: String| {
+            if is_label(&word) {
+                word
+            } else {
+                NO_LABEL.to_owned()
+            }
+        };
+        let typed = LabelSelector::deserialize(self.value).unwrap_or_default();
+        let labels = typed.match_labels.into_iter().flatten();
+        let terms = typed
+            .match_expressions
+            .into_iter()
+            .flatten()
+            .filter_map(|mut term| {
+                term.key = word(term.key);
+                term.values = term
+                    .values
+                    .map(|values| values.into_iter().map(word).collect());
+                let alone = LabelSelector {
+                    match_expressions: Some(vec![term]),
+                    match_labels: None,
+                };
+                api::selector::decode(&alone).ok()?.match_expressions.pop()
+            });
+        Selector::from(&model::LabelSelector {
+            match_labels: labels
+                .map(|(key, value)| (word(key), word(value)))
+                .collect(),
+            match_expressions: terms.collect(),
+        })
+    }
+
     /// An absent selector selects everything.
     pub(super) fn selector(&self) -> Decoded<Selector> {
         if self.is_absent() {
@@ -123,8 +165,7 @@ impl<'a> Field<'a> {
             .flat_map(|(key, value)| [key, value]);
         let terms = decoded.match_expressions.iter();
         let mut words = labels.chain(terms.flat_map(|term| term.values.iter().chain([&term.key])));
-        let is_valid = |c: char| c.is_ascii_alphanumeric() || "-_./".contains(c);
-        match words.find(|word| !word.chars().all(is_valid)) {
+        match words.find(|word| !is_label(word)) {
             Some(word) => Err(format!(
                 "{}: {word:?} is not a label key or value of letters, digits and -_./",
                 self.path

@@ -86,3 +86,22 @@ fn a_firewall_denies_everything_after_its_size_limit() {
         assert!(policy.problems[0].contains(&format!("the limit is {limit}")));
     }
 }
+
+#[test]
+fn a_typo_in_the_subject_does_not_select_every_namespace() {
+    let with = |selector: Value| {
+        decoded(
+            Kind::Admin,
+            &json!({"priority": 1, "subject": {"namespaces": selector}}),
+        )
+    };
+    let typo = with(
+        json!({"matchLabels": {"team": "tenant-*"}, "matchExpressions": [{"key": "a", "operator": "in"}]}),
+    );
+    assert_eq!(typo.problems.len(), 1);
+    assert_eq!(
+        typo.subject,
+        with(json!({"matchLabels": {"team": "/"}})).subject
+    );
+    assert_ne!(typo.subject, with(json!({})).subject);
+}

@@ -219,7 +219,8 @@ impl<'a> Maker<'a, '_> {
         let routed: Vec<&Network> = routed
             .filter(|n| n.transport.no_overlay().is_some())
             .collect();
-        if routed.is_empty() {
+        // An egress address must not open its session to pod routes.
+        if routed.is_empty() || !self.ra.pod_network {
             return None;
         }
         let of_family = |family| {
