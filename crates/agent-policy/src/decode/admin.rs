@@ -174,6 +174,10 @@ impl Decoder {
     fn subject(&mut self, subject: &Field<'_>) -> PodPeer {
         const EFFECT: &str = "this selects everything, and the policy allows nothing";
         let choice = self.check(subject.choice(&["namespaces", "pods"]), EFFECT);
+        if let Some(("pods", pods)) = &choice {
+            let known = pods.only(&["namespaceSelector", "podSelector"]);
+            self.check(known, "the policy allows nothing");
+        }
         let mut selector =
             |field: Field<'_>| self.check(field.selector(), EFFECT).unwrap_or_default();
         match choice {

@@ -73,6 +73,16 @@ fn a_policy_with_an_invalid_subject_or_position_allows_nothing() {
 }
 
 #[test]
+fn an_unknown_field_in_the_subject_does_not_widen_an_accept_rule() {
+    let mut spec = spec(&[json!({"action": "Accept", "to": [{"nodes": {}}]})]);
+    spec["subject"] = json!({"pods": {"podSelector": {}, "serviceAccount": "web"}});
+    assert_eq!(
+        decoded(Kind::Cluster, &spec).egress,
+        [closed(Action::Accept)]
+    );
+}
+
+#[test]
 fn a_firewall_denies_everything_after_its_size_limit() {
     for (actions, limit) in [
         (["Allow", "Allow"], MAX_RULES),
