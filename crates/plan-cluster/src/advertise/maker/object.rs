@@ -61,7 +61,7 @@ impl<'a> Maker<'a, '_> {
                 }
             };
             routed.extend(networks.iter().map(|s| &s.network.name));
-            if !neighbors.is_empty() {
+            if !neighbors.is_empty() && self.needs_raw_text() {
                 raws.push(raw::allowas_in(router.asn, &vrf, &neighbors));
                 raws.push(node_address::preferred_sources(&own));
             }
@@ -78,6 +78,12 @@ impl<'a> Maker<'a, '_> {
         }
         let config = raws.concat() + &filters;
         Ok(self.assembled(source, node, routers, config))
+    }
+
+    /// Only pod routes need it. Without it, an egress address that moves adds just a prefix, which frr-agent applies before its reload.
+    fn needs_raw_text(&self) -> bool {
+        let mut requests = self.world.egress_requests.values();
+        self.ra.pod_network || requests.all(model::egress::Request::is_external)
     }
 
     /// The advertised networks with their VRFs, for a message.
