@@ -7,3 +7,9 @@ fn two_networks_share_an_address_that_fails_over() {
         "--only egress_ip egress_bgp",
     );
 }
+
+/// The userspace datapath has no tunnels without an uplink.
+#[test]
+fn an_address_fails_over_without_an_uplink() {
+    crate::services::every_path_works("local --transport geneve", "--no-uplink --only egress_ip");
+}
