@@ -9,7 +9,7 @@ import signal
 import sys
 from pathlib import Path
 
-from . import checks, cluster, host, images, machine, scenarios
+from . import checks, cluster, host, images, lanes, machine, scenarios
 from .setups import SETUPS
 
 ABOUT = """\
@@ -49,7 +49,7 @@ def parse_arguments() -> argparse.Namespace:
         add(name, help=f"{text}, and boot it again").add_argument("machine", choices=NAMES)
     add("down", help="stop the machines and delete their disks")
     test = add("test", help="run a scenario on new machines")
-    test.add_argument("scenario", choices=scenarios.SCENARIOS)
+    test.add_argument("scenario", choices=lanes.SCENARIOS)
     test.add_argument("--keep", action="store_true", help="leave the machines running")
     add("prepare", help="only fill the caches").add_argument(
         "--release", action="store_true", help="also build the release that `test upgrade` installs"
@@ -59,7 +59,7 @@ def parse_arguments() -> argparse.Namespace:
 
 
 def run_scenario(name: str, keep: bool) -> None:
-    setups, scenario = scenarios.SCENARIOS[name]
+    setups, scenario = lanes.SCENARIOS[name]
     cluster.require_none()
     try:
         scenario(cluster.boot(setups))

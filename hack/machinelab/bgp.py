@@ -13,7 +13,7 @@ OVERLAY = "manifests/overlays/cni-routed"
 BOOTSTRAP = host.CHECKOUT / OVERLAY / "bootstrap"
 FILE = "/etc/noverlay/bootstrap.yaml"
 # The router's daemons get their own directories. A busy host needs slow BFD timers.
-ROUTER_SCRIPT = f"""
+ROUTER_SCRIPT = """
 for directory in /run /var/tmp /var/lib /etc/frr; do mount -t tmpfs none $directory; done
 install -d -o frr /run/frr /var/lib/frr
 # The kernel deletes nexthop objects when a machine powers off, and zebra 8.4 does not notice.
@@ -25,6 +25,15 @@ bfd
   transmit-interval 5000
 END
 cat >/etc/frr/bgpd.conf <<END
+$1
+END
+for name in zebra bfdd bgpd; do
+    touch /etc/frr/$name.conf
+    /usr/lib/frr/$name --daemon --vty_port 0 --config_file /etc/frr/$name.conf
+done
+exec sleep infinity
+"""
+UNNUMBERED = f"""
 router bgp 65000
  bgp router-id {ROUTER}
  no bgp ebgp-requires-policy
@@ -33,12 +42,6 @@ router bgp 65000
  neighbor 192.0.2.11 remote-as external
  address-family ipv4 unicast
   neighbor n2 default-originate
-END
-for name in zebra bfdd bgpd; do
-    touch /etc/frr/$name.conf
-    /usr/lib/frr/$name --daemon --vty_port 0 --config_file /etc/frr/$name.conf
-done
-exec sleep infinity
 """
 UPLINK = """
 apiVersion: frrk8s.metallb.io/v1beta1
@@ -91,8 +94,12 @@ spec:
 
 def start_router() -> None:
     host.run(*host.IN_LAN, "ip", "link", "set", "n2", "nomaster")
+    start_frr(UNNUMBERED)
+
+
+def start_frr(bgpd: str) -> None:
     host.run(*host.IN_LAN, "sysctl", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1")
-    host.start("frr", "unshare", "--mount", "sh", "-ec", ROUTER_SCRIPT)
+    host.start("frr", "unshare", "--mount", "sh", "-ec", ROUTER_SCRIPT, "router", bgpd)
 
 
 def install_service(node: Machine) -> None:

@@ -72,13 +72,13 @@ class Machine:
     def reboot(self) -> None:
         """User Mode Linux cannot reopen its NICs after its own reboot, so this powers it off."""
         self.shell("systemd-run --quiet --on-active=1 --timer-property=AccuracySec=1 poweroff")
-        self._boot_when_off()
+        self.boot_when_off()
 
     def power_cut(self) -> None:
         host.kill(self.name)
-        self._boot_when_off()
+        self.boot_when_off()
 
-    def _boot_when_off(self) -> None:
+    def boot_when_off(self) -> None:
         def is_off() -> None:
             link = host.run(*host.IN_LAN, "ip", "link", "show", self.name)
             host.require("NO-CARRIER" in link and not host.is_running(self.name), "it is running")

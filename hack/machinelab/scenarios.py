@@ -146,14 +146,22 @@ def slow_down_bfd(machines: Machines, overlay: str) -> None:
     machines[0].shell(f"cat >>manifests/overlays/{overlay}/noverlay.conf", stdin=bfd)
 
 
-def install_for_e2e(machines: Machines, overlay: str) -> None:
-    """A dual-stack cluster without workloads, in which both nodes run pods."""
+def install_for_e2e(machines: Machines, overlay: str, routing: str = "") -> None:
+    """A dual-stack cluster in which both nodes run pods. With `routing`, BGP is unmanaged."""
     edits = prepare_dual_stack(machines) | {"cni-routed": overlay}
     cluster.upload(machines)
     slow_down_bfd(machines, overlay)
     ranges = "[kubernetes]\nuse-kubeadm-subnets = true\n"
     machines[0].shell("cat >>manifests/overlays/cni/noverlay.conf", stdin=ranges)
-    cluster.follow(machines, [x for x in cluster.quick_start() if " web " not in x], edits)
+    lines = [x for x in cluster.quick_start() if " web " not in x]
+    wait = next(n for n, line in enumerate(lines) if line.startswith("kubectl wait"))
+    if routing:
+        machines[0].shell("sed -i 's/= managed/= unmanaged/' manifests/overlays/cni*/noverlay.conf")
+    cluster.follow(machines, lines[:wait], edits)
+    if routing:
+        kubectl("wait --for=condition=Established crds --all --timeout=5m")
+        kubectl("apply -f -", stdin=routing)
+    cluster.follow(machines, lines[wait:], edits)
     kubectl("taint node n1 node-role.kubernetes.io/control-plane-")
     host.until("the pod network", lambda: checks.is_healthy(machines))
 

@@ -16,6 +16,7 @@ use api::frr_configuration::FRRConfiguration;
 use api::frr_state::BGPSessionState;
 use api::nad::NetworkAttachmentDefinition;
 use api::route_advertisements::RouteAdvertisements;
+use api::user_defined_network::UserDefinedNetwork;
 use k8s_openapi::api::core::v1::{Namespace as KubeNamespace, Node as KubeNode};
 use kube_edge::{Cache, Installed, untyped, watch};
 use model::frr::Source;
@@ -83,6 +84,8 @@ pub(crate) struct Caches {
     pub(crate) frr: Cache<Source>,
     pub(crate) attachments: Cache<Attachment>,
     pub(crate) cudns: Cache<UserNetwork>,
+    /// Only in build mode.
+    pub(crate) udns: Option<Cache<UserNetwork>>,
     pub(crate) namespaces: Cache<Namespace>,
     /// Only where they may be advertised.
     pub(crate) egress_ips: Option<Cache<(EgressIp, model::egress::Request)>>,
@@ -102,10 +105,6 @@ impl Caches {
         queue: &WorkQueue<Key>,
         routes: WorkQueue<()>,
     ) -> Self {
-        let everything = |queue: &WorkQueue<Key>| {
-            let queue = queue.clone();
-            move |_: Option<&ObjectKey>| queue.resync()
-        };
         let resync = everything(queue);
         let node_changed = move |key: Option<&ObjectKey>| {
             resync(key);
@@ -154,6 +153,7 @@ impl Caches {
                 move |object: &kube::core::DynamicObject| decode_cudn(object, beside),
                 everything(queue),
             ),
+            udns: (!beside).then(|| tenant_networks(client, &installed, queue)),
             namespaces: watch(namespaces, None, api::decode_namespace, everything(queue)),
             egress_ips: settings.features.egress_ip.then(|| {
                 let objects = untyped::<EgressIP>(client.clone(), None);
@@ -165,7 +165,7 @@ impl Caches {
 
     /// Each kind: whether it is listed, and the status with which its listing is refused. A kind that is not installed has no
     /// objects; without EgressIPs nothing but their advertisement is wrong. Nothing can be done without the others.
-    fn kinds(&self) -> [(&'static str, bool, Option<u16>); 9] {
+    fn kinds(&self) -> [(&'static str, bool, Option<u16>); 10] {
         fn optional<T: Clone>(cache: &Cache<T>) -> (bool, Option<u16>) {
             (cache.ready(), cache.refused())
         }
@@ -173,6 +173,7 @@ impl Caches {
         let attachments = uninstalled(optional(&self.attachments));
         let cudns = uninstalled(optional(&self.cudns));
         let egress_ips = self.egress_ips.as_ref().map_or((true, None), optional);
+        let udns = self.udns.as_ref().map_or((true, None), optional);
         let operator = self.operator.as_ref().map_or((true, None), Operator::state);
         let operator = uninstalled(operator);
         // What the object said before is nowhere else.
@@ -187,11 +188,31 @@ impl Caches {
                 attachments.1,
             ),
             ("clusteruserdefinednetworks", cudns.0, cudns.1),
+            // An earlier release's role lacks this kind. It must not count as empty if such networks run.
+            (
+                "userdefinednetworks",
+                udns.0,
+                udns.1.filter(|_| !self.has_tenant_attachments()),
+            ),
             ("namespaces", self.namespaces.ready(), None),
             ("egressips", egress_ips.0, egress_ips.1),
             ("networks.operator.openshift.io", operator.0, operator.1),
             ("configmaps", rendered, None),
         ]
+    }
+
+    fn has_tenant_attachments(&self) -> bool {
+        self.attachments.with(|map| {
+            let owned = map.values().filter(|entry| entry.value.owner.is_some());
+            owned
+                .filter_map(|entry| entry.value.network.as_ref())
+                .any(|(name, _)| user_network::tenant::is_namespaced(name))
+        })
+    }
+
+    /// A ClusterUserDefinedNetwork or UserDefinedNetwork.
+    pub(crate) fn network(&self, key: &ObjectKey) -> Option<kube_edge::Entry<UserNetwork>> {
+        self.cudns.get(key).or_else(|| self.udns.as_ref()?.get(key))
     }
 
     /// Names of caches that have not been filled yet.
@@ -240,6 +261,24 @@ impl Caches {
             })
             .collect()
     }
+}
+
+fn everything(queue: &WorkQueue<Key>) -> impl Fn(Option<&ObjectKey>) + use<> {
+    let queue = queue.clone();
+    move |_| queue.resync()
+}
+
+fn tenant_networks(
+    client: &kube::Client,
+    installed: &Installed,
+    queue: &WorkQueue<Key>,
+) -> Cache<UserNetwork> {
+    installed.watch(
+        untyped::<UserDefinedNetwork>(client.clone(), None),
+        None,
+        decode::udn,
+        everything(queue),
+    )
 }
 
 fn decode_egress_ip(object: &kube::core::DynamicObject) -> (EgressIp, model::egress::Request) {

@@ -103,7 +103,7 @@ impl RoutesReconciler {
         Self {
             nodes: caches.nodes.clone(),
             heartbeats: Heartbeats::start(client, &queue),
-            conditions: Conditions::start(client, &caches.installed, &queue),
+            conditions: Conditions::start(client, &caches.installed, &queue, caches.udns.is_some()),
             reports: caches.installed.watch(
                 untyped::<NodeRoutes>(client.clone(), None),
                 None,

@@ -209,8 +209,9 @@ fn wrong(in_force: &InForce, plans: &Plans, objects: &Objects) -> Vec<String> {
     let of_ras = of_ras.filter(|(name, _)| objects.get(offline::kind::RA, name).is_some());
     let of_ras = of_ras.map(|(name, plan)| (offline::kind::RA, name, &plan.conditions));
     let of_cudns = plans.conditions.iter();
-    let of_cudns = of_cudns.filter(|(name, _)| objects.get(offline::kind::CUDN, name).is_some());
-    let of_cudns = of_cudns.map(|(name, list)| (offline::kind::CUDN, name, list));
+    let of_cudns =
+        of_cudns.map(|(name, list)| (model::user_network::tenant::kind_of(name), name, list));
+    let of_cudns = of_cudns.filter(|(kind, name, _)| objects.get(kind, name).is_some());
     let is_bad = |c: &&Condition| !c.status;
     let conditions = of_ras.chain(of_cudns).flat_map(|(kind, name, list)| {
         list.iter().filter(is_bad).map(move |c| {

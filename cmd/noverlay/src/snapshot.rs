@@ -91,6 +91,7 @@ pub(crate) enum Kind {
     AdminNetworkPolicy,
     BaselineAdminNetworkPolicy,
     EgressFirewall,
+    UserDefinedNetwork,
 }
 
 impl Kind {
@@ -133,6 +134,7 @@ impl Kind {
             Self::AdminNetworkPolicy => "adminnetworkpolicies",
             Self::BaselineAdminNetworkPolicy => "baselineadminnetworkpolicies",
             Self::EgressFirewall => "egressfirewalls",
+            Self::UserDefinedNetwork => "userdefinednetworks",
         }
     }
 }

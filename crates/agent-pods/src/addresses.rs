@@ -29,7 +29,8 @@ pub(crate) fn report(
             continue;
         };
         counts.push((name, i64::try_from(free).unwrap_or(i64::MAX)));
-        if free == 0 {
+        // A tenant chooses the size of its subnets, and sees the error in the events of its pods.
+        if free == 0 && !model::user_network::tenant::is_namespaced(name) {
             exhausted.push(format!("subnet {subnet} of network {name}"));
         }
     }

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use model::address::{Family, Prefix};
 
 /// The offset of the first pod address. The gateway and the management port come before it.
-const FIRST: u128 = 3;
+pub(crate) const FIRST: u128 = 3;
 /// How many freed addresses are remembered.
 const REMEMBERED: usize = 1024;
 

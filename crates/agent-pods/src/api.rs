@@ -195,7 +195,7 @@ fn failed(action: &str, cause: &dyn std::fmt::Display) -> Failure {
     Failure::try_again(format!("cannot {action}: {cause}"))
 }
 
-async fn call<T>(
+pub(crate) async fn call<T>(
     action: String,
     call: impl Future<Output = kube::Result<T>>,
 ) -> Result<T, Failure> {

@@ -105,9 +105,17 @@ async fn reserve(
         network,
         role,
         addresses: Vec::new(),
+        tunnel_key: None,
     });
+    let mut ports: Vec<Port> = ports.collect();
+    for port in &mut ports {
+        node.claims
+            .assign(&networks, port)
+            .await
+            .map_err(Namespace)?;
+    }
     let change = north::Change::Create {
-        ports: ports.collect(),
+        ports,
         reserved: reserved(&records),
     };
     Ok((node.north.apply(change).await?, false))

@@ -6,7 +6,7 @@ use cni_protocol::{Address, Code, Failure, Interface, Route};
 use ipnet::IpNet;
 use model::NetworkName;
 use model::address::{Family, Prefix};
-use model::network::Topology;
+use model::user_network::tenant;
 use pod_network::{Networks, NodeNetwork};
 use serde_json::{Map, Value, json};
 
@@ -36,18 +36,13 @@ pub(crate) fn roles(
                 "namespace {namespace} has an attachment to the primary network {primary}, but not the label {PRIMARY_LABEL}"
             )));
         }
-        if built(networks, &primary)?.network.topology == Topology::Layer2 {
-            let message = format!(
-                "the primary network {primary} of namespace {namespace} has topology Layer2; allowed for pods: Layer3"
-            );
-            return Err(Failure::new(Code::REFUSED, message));
-        }
+        built(networks, &primary)?;
         let locked = (default, Role::InfrastructureLocked);
         return Ok(vec![locked, (primary, Role::Primary)]);
     }
     if is_labelled {
         return Err(Failure::try_again(format!(
-            "namespace {namespace} has the label {PRIMARY_LABEL}, but no primary user-defined network yet"
+            "namespace {namespace} has the label {PRIMARY_LABEL}, but no primary user-defined network yet; see `kubectl describe userdefinednetworks -n {namespace}`"
         )));
     }
     Ok(vec![(default, Role::Primary)])
@@ -68,6 +63,14 @@ pub(crate) fn built<'a>(
 
 /// The addresses of a port that belong to no other network. User-defined networks may overlap.
 pub(crate) fn unambiguous(networks: &Networks, port: &Port) -> Vec<IpAddr> {
+    // A tenant must not be able to flush the connections to an external host.
+    let network = networks.built.get(&port.network);
+    if network.map_or_else(
+        || tenant::is_namespaced(&port.network),
+        |built| tenant::is_private(&built.network),
+    ) {
+        return Vec::new();
+    }
     let is_shared = |ip: IpAddr| {
         let others = networks
             .built
@@ -120,6 +123,10 @@ fn destinations(
     family: Family,
 ) -> impl Iterator<Item = Prefix> {
     let mut all: Vec<Prefix> = network.network.prefixes().collect();
+    if network.network.layer2.is_some() {
+        // The whole subnet is on the link.
+        all.clear();
+    }
     if role == Role::Primary {
         all.extend(&networks.service_cidrs);
         if network.network.name.is_default() {
@@ -159,6 +166,9 @@ fn entry(port: &Port, interface: &Interface) -> Value {
     set("mac_address", port.mac().to_string().into());
     set("routes", routes.collect());
     set("role", port.role.as_str().into());
+    if let Some(key) = port.tunnel_key {
+        set("tunnel_id", key.into());
+    }
     if !gateways.is_empty() {
         set("gateway_ips", json!(gateways));
     }

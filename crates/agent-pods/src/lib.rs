@@ -14,6 +14,8 @@ mod database;
 mod detach;
 mod failures;
 mod isolation;
+mod layer2;
+mod layer2_sync;
 mod layout;
 mod locks;
 mod metrics;
@@ -95,8 +97,9 @@ pub fn start_with_egress(
     let serve = server::serve(Arc::clone(&node), listener);
     let (faults, gauge) = (node.faults.clone(), node.metrics.failing.clone());
     let report = failures::report(node.failures.subscribe(), faults, gauge);
+    let layer2 = layer2_sync::run(Arc::clone(&node), context.readiness.clone());
     let sweep = sweep::run(node, links, check);
     Ok(async move {
-        tokio::join!(writers, serve, sweep, report);
+        tokio::join!(writers, serve, sweep, report, layer2);
     })
 }

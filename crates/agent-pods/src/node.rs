@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use crate::api::ApiServer;
 use crate::database::{CALL_TIMEOUT, Database};
 use crate::failures::Failures;
+use crate::layer2::claims::Claims;
 use crate::locks::Locks;
 use crate::metrics::Metrics;
 use crate::north::North;
@@ -32,6 +33,7 @@ pub(crate) struct Node {
     pub(crate) north: Arc<Database<north::Writer>>,
     pub(crate) switch: Arc<Database<switch::Writer>>,
     pub(crate) api: ApiServer,
+    pub(crate) claims: Claims,
     pub(crate) policies: Option<Policies>,
     pub(crate) egress: Option<agent_egress::EgressIps>,
     /// The OpenFlow socket of the integration bridge.
@@ -79,6 +81,7 @@ impl Node {
             north,
             switch,
             api: ApiServer::new(context.kube.clone(), context.node.clone()),
+            claims: Claims::new(context.kube.clone()),
             policies: options.policies,
             egress: None,
             openflow: (options.ovs_rundir).join(format!("{INTEGRATION_BRIDGE}.mgmt")),

@@ -1,5 +1,6 @@
 //! The Northbound database as this component sees it: switches, their ports and the addresses in use.
 
+mod remote;
 mod write;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,14 +20,18 @@ const SWITCH: &str = "Logical_Switch";
 const PORT: &str = "Logical_Switch_Port";
 const ADDRESS_COLUMNS: [&str; 3] = ["addresses", "dynamic_addresses", "port_security"];
 
-/// What to monitor. Ports of other nodes are left out.
+/// What to monitor. Ports of other nodes are left out, unless they are pods' ports.
 pub(crate) fn monitor() -> Vec<MonitorTable> {
     let columns = ["name", "external_ids", "options", "enabled", "up"];
     let ports = MonitorTable::new(PORT, &[&columns[..], &ADDRESS_COLUMNS].concat());
     let local = Condition::new("type", ovsdb::Function::NotEqual, "remote");
     let switches = MonitorTable::new(SWITCH, &["name", "ports", "qos_rules"]);
     [
-        vec![switches, ports.or(local), qos::monitor()],
+        vec![
+            switches,
+            ports.or(local).or(remote::marked()),
+            qos::monitor(),
+        ],
         isolation::monitor(),
     ]
     .concat()
@@ -42,6 +47,7 @@ pub(crate) struct North {
     /// The port group of the locked ports.
     pub(crate) group: Option<Group>,
     foreign: BTreeMap<Uuid, ForeignPort>,
+    remote: BTreeMap<Uuid, crate::layer2::plan::Remote>,
 }
 
 /// A logical switch.
@@ -90,6 +96,8 @@ impl North {
             let port = Port::from_external_ids(&record.get("external_ids")?);
             if let Some(port) = port.filter(|port| port.name() == name) {
                 north.ports.insert(name, switch_port(uuid, record, port)?);
+            } else if let Some(port) = remote::decode(record)? {
+                north.remote.insert(uuid, port);
             } else {
                 north.foreign.insert(uuid, foreign_port(name, record)?);
             }
@@ -151,7 +159,10 @@ fn switch_port(uuid: Uuid, record: &Record, port: Port) -> Result<SwitchPort, Ac
         uuid,
         is_intact: record.get::<Vec<&str>>("addresses")? == [&addresses]
             && record.get::<Vec<&str>>("port_security")? == [&addresses]
-            && options.get("iface-id-ver").copied() == Some(&port.pod.uid),
+            && port
+                .options()
+                .iter()
+                .all(|(key, value)| options.get(key).copied() == Some(value)),
         is_enabled: record.get::<Option<bool>>("enabled")? != Some(false),
         is_processed: record.get::<Option<bool>>("up")?.is_some(),
         limits: bandwidth::recorded(&record.get("external_ids")?),

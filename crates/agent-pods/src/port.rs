@@ -21,6 +21,7 @@ const ROLE: &str = "noverlay.io/role";
 const CONTAINER_ID: &str = "noverlay.io/container-id";
 const IFNAME: &str = "noverlay.io/ifname";
 const ADDRESSES: &str = "noverlay.io/addresses";
+const TUNNEL_KEY: &str = "noverlay.io/tunnel-key";
 
 /// What a pod may use a port for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +58,8 @@ pub(crate) struct Port {
     pub(crate) role: Role,
     /// One per family, IPv4 first. Empty until they are allocated.
     pub(crate) addresses: Vec<InterfaceAddr>,
+    /// On a Layer 2 network, the key by which all nodes know the port.
+    pub(crate) tunnel_key: Option<u32>,
 }
 
 impl Port {
@@ -105,7 +108,7 @@ impl Port {
     /// The record.
     pub(crate) fn external_ids(&self) -> BTreeMap<&'static str, String> {
         let addresses: Vec<String> = self.addresses.iter().map(ToString::to_string).collect();
-        BTreeMap::from([
+        let mut ids = BTreeMap::from([
             (COMPONENT, PODS.to_owned()),
             (NAMESPACE, self.pod.key.namespace.clone()),
             (POD_NAME, self.pod.key.name.clone()),
@@ -115,7 +118,19 @@ impl Port {
             (CONTAINER_ID, self.sandbox.container_id.clone()),
             (IFNAME, self.sandbox.ifname.clone()),
             (ADDRESSES, addresses.join(",")),
-        ])
+        ]);
+        ids.extend(self.tunnel_key.map(|key| (TUNNEL_KEY, key.to_string())));
+        ids
+    }
+
+    /// The `options` of the logical switch port.
+    pub(crate) fn options(&self) -> BTreeMap<&'static str, String> {
+        let key = self
+            .tunnel_key
+            .map(|key| ("requested-tnl-key", key.to_string()));
+        key.into_iter()
+            .chain([("iface-id-ver", self.pod.uid.clone())])
+            .collect()
     }
 
     /// Reads a record. A row without a complete one belongs to another controller.
@@ -136,6 +151,7 @@ impl Port {
             network: get(NETWORK)?.into(),
             role: roles.find(|role| Some(role.as_str()) == get(ROLE))?,
             addresses: addresses.collect::<Option<_>>()?,
+            tunnel_key: get(TUNNEL_KEY).and_then(|key| key.parse().ok()),
         })
     }
 }
@@ -168,6 +184,7 @@ pub(crate) mod tests {
             network: network.into(),
             role,
             addresses: addresses.iter().map(|a| a.parse().unwrap()).collect(),
+            tunnel_key: None,
         }
     }
 

@@ -29,6 +29,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         OperatorNetwork::crd(),
         NetworkAttachmentDefinition::crd(),
         NodeRoutes::crd(),
+        crate::layer2_port::Layer2Port::crd(),
         FRRConfiguration::crd(),
         FRRNodeState::crd(),
         BGPSessionState::crd(),

@@ -3,6 +3,8 @@
 //! Invariant: what the schema refuses is refused here too, for schemas older than ours.
 //! Not here: which namespaces are meant, names and ids (`plan-cluster`).
 
+pub(crate) mod tenant;
+
 use k8s_openapi::api::core::v1::Namespace as KubeNamespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use model::address::{ClusterSubnet, Family};
@@ -91,11 +93,7 @@ fn annotated_transport(
     network: Option<&m::UserNetwork>,
 ) -> Result<m::UserTransport, String> {
     let key = m::NO_OVERLAY;
-    let options: Annotated = serde_json::from_str(text).map_err(|err| {
-        format!(
-            "annotation {key} is {text:?}: {err}; allowed: JSON such as {{\"outboundSNAT\":\"Enabled\",\"routing\":\"Managed\"}} with outboundSNAT Enabled or Disabled, routing Managed or Unmanaged"
-        )
-    })?;
+    let transport = parse_transport(text)?;
     let is_theirs =
         |network: &m::UserNetwork| matches!(network.transport, m::UserTransport::NoOverlay { .. });
     if network.is_some_and(is_theirs) {
@@ -108,6 +106,16 @@ fn annotated_transport(
             "annotation {key} is only supported for Layer3 primary networks"
         ));
     }
+    Ok(transport)
+}
+
+fn parse_transport(text: &str) -> Result<m::UserTransport, String> {
+    let key = m::NO_OVERLAY;
+    let options: Annotated = serde_json::from_str(text).map_err(|err| {
+        format!(
+            "annotation {key} is {text:?}: {err}; allowed: JSON such as {{\"outboundSNAT\":\"Enabled\",\"routing\":\"Managed\"}} with outboundSNAT Enabled or Disabled, routing Managed or Unmanaged"
+        )
+    })?;
     Ok(m::UserTransport::NoOverlay {
         outbound_snat: options.outbound_snat == cudn::Switch::Enabled,
         routing: routing(options.routing),
@@ -313,6 +321,7 @@ pub fn decode_namespace(object: &KubeNamespace) -> m::Namespace {
             .as_ref()
             .and_then(|all| all.get("k8s.ovn.org/multicast-enabled"))
             .is_some_and(|value| value == "true"),
+        grant: tenant::grant(kube::ResourceExt::annotations(object)),
     }
 }
 
@@ -321,7 +330,13 @@ fn decode_attachment(object: &NetworkAttachmentDefinition) -> m::Attachment {
     let metadata = &object.metadata;
     let config = object.spec.config.clone().unwrap_or_default();
     let owners = metadata.owner_references.iter().flatten();
-    let mut owners = owners.filter(|o| o.controller == Some(true) && o.kind == OWNER);
+    let (label, value) = m::tenant::MANAGED_BY;
+    let is_ours = kube::ResourceExt::labels(object)
+        .get(label)
+        .is_some_and(|own| own == value);
+    let mut owners = owners.filter(|o| {
+        o.controller == Some(true) && (o.kind == OWNER || is_ours && o.kind == m::tenant::KIND)
+    });
     let (described, undescribed) = match nad::described(&config) {
         Ok(network) => (Some(network), None),
         Err(why) => (None, Some(why)),

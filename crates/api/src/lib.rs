@@ -26,6 +26,7 @@ pub mod features;
 pub mod frr_configuration;
 pub mod frr_state;
 pub mod heartbeat;
+pub mod layer2_port;
 pub mod nad;
 pub mod node_routes;
 pub mod operator_network;
@@ -37,6 +38,7 @@ pub mod user_defined_network;
 mod warnings;
 
 pub use decode_frr::{decode_source, read_source, remains};
+pub use decode_network::tenant::as_cluster_network;
 pub use decode_network::{
     decode_namespace, read_attachment, read_cudn, read_egress_ip, with_transport_override,
 };

@@ -9,7 +9,7 @@ use kube::{CustomResource, KubeSchema};
 use model::address::{ClusterSubnet, Family};
 use model::network::{Routing, Topology};
 use model::user_network::{
-    JOIN_SUBNETS, Layer2Extras, TRANSIT_SUBNETS, Undescribed, UserNetwork, UserTransport,
+    JOIN_SUBNETS, Layer2Extras, TRANSIT_SUBNETS, Undescribed, UserNetwork, UserTransport, tenant,
 };
 use model::{NetworkName, ObjectKey, Prefix};
 use serde::{Deserialize, Serialize};
@@ -254,7 +254,7 @@ fn subnet_of(text: &str, topology: Topology) -> Option<ClusterSubnet> {
 #[must_use]
 pub fn owner(name: &str, uid: &str) -> Value {
     json!({
-        "apiVersion": "k8s.ovn.org/v1", "kind": "ClusterUserDefinedNetwork", "name": name, "uid": uid,
+        "apiVersion": "k8s.ovn.org/v1", "kind": tenant::kind_of(name), "name": tenant::key_of(name).name, "uid": uid,
         "controller": true, "blockOwnerDeletion": true,
     })
 }

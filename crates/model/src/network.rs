@@ -107,6 +107,8 @@ pub struct Layer2 {
     /// Addresses between the transit router and gateway routers, one subnet for each of its families. Source: NAD
     /// `transitSubnet`.
     pub transit_subnets: Vec<Prefix>,
+    /// The ranges in which pods get no addresses.
+    pub excluded: Vec<Prefix>,
 }
 
 /// A network, as it is declared for the whole cluster.

@@ -12,6 +12,8 @@ use crate::network::{Advertised, MissingRoute, Network, NoOverlay, Routing, Topo
 use crate::selector::{LabelSelector, Labels};
 
 pub mod attachment;
+pub mod layer2;
+pub mod tenant;
 
 pub use attachment::{Attachment, Undescribed};
 
@@ -33,7 +35,7 @@ pub const TRANSIT_SUBNETS: [&str; 2] = ["100.88.0.0/16", "fd97::/64"];
 /// One `k8s.ovn.org/v1` ClusterUserDefinedNetwork.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterUserDefinedNetwork {
-    /// `metadata.name`.
+    /// `metadata.name`, or `NAMESPACE/NAME` if this value stands for a UserDefinedNetwork.
     pub name: String,
     /// `metadata.uid`.
     pub uid: String,
@@ -61,7 +63,20 @@ impl ClusterUserDefinedNetwork {
     /// Name of its network.
     #[must_use]
     pub fn network_name(&self) -> NetworkName {
-        format!("{CUDN_PREFIX}{}", self.name).into()
+        tenant::network_of(&self.name)
+    }
+
+    /// The namespace, if it is a UserDefinedNetwork.
+    #[must_use]
+    pub fn namespace(&self) -> Option<&str> {
+        Some(self.name.split_once('/')?.0)
+    }
+
+    /// Whether a RouteAdvertisements selects it. A UserDefinedNetwork also needs its namespace's [`tenant::Grant`].
+    #[must_use]
+    pub fn is_selected_by(&self, ra: &crate::intent::RouteAdvertisements) -> bool {
+        (self.namespace().is_none() || self.annotations.contains_key(tenant::ADVERTISED_SUBNETS))
+            && ra.selects(Some(&self.labels))
     }
 
     /// The same in adopt mode, with the transport that [`Self::requested`] returns. If that is invalid, the network stays on Geneve.
@@ -226,6 +241,8 @@ pub struct Namespace {
     pub deleting: bool,
     /// Annotation `k8s.ovn.org/multicast-enabled: "true"`.
     pub multicast: bool,
+    /// What an administrator allows its UserDefinedNetwork.
+    pub grant: Option<tenant::Grant>,
 }
 
 /// What an object of another feature of OVN-Kubernetes is about.

@@ -25,7 +25,7 @@ pub use passes::{Plans, settle, settle_refusing, write};
 pub use preview::{Preview, preview};
 pub use ranges::{Overlaps, overlaps};
 pub use state::state;
-pub use worlds::{empty_world, world};
+pub use worlds::{admit_tenants, empty_world, world};
 
 /// Kinds by the names that objects bear.
 pub mod kind {

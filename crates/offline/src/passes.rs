@@ -71,7 +71,14 @@ impl Plans {
             } else {
                 transport::condition(&complete, cudn, &advertisements)
             };
-            (name.clone(), created.into_iter().chain(accepted).collect())
+            let support =
+                plan_cluster::network_support::condition(cudn).filter(|_| settings.pod_network.cni);
+            let all = [created, accepted, support].into_iter().flatten();
+            (
+                name.clone(),
+                all.chain(plan_cluster::tenants::conditions(&complete, cudn))
+                    .collect(),
+            )
         });
         let fabric = fabric::plan(world);
         let nad = &settings.network.nad;
@@ -331,12 +338,13 @@ pub(crate) fn attached(plan: &attachments::Plan, objects: &mut Objects) -> Resul
         objects.remove(NAD, &key.to_string());
     }
     for (name, wanted) in &plan.finalizers {
-        let Some(cudn) = objects.get_mut(CUDN, name) else {
+        let kind = model::user_network::tenant::kind_of(name);
+        let Some(cudn) = objects.get_mut(kind, name) else {
             continue;
         };
         let gone = !wanted && cudn.pointer("/metadata/deletionTimestamp").is_some();
         if gone {
-            objects.remove(CUDN, name);
+            objects.remove(kind, name);
         } else if *wanted {
             let list = cudn
                 .pointer("/metadata/finalizers")

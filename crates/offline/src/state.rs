@@ -7,7 +7,7 @@ use model::intent::Condition;
 use plan_cluster::{FABRIC_LABEL, GENERATED_PREFIX, RA_KEY, advertise};
 use serde_json::{Map, Value, json};
 
-use crate::kind::{CUDN, FRR, NAD, NODE, RA};
+use crate::kind::{FRR, NAD, NODE, RA};
 use crate::{Objects, Plans};
 
 /// The state.
@@ -28,7 +28,7 @@ pub fn state(plans: &Plans, objects: &Objects) -> Value {
     let of_cudns = plans
         .conditions
         .iter()
-        .map(|(name, list)| (CUDN, name, list));
+        .map(|(name, list)| (model::user_network::tenant::kind_of(name), name, list));
     let there = of_ras
         .chain(of_cudns)
         .filter(|(kind, name, _)| objects.get(kind, name).is_some());

@@ -4,9 +4,10 @@
 
 use api::route_advertisements::RouteAdvertisements;
 use model::gateway::GatewayMode;
+use model::user_network::tenant;
 use model::{ObjectKey, Prefix, intent};
 use plan_cluster::world::{AutoSizes, FabricSettings, FabricTopology, Features};
-use plan_cluster::{World, user_networks};
+use plan_cluster::{World, tenants, user_networks};
 use serde_json::Value;
 use settings::{OvnTopology, Profile, Settings, Topology};
 
@@ -89,19 +90,7 @@ pub fn world(settings: &Settings, objects: &Objects) -> World {
     for object in objects.all(FRR) {
         frr(&mut world, object);
     }
-    for object in objects.all(CUDN) {
-        let mut cudn = api::read_cudn(object);
-        // Only a server gives one, and owners are told apart by it.
-        if cudn.uid.is_empty() {
-            cudn.uid = format!("uid-of-{}", cudn.name);
-        }
-        if world.beside {
-            cudn = cudn.beside();
-        } else {
-            cudn = api::with_transport_override(cudn);
-        }
-        world.cudns.insert(name_of(object), cudn);
-    }
+    add_networks(&mut world, objects);
     for object in objects.all(NAMESPACE) {
         if let Ok(namespace) = typed(object).map(|typed| api::decode_namespace(&typed)) {
             world.namespaces.insert(name_of(object), namespace);
@@ -122,6 +111,7 @@ pub fn world(settings: &Settings, objects: &Objects) -> World {
     }
     world.remove_nodes_without_ovn();
     crate::discover(&mut world, settings);
+    admit_tenants(&mut world, settings);
     user_networks::keep_led(&mut world);
     plan_cluster::in_force::apply(
         &mut world,
@@ -131,6 +121,32 @@ pub fn world(settings: &Settings, objects: &Objects) -> World {
     let networks = user_networks::networks(&world);
     world.networks.extend(networks);
     world
+}
+
+/// Limits the UserDefinedNetworks of a world that has its nodes, namespaces and NetworkAttachmentDefinitions.
+pub fn admit_tenants(world: &mut World, settings: &Settings) {
+    let families = settings.default_network().families();
+    let mut masquerade = settings.gateway.masquerade_subnets.clone();
+    masquerade.retain(|subnet| families.contains(&subnet.family()));
+    tenants::admit(world, tenants::limit(&masquerade));
+}
+
+fn add_networks(world: &mut World, objects: &Objects) {
+    let tenants = objects.all(tenant::KIND).filter(|_| !world.beside);
+    let tenants = Vec::from_iter(tenants.map(api::as_cluster_network));
+    for object in objects.all(CUDN).chain(&tenants) {
+        let mut cudn = api::read_cudn(object);
+        // Only a server gives one, and owners are told apart by it.
+        if cudn.uid.is_empty() {
+            cudn.uid = format!("uid-of-{}", cudn.name);
+        }
+        if world.beside {
+            cudn = cudn.beside();
+        } else {
+            cudn = api::with_transport_override(cudn);
+        }
+        world.cudns.insert(name_of(object), cudn);
+    }
 }
 
 fn frr(world: &mut World, object: &Value) {

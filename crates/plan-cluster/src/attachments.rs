@@ -15,7 +15,7 @@ use model::tunneling;
 pub use model::user_network::attachment::{FINALIZER, LABEL};
 use model::user_network::attachment::{ROUTING, TUNNEL_KEYS, names_in, routing_word};
 use model::user_network::{
-    Attachment, ClusterUserDefinedNetwork, Namespace, UserNetwork, UserTransport,
+    Attachment, ClusterUserDefinedNetwork, Namespace, UserNetwork, UserTransport, tenant,
 };
 use model::{NetworkName, ObjectKey};
 
@@ -135,10 +135,7 @@ impl<'a> Maker<'a> {
         }
         let network = match &cudn.network {
             Ok(network) => network,
-            Err(why) => {
-                let why = why.clone();
-                return self.plan.failed(&cudn.name, "NetworkNotSupported", why);
-            }
+            Err(why) => return self.refuse(cudn, why),
         };
         let unsuitable = suitable::subnets(self.world, network);
         // Nothing is made of what is wrong from the first; what runs goes on with what was right.
@@ -190,6 +187,15 @@ impl<'a> Maker<'a> {
         self.plan.created.insert(cudn.name.clone(), condition);
     }
 
+    fn refuse(&mut self, cudn: &ClusterUserDefinedNetwork, why: &str) {
+        let reason = self
+            .world
+            .refused_tenants
+            .get(&cudn.name)
+            .unwrap_or(&"NetworkNotSupported");
+        self.plan.failed(&cudn.name, reason, why.to_owned());
+    }
+
     /// Plans the object of each selected namespace; those that have it, and why others cannot.
     fn namespaces(
         &mut self,
@@ -201,8 +207,14 @@ impl<'a> Maker<'a> {
         let keys = self.keys.of_network(cudn, network, id);
         let advertised = self.advertised.get(&cudn.network_name());
         let (mut good, mut wrong) = (Vec::new(), Vec::new());
-        for (name, namespace) in &self.world.namespaces {
-            let key = ObjectKey::new(name, &cudn.name);
+        let object = tenant::key_of(&cudn.name).name;
+        let candidates = self
+            .world
+            .namespaces
+            .iter()
+            .filter(|(name, _)| cudn.namespace().is_none_or(|own| own == *name));
+        for (name, namespace) in candidates {
+            let key = ObjectKey::new(name, &object);
             let existing = own.get(&key).copied();
             let is_kept = cudn.namespaces.is_err() && existing.is_some();
             if namespace.deleting || !(cudn.selects(namespace) || is_kept) {
@@ -293,7 +305,10 @@ impl Plan {
         }
     }
 
-    fn failed(&mut self, cudn: &str, reason: &str, why: String) {
+    fn failed(&mut self, cudn: &str, reason: &str, mut why: String) {
+        if tenant::kind_of(cudn) == tenant::KIND {
+            why = why.replace("spec.network", "spec");
+        }
         self.created
             .insert(cudn.to_owned(), created(false, reason, why));
     }
@@ -319,7 +334,11 @@ fn owned<'a>(
 }
 
 /// The primary network that a namespace has already, or that an elder ClusterUserDefinedNetwork is about to give it.
-fn primary_of(world: &World, namespace: &str, claimed: &BTreeMap<&str, &str>) -> Option<String> {
+pub(crate) fn primary_of(
+    world: &World,
+    namespace: &str,
+    claimed: &BTreeMap<&str, &str>,
+) -> Option<String> {
     let existing = world.attachments.iter().find_map(|(key, attachment)| {
         let (network, primary) = attachment.network.as_ref()?;
         // One that is being deleted counts: its pods still run.
@@ -337,12 +356,20 @@ fn wanted(
     advertised: Option<&BTreeSet<String>>,
     existing: Option<&Attachment>,
 ) -> Wanted {
-    let mut labels = cudn.labels.clone();
+    let mut labels = match cudn.namespace() {
+        Some(_) => [(
+            tenant::MANAGED_BY.0.to_owned(),
+            tenant::MANAGED_BY.1.to_owned(),
+        )]
+        .into(),
+        None => cudn.labels.clone(),
+    };
     labels.insert(LABEL.to_owned(), String::new());
-    let copied = cudn
-        .annotations
-        .iter()
-        .filter(|(key, _)| !key.starts_with(RESERVED) && !TUNNELING.contains(&key.as_str()));
+    let copied = cudn.annotations.iter().filter(|(key, _)| {
+        cudn.namespace().is_none()
+            && !key.starts_with(RESERVED)
+            && !TUNNELING.contains(&key.as_str())
+    });
     let mut annotations: BTreeMap<String, String> = copied
         .map(|(key, value)| (key.clone(), value.clone()))
         .collect();

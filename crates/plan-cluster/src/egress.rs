@@ -163,6 +163,11 @@ impl<'a> Allocator<'a> {
         if let Some(node) = self.placement.node_with(address) {
             return Err(format!("it is an address of node {node}"));
         }
+        if let Some(subnet) = self.placement.subnet_bounded_by(address) {
+            return Err(format!(
+                "it is the network or broadcast address of {subnet}"
+            ));
+        }
         if let Some((what, _)) = world
             .reserved
             .iter()

@@ -28,10 +28,12 @@ pub fn name(ra: &str, source: &ObjectKey, node: &str) -> String {
 /// The label's value for an RA: its name, or where that is longer than a value may be, its beginning and a hash of it.
 #[must_use]
 pub fn label_value(ra: &str) -> String {
+    // The name of a UserDefinedNetwork includes its namespace.
+    let ra = ra.replace('/', "_");
     if ra.len() <= LABEL_VALUE {
-        return ra.to_owned();
+        return ra;
     }
-    let hash = hash::short(ra);
+    let hash = hash::short(&ra);
     let most = LABEL_VALUE.saturating_sub(hash.len() + 1);
     let head: String = ra.chars().take(most).collect();
     format!("{head}-{hash}")

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::address::{ClusterSubnet, Family};
 use model::network::Topology;
 use model::node::{Fact, NODE_IDS, Node, NodeSubnets};
-use model::user_network::CUDN_PREFIX;
+use model::user_network::tenant;
 use model::{Network, NetworkName, NodeName, Prefix, Problem};
 
 use crate::generated::{self, Generated};
@@ -183,14 +183,14 @@ fn usage(
 
 /// Whether a network was a ClusterUserDefinedNetwork's that is gone, with the last of its NetworkAttachmentDefinitions.
 fn is_gone(world: &World, network: &NetworkName) -> bool {
-    let Some(name) = network.as_str().strip_prefix(CUDN_PREFIX) else {
+    let Some(name) = tenant::object_of(network) else {
         return false;
     };
     let mut attached = world
         .attachments
         .values()
         .filter_map(|a| a.network.as_ref());
-    !world.cudns.contains_key(name)
+    !world.cudns.contains_key(&name)
         && !world.networks.contains_key(network)
         && !attached.any(|(of, _)| of == network)
 }

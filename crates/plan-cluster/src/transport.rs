@@ -178,7 +178,7 @@ fn routed(
 ) -> Condition {
     let readable = world.ras.iter();
     let readable = readable.filter_map(|(name, ra)| Some((name, ra.as_ref().ok()?)));
-    let covering = readable.filter(|(_, ra)| ra.pod_network && ra.selects(Some(&cudn.labels)));
+    let covering = readable.filter(|(_, ra)| ra.pod_network && cudn.is_selected_by(ra));
     let names: Vec<&str> = covering.map(|(name, _)| name.as_str()).collect();
     let unreadable = world.ras.iter();
     let unreadable = unreadable.filter_map(|(name, ra)| Some((name, ra.as_ref().err()?)));

@@ -106,6 +106,8 @@ pub struct World {
     pub networks: BTreeMap<NetworkName, Network>,
     /// ClusterUserDefinedNetworks by name, those that cannot be read too.
     pub cudns: BTreeMap<String, ClusterUserDefinedNetwork>,
+    /// The reason of `NetworkCreated` for each UserDefinedNetwork that was not admitted.
+    pub refused_tenants: BTreeMap<String, &'static str>,
     /// Namespaces by name.
     pub namespaces: BTreeMap<String, Namespace>,
     /// NetworkAttachmentDefinitions, whoever made them.

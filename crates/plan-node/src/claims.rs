@@ -13,6 +13,7 @@ use model::address::{Family, Prefix};
 use model::names::{NetworkName, NodeName};
 use model::network::Network;
 use model::node::Node;
+use model::user_network::tenant;
 
 use model::subnets::{Owners, Subnets};
 
@@ -85,17 +86,25 @@ pub fn evaluate(
     nodes: &[impl Borrow<Node>],
     built: &[(&NetworkName, &[Prefix])],
 ) -> Claims {
+    evaluate_without(network, nodes, built, |_| false)
+}
+
+/// Like [`evaluate`], but the subnets of other networks that are `ignored` hide no route.
+pub(crate) fn evaluate_without(
+    network: &Network,
+    nodes: &[impl Borrow<Node>],
+    built: &[(&NetworkName, &[Prefix])],
+    ignored: impl Fn(&NetworkName) -> bool,
+) -> Claims {
     let mut claims = Claims::default();
     let mut owners = Vec::new();
     let pods: Vec<Prefix> = network.prefixes().collect();
     // Of a layer-2 network it is the whole one, of whatever size.
-    let is_foreign = |s: &&Prefix| {
-        let ours = pods.iter().chain(&network.join_subnets);
-        !ours.into_iter().any(|ours| ours.overlaps(s))
-    };
+    let ours = || pods.iter().chain(&network.join_subnets);
+    let is_foreign = |s: &&Prefix| !ours().any(|ours| ours.overlaps(s));
     let of_others = built
         .iter()
-        .filter(|(name, _)| **name != network.name && network.name.is_default());
+        .filter(|(name, _)| **name != network.name && network.name.is_default() && !ignored(name));
     let of_others = of_others.flat_map(|(_, subnets)| subnets.iter());
     let mut others: Vec<(Prefix, ())> = of_others.filter(is_foreign).map(|s| (*s, ())).collect();
     for node in nodes.iter().map(Borrow::borrow) {
@@ -105,6 +114,7 @@ pub fn evaluate(
         let of_network = said.and_then(|all| all.get_key_value(&network.name));
         let shares_main = network.name.is_default();
         let all = said.filter(|_| shares_main).into_iter().flatten();
+        let all = all.filter(|(of, _)| !ignored(of));
         for (of, subnets) in all.chain(of_network.filter(|_| !shares_main)) {
             if subnets.len() > MOST {
                 claims.refuse(
@@ -146,6 +156,16 @@ pub fn evaluate(
     claims.owners = owners.into_iter().collect();
     claims.other_networks = others.into_iter().collect();
     claims
+}
+
+/// Selects the tenants' networks that are not advertised. A tenant could otherwise hide any route from the default network.
+pub(crate) fn private(networks: &[impl Borrow<Network>]) -> impl Fn(&NetworkName) -> bool {
+    let public = networks
+        .iter()
+        .map(Borrow::borrow)
+        .filter(|network| !tenant::is_private(network));
+    let public = BTreeSet::from_iter(public.map(|network| &network.name));
+    move |name| tenant::is_namespaced(name) && !public.contains(name)
 }
 
 /// How many subnets of other networks one node's word is taken for.

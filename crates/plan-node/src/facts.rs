@@ -442,8 +442,9 @@ impl Memory {
             .map(|n| (&n.name, n.prefixes().collect()))
             .collect();
         built.extend(segments.iter().map(|(name, all)| (*name, all.as_slice())));
+        let private = claims::private(networks);
         let claims_of = |network: &Network| {
-            let claims = claims::evaluate(network, nodes?, &built);
+            let claims = claims::evaluate_without(network, nodes?, &built, &private);
             Some((network.name.clone(), claims))
         };
         Machine {

@@ -124,6 +124,7 @@ pub fn mk_layer2_network(name: &str, id: u16, subnets: &[&str]) -> Network {
     network.topology = Topology::Layer2;
     network.transport = Transport::Geneve;
     network.layer2 = Some(Layer2 {
+        excluded: Vec::new(),
         switch_key: 16_711_683 + u32::from(id),
         router_key: 16_715_779,
         transit_subnets,

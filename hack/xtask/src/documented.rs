@@ -221,6 +221,7 @@ const NO_METADATA: &[&str] = &[
     "noverlay.io/direct-path",
     "noverlay.io/egress-kbps",
     "noverlay.io/ifname",
+    "noverlay.io/tunnel-key",
     "noverlay.io/ingress-kbps",
     "noverlay.io/owner",
     "noverlay.io/peers",

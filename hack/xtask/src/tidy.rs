@@ -103,6 +103,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "agent-core",
             "agent-egress",
             "agent-policy",
+            "api",
             "cni-protocol",
             "kube-edge",
             "model",

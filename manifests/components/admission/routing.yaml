@@ -175,3 +175,32 @@ subjects:
 - kind: ServiceAccount
   name: ovn-kubernetes-control-plane
   namespace: openshift-ovn-kubernetes
+---
+# These annotations advertise a UserDefinedNetwork, so the permission to create or edit a namespace is not enough.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: noverlay-tenant-routing
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: ["*"]
+      operations: [CREATE, UPDATE]
+      resources: [namespaces, namespaces/status, namespaces/finalize]
+  validations:
+  - expression: >-
+      ['noverlay.io/advertised-subnets', 'noverlay.io/no-overlay'].all(key,
+      object.metadata.?annotations[?key].orValue('') == (oldObject == null ? '' : oldObject.metadata.?annotations[?key].orValue(''))) ||
+      authorizer.group('k8s.ovn.org').resource('routeadvertisements').check('advertise').allowed()
+    messageExpression: "request.userInfo.username + ' may not change the routing of a namespace; grant the verb advertise on routeadvertisements'"
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: noverlay-tenant-routing
+spec:
+  policyName: noverlay-tenant-routing
+  validationActions: [Deny]

@@ -62,3 +62,62 @@ metadata:
 spec:
   policyName: noverlay-pods
   validationActions: [Deny]
+---
+# A node must not take over the address of another node's pod.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: noverlay-layer2-ports
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [noverlay.io]
+      apiVersions: ["*"]
+      operations: [CREATE, DELETE]
+      resources: [layer2ports]
+  matchConditions:
+  - name: node-agent
+    expression: "request.userInfo.username == 'system:serviceaccount:noverlay-system:node-agent'"
+  validations:
+  - expression: >-
+      request.userInfo.?extra[?'authentication.kubernetes.io/node-name'].orValue([])
+      .all(node, node == (object == null ? oldObject : object).spec.node)
+    message: "a node-agent may create and delete only the Layer2Ports of its own node"
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: noverlay-layer2-ports
+spec:
+  policyName: noverlay-layer2-ports
+  validationActions: [Deny]
+---
+# An invalid selector selects nothing, so the pods would leave with their node's address.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: noverlay-egress-selector
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [k8s.ovn.org]
+      apiVersions: ["*"]
+      operations: [CREATE, UPDATE]
+      resources: [egressips]
+  validations:
+  - expression: >-
+      (oldObject != null && object.spec == oldObject.spec) || object.spec.namespaceSelector.?matchExpressions.orValue([])
+      .all(e, e.operator in (size(e.?values.orValue([])) > 0 ? ['In', 'NotIn'] : ['Exists', 'DoesNotExist']))
+    message: "spec.namespaceSelector has an invalid operator; allowed: In or NotIn with values, Exists or DoesNotExist without"
+    reason: Invalid
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: noverlay-egress-selector
+spec:
+  policyName: noverlay-egress-selector
+  validationActions: [Deny]

@@ -34,6 +34,10 @@ rules:
 - apiGroups: [k8s.ovn.org]
   resources: [egressfirewalls]
   verbs: [list, watch]
+# admission.yaml limits changes to the ports of the agent's node.
+- apiGroups: [noverlay.io]
+  resources: [layer2ports]
+  verbs: [list, watch, create, delete]
 # The ClusterRole noverlay-node-agent already allows events in every namespace.
 ---
 apiVersion: rbac.authorization.k8s.io/v1

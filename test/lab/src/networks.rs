@@ -363,7 +363,7 @@ pub(crate) fn attach(lab: &Lab, wait: Duration, steps: Steps) -> Result<()> {
                 }
                 Some(subnets) => {
                     let seat = network.seat(lab, node, &subnets);
-                    if lab.outward.pod_network && !network.is_layer2() {
+                    if lab.outward.pod_network {
                         pods::attach_with_plugin(lab, node, &network.name, &seat, &place).map(Some)
                     } else {
                         pods::attach_at(lab, node, seat, &place).map(Some)
@@ -382,7 +382,7 @@ pub(crate) fn attach(lab: &Lab, wait: Duration, steps: Steps) -> Result<()> {
                 &format!("{}: network {}: {said}", node.name, network.name),
             );
         }
-        if network.is_layer2() {
+        if network.is_layer2() && !lab.outward.pod_network {
             tell_each_other(lab, network)?;
         }
         for node in lab.nodes.iter().filter(|_| network.way == Way::OwnVrf) {

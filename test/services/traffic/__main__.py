@@ -10,8 +10,11 @@ from functools import partial
 
 from . import admin, egress, features, metallb, paths, table, transport, variants
 from .lab import Lab, run
+from .layer2 import layer2_pods
 from .objects import EXTERNAL_IPS, LOAD_BALANCER_IPS
 from .sockets import SILENCE, serve
+from .tenants import tenant_networks
+from .vrf_lite import vrf_lite
 
 STEPS = {
     step.__name__: step
@@ -43,6 +46,7 @@ STEPS = {
     )
 }
 ON_REQUEST = transport.STEPS | egress.STEPS
+ON_REQUEST |= {step.__name__: step for step in (tenant_networks, layer2_pods, vrf_lite)}
 # ICMP errors are results here, so none may be suppressed.
 SETTINGS = """
     sysctl -q net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1

@@ -5,11 +5,11 @@ import struct
 import subprocess
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import partial
 from itertools import product
 
-from .lab import NODES, Lab, Object, underlay
+from .lab import NODES, Lab, Object, run, underlay
 from .objects import Endpoint, Frontend, Service, create
 from .sockets import SILENCE, Pair, Peer, protocols
 
@@ -19,18 +19,13 @@ ETH_P_ARP = 0x806
 # The daemons get their own directories, and end with their PID namespace when the input closes.
 ROUTER = """
 for directory in /run /var/tmp /var/lib /etc/frr; do mount -t tmpfs none $directory; done
+sysctl -q net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1
 install -d -o frr /run/frr /var/lib/frr
 cat >/etc/frr/bgpd.conf <<END
 router bgp 65000
  bgp router-id 172.30.0.100
  no bgp ebgp-requires-policy
- neighbor nodes peer-group
- neighbor nodes remote-as 64512
- neighbor nodes bfd
- bgp listen range 172.30.0.0/24 peer-group nodes
- bgp listen range fd00:30::/64 peer-group nodes
- address-family ipv6 unicast
-  neighbor nodes activate
+$1
 END
 for name in zebra bfdd bgpd; do
     touch /etc/frr/$name.conf
@@ -38,14 +33,28 @@ for name in zebra bfdd bgpd; do
 done
 cat
 """
+NEIGHBORS = """
+ neighbor nodes peer-group
+ neighbor nodes remote-as 64512
+ neighbor nodes bfd
+ bgp listen range 172.30.0.0/24 peer-group nodes
+ bgp listen range fd00:30::/64 peer-group nodes
+ address-family ipv6 unicast
+  neighbor nodes activate
+"""
+
+
+def router(lab: Lab) -> AbstractContextManager[None]:
+    """Runs FRR on the outside host."""
+    return frr(lab, lab.outside, NEIGHBORS)
 
 
 @contextmanager
-def router(lab: Lab) -> Iterator[None]:
-    """Runs FRR on the outside host."""
-    words = f"ip netns exec {lab.outside.netns} unshare --pid --fork sh -ec".split()
-    with subprocess.Popen([*words, ROUTER], stdin=subprocess.PIPE):
-        listeners = partial(lab.on, "outside", "ss -Hltn 'sport = 179'")
+def frr(lab: Lab, peer: Peer, neighbors: str) -> Iterator[None]:
+    inside = ["ip", "netns", "exec", peer.netns]
+    words = [*inside, "unshare", "--pid", "--fork", "sh", "-ec", ROUTER, "router", neighbors]
+    with subprocess.Popen(words, stdin=subprocess.PIPE):
+        listeners = partial(run, *inside, "ss", "-Hltn", "sport = 179")
         lab.eventually("the router listens", lambda: listeners().count("LISTEN"), 2)
         yield
 

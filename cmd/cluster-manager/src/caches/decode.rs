@@ -105,5 +105,14 @@ pub(super) fn cudn(object: &DynamicObject, beside: bool) -> UserNetwork {
     }
 }
 
+pub(super) fn udn(object: &DynamicObject) -> UserNetwork {
+    let status = serde_json::from_value::<NetworkStatus>(status_of(object)).unwrap_or_default();
+    UserNetwork {
+        generation: object.metadata.generation.unwrap_or(0),
+        spec: api::read_cudn(&api::as_cluster_network(object)),
+        conditions: planned_conditions(status.conditions),
+    }
+}
+
 #[cfg(test)]
 mod tests;

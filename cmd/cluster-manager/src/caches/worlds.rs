@@ -40,7 +40,7 @@ impl Caches {
             self.advertisements.revision(),
             self.frr.revision(),
             self.attachments.revision(),
-            self.cudns.revision(),
+            self.cudns.revision() + self.udns.as_ref().map_or(0, Cache::revision),
             self.namespaces.revision(),
             self.egress_ips.as_ref().map_or(0, Cache::revision),
             // Whether they are listed at all is part of the world.
@@ -84,12 +84,15 @@ impl Caches {
                 world.frr.insert(key.clone(), source.object.clone());
             }
         });
-        world.cudns = self.cudns.with(|map| {
-            generations.networks = planned(map, |cudn| cudn.generation);
-            map.iter()
-                .map(|(k, e)| (k.name.clone(), e.value.spec.clone()))
-                .collect()
-        });
+        for cache in self.udns.iter().chain([&self.cudns]) {
+            cache.with(|map| {
+                generations.networks.extend(planned(map, |n| n.generation));
+                let named = map
+                    .iter()
+                    .map(|(k, e)| (k.to_string(), e.value.spec.clone()));
+                world.cudns.extend(named);
+            });
+        }
         self.add_egress_ips(&mut world, settings);
         for (feature, cache) in &self.features {
             cache.with(|map| {
@@ -105,9 +108,10 @@ impl Caches {
         });
         world.remove_nodes_without_ovn();
         offline::discover(&mut world, settings);
+        world.namespaces = self.namespaces_of(&world);
+        offline::admit_tenants(&mut world, settings);
         user_networks::keep_led(&mut world);
         in_force::apply(&mut world, &settings.network.nad, transports);
-        world.namespaces = self.namespaces_of(&world);
         let networks = user_networks::networks(&world);
         world.networks.extend(networks);
         (world, generations)
@@ -131,12 +135,16 @@ impl Caches {
     /// The namespaces that something selects, or in which a network has an object: no change of another one is a change of the
     /// world.
     fn namespaces_of(&self, world: &World) -> BTreeMap<String, Namespace> {
-        let networks = world.cudns.values();
+        let networks = world
+            .cudns
+            .values()
+            .filter(|cudn| cudn.namespace().is_none());
         let egress = world
             .egress_ips
             .values()
             .filter_map(|egress| egress.namespaces.as_ref().ok());
-        let mut used_by_name = BTreeSet::new();
+        let mut used_by_name =
+            BTreeSet::from_iter(world.cudns.values().filter_map(|udn| udn.namespace()));
         let mut by_feature = Vec::new();
         for reach in world.features_used.values() {
             match reach {
@@ -173,7 +181,7 @@ fn planned<T>(
             uid: entry.uid.clone(),
             generation: generation(&entry.value),
         };
-        (key.name.clone(), planned)
+        (key.to_string(), planned)
     };
     map.iter().map(planned).collect()
 }

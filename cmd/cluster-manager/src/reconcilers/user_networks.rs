@@ -9,13 +9,14 @@ use std::sync::Arc;
 
 use api::cluster_user_defined_network::ClusterUserDefinedNetwork;
 use api::nad::NetworkAttachmentDefinition;
+use api::user_defined_network::UserDefinedNetwork;
 use kube::api::ListParams;
 use kube_edge::{list, untyped};
 use model::ObjectKey;
 use model::intent::Condition;
-use model::user_network::Attachment;
+use model::user_network::{Attachment, tenant};
 use plan_cluster::attachments::{self, FINALIZER, NAME_LABEL, Plan, Wanted};
-use plan_cluster::{World, transport};
+use plan_cluster::{World, network_support, tenants, transport};
 use reconcile::Action;
 use serde_json::json;
 use telemetry::Chain;
@@ -55,15 +56,23 @@ impl ClusterReconciler {
         let readable = world
             .cudns
             .values()
+            .filter(|cudn| cudn.namespace().is_none())
             .filter_map(|cudn| cudn.network.as_ref().ok());
         self.clients.metrics.networks.tell_networks(readable);
         let accepted = self.transports(world);
         let subject = Key::UserNetworks;
         // Before the first object, and after the last.
         let jobs = self.protections(labelled, &plan.0.finalizers);
+        let (jobs, namespaced) = jobs
+            .into_iter()
+            .partition(|job| job.key.namespace.is_empty());
         let done = self
             .write_all::<ClusterUserDefinedNetwork>(&subject, jobs)
             .await;
+        let done = done.and(
+            self.write_all::<UserDefinedNetwork>(&subject, namespaced)
+                .await,
+        );
         let (written, in_use) = self.write_attachments(&plan.0, &plan.1).await;
         let mut action = done.and(written).action();
         self.forget_networks(world.cudns.keys().cloned().collect());
@@ -72,6 +81,12 @@ impl ClusterReconciler {
             let mut wanted = vec![self.with_refusals(&name, condition, &in_use)];
             wanted.extend(accepted.get(&name).cloned());
             wanted.extend(self.transitions.condition(world, &name));
+            if let Some(cudn) = world.cudns.get(&name) {
+                wanted.extend(tenants::conditions(world, cudn));
+                wanted.extend(
+                    network_support::condition(cudn).filter(|_| self.settings.pod_network.cni),
+                );
+            }
             problems.extend(status::problems(&name, &wanted));
             let of = generations.networks.get(&name);
             if let Err(error) = self.network_status(&name, of, &wanted).await {
@@ -195,13 +210,13 @@ impl ClusterReconciler {
     ) -> Vec<Job> {
         let mut jobs = Vec::new();
         for (name, protected) in wanted {
-            let key = ObjectKey::new("", name);
-            let Some(entry) = self.caches.cudns.get(&key) else {
+            let key = tenant::key_of(name);
+            let Some(entry) = self.caches.network(&key) else {
                 continue;
             };
             let cudn = &entry.value.spec;
             let has_finalizer = cudn.finalizers.contains(FINALIZER);
-            let label = labelled.contains(name);
+            let label = labelled.contains(name) && key.namespace.is_empty();
             let value = plan_cluster::generated::label_value(name);
             let has_label = cudn.labels.get(NAME_LABEL) == Some(&value);
             let what = match (*protected, has_finalizer) {

@@ -6,11 +6,13 @@ use std::collections::BTreeMap;
 
 use api::cluster_user_defined_network::ClusterUserDefinedNetwork;
 use api::route_advertisements::RouteAdvertisements;
+use api::user_defined_network::UserDefinedNetwork;
 use k8s_openapi::jiff::Timestamp;
 use kube::core::DynamicObject;
 use kube_edge::{Cache, Installed, WriteError, Writer, untyped};
 use model::ObjectKey;
 use model::intent::Condition;
+use model::user_network::tenant;
 use plan_cluster::routes_ready::{CONDITION, Object};
 use reconcile::WorkQueue;
 use serde_json::{Value, json};
@@ -20,6 +22,7 @@ use super::Assignment;
 /// The caches hold only this condition, so the main loop and this one do not wake each other.
 pub(super) struct Conditions {
     networks: Cache<Option<Value>>,
+    tenants: Option<Cache<Option<Value>>>,
     advertisements: Cache<Option<Value>>,
 }
 
@@ -28,6 +31,7 @@ impl Conditions {
         client: &kube::Client,
         installed: &Installed,
         queue: &WorkQueue<()>,
+        has_tenants: bool,
     ) -> Self {
         let watch = |api: kube::Api<DynamicObject>| {
             let queue = queue.clone();
@@ -35,6 +39,8 @@ impl Conditions {
         };
         Self {
             networks: watch(untyped::<ClusterUserDefinedNetwork>(client.clone(), None)),
+            tenants: has_tenants
+                .then(|| watch(untyped::<UserDefinedNetwork>(client.clone(), None))),
             advertisements: watch(untyped::<RouteAdvertisements>(client.clone(), None)),
         }
     }
@@ -50,7 +56,7 @@ impl Conditions {
         let mut updates = BTreeMap::new();
         let mut compare = |cache: &Cache<Option<Value>>, kind: fn(String) -> Object| {
             for (key, entry) in cache.with(Clone::clone) {
-                let object = kind(key.name);
+                let object = kind(key.to_string());
                 let planned = assignment.planned(&object);
                 let Some(planned) = planned.filter(|planned| planned.uid == entry.uid) else {
                     continue;
@@ -62,7 +68,9 @@ impl Conditions {
                 updates.extend(update.map(|update| (object, update)));
             }
         };
-        compare(&self.networks, Object::Network);
+        for networks in self.tenants.iter().chain([&self.networks]) {
+            compare(networks, Object::Network);
+        }
         compare(&self.advertisements, Object::Advertisement);
         updates
     }
@@ -107,6 +115,15 @@ impl Update {
         };
         let (status, obsolete) = (json!({"conditions": conditions}), obsolete.as_slice());
         match object {
+            Object::Network(name) if tenant::kind_of(&name) == tenant::KIND => {
+                writer
+                    .apply_status_without::<UserDefinedNetwork>(
+                        &tenant::key_of(&name),
+                        status,
+                        obsolete,
+                    )
+                    .await
+            }
             Object::Network(name) => {
                 let key = ObjectKey::new("", name);
                 writer

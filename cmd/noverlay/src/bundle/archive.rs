@@ -30,7 +30,7 @@ const OVERHEAD: u64 = 16 << 20;
 
 /// The lists and their files. FRRConfigurations come first, so that their passwords are known when messages are redacted.
 /// Likewise, selectors come before the pods whose labels they use.
-pub(super) const KINDS: [(Kind, &str); 23] = [
+pub(super) const KINDS: [(Kind, &str); 24] = [
     (Kind::FrrConfiguration, "frrconfigurations.json"),
     (Kind::Node, "nodes.json"),
     (Kind::NodeRoutes, "noderoutes.json"),
@@ -45,6 +45,7 @@ pub(super) const KINDS: [(Kind, &str); 23] = [
         Kind::NetworkAttachmentDefinition,
         "network-attachment-definitions.json",
     ),
+    (Kind::UserDefinedNetwork, "userdefinednetworks.json"),
     (Kind::EgressIp, "egressips.json"),
     (Kind::Namespace, "namespaces.json"),
     (Kind::DaemonPod, "daemon-pods.json"),
@@ -144,7 +145,7 @@ impl Archive {
         let file = file_of(kind)?;
         let is_newer = matches!(
             kind,
-            Kind::NetworkPolicy | Kind::Service | Kind::EndpointSlice
+            Kind::NetworkPolicy | Kind::Service | Kind::EndpointSlice | Kind::UserDefinedNetwork
         );
         if (is_newer || kind.is_admin_policy()) && !self.files.contains_key(file) {
             return Ok(Answer::NotInstalled);

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use api::cluster_user_defined_network::Transport;
 use api::heartbeat;
 use kube_edge::lease::RENEW_DEADLINE;
-use model::user_network::CUDN_PREFIX;
+use model::user_network::tenant;
 use model::{Cause, NetworkName};
 
 use super::nodes::since;
@@ -60,9 +60,7 @@ pub(super) fn routed_networks(report: &Report) -> Vec<NetworkName> {
             && line.accepted == Some(true)
     };
     let lines = report.networks.iter().filter(is_routed);
-    lines
-        .map(|line| format!("{CUDN_PREFIX}{}", line.name).as_str().into())
-        .collect()
+    lines.map(|line| tenant::network_of(&line.name)).collect()
 }
 
 /// The accepted user-defined networks of which every node needs a subnet. Allocation starts with the first namespace.
@@ -160,8 +158,10 @@ pub(super) fn others(
         !report.route_advertisements.is_empty() && !has(Cause::AdvertisementNotAccepted);
     for line in report.networks.iter().filter(|line| !line.is_well()) {
         // Only user-defined networks have the condition `NetworkCreated`.
-        let prefix = line.created.map_or("", |_| CUDN_PREFIX);
-        let network = format!("{prefix}{}", line.name);
+        let network = line.created.map_or_else(
+            || line.name.clone(),
+            |_| tenant::network_of(&line.name).to_string(),
+        );
         let finding = |cause: Cause, text: &str| {
             let message = format!("network {}: {text}", line.name);
             Finding::new(cause, message).in_network(Some(&network))

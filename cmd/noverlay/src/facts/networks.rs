@@ -13,7 +13,7 @@ use kube::ResourceExt;
 use model::network::IN_FORCE;
 use model::network::{self, Transport};
 use model::node::Node;
-use model::user_network::CUDN_PREFIX;
+use model::user_network::tenant;
 use model::{NetworkName, ObjectKey};
 use plan_cluster::attachments::REFUSED;
 use plan_cluster::fabric;
@@ -210,9 +210,9 @@ fn line(
     mode: Option<OvnTopology>,
 ) -> NetworkLine {
     let name = object.name_any();
-    let network = format!("{CUDN_PREFIX}{name}");
+    let (network, key) = (tenant::network_of(&name).to_string(), tenant::key_of(&name));
     let is_own = |a: &&NetworkAttachmentDefinition| {
-        a.annotations().get(NETWORK_NAME) == Some(&network) && a.name_any() == name
+        a.annotations().get(NETWORK_NAME) == Some(&network) && a.name_any() == key.name
     };
     let own: Vec<&NetworkAttachmentDefinition> = attachments.iter().filter(is_own).collect();
     let ids = own
@@ -269,9 +269,8 @@ pub(crate) fn changed_transport(
     object: &ClusterUserDefinedNetwork,
     attachments: &[NetworkAttachmentDefinition],
 ) -> Option<Transport> {
-    let named = attachments
-        .iter()
-        .filter(|a| a.metadata.name == object.metadata.name);
+    let name = Some(tenant::key_of(&object.name_any()).name);
+    let named = attachments.iter().filter(|a| a.metadata.name == name);
     let changed = named.filter(|a| a.annotations().contains_key(model::tunneling::ORIGINAL));
     let own = changed
         .map(api::read_attachment)
@@ -315,7 +314,14 @@ fn health(
         None if third_party && kind == ACCEPTED => None,
         None => Some(format!("{kind} is not known yet")),
     };
-    let (not_created, not_accepted) = (problem(CREATED), problem(accepted_by));
+    let optional = [
+        plan_cluster::network_support::CONDITION,
+        plan_cluster::tenants::GRANTED,
+    ];
+    let unmet = optional
+        .into_iter()
+        .find_map(|kind| find(kind).and_then(|_| problem(kind)));
+    let (not_created, not_accepted) = (problem(CREATED), unmet.or_else(|| problem(accepted_by)));
     Health {
         created: not_created.is_none(),
         accepted: not_accepted.is_none(),

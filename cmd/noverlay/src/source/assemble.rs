@@ -95,6 +95,7 @@ async fn with_connections(
     scope: &Scope,
     mut out: Snapshot,
 ) -> anyhow::Result<Snapshot> {
+    add_tenant_networks(store, &mut out).await?;
     add_egress_ips(store, scope, &mut out).await?;
     if scope.connections {
         let (policies, services, slices) = futures::join!(
@@ -115,6 +116,24 @@ async fn with_connections(
         }
     }
     Ok(out)
+}
+
+/// Adds the UserDefinedNetworks that noverlay serves. Unlike OVN-Kubernetes, it writes `observedGeneration`.
+async fn add_tenant_networks(store: &Store, out: &mut Snapshot) -> anyhow::Result<()> {
+    let list: List<api::user_defined_network::UserDefinedNetwork> =
+        store.list(Kind::UserDefinedNetwork, None).await?;
+    for object in &list.objects {
+        if object
+            .status
+            .iter()
+            .flat_map(|status| &status.conditions)
+            .any(|condition| condition.observed_generation.is_some())
+        {
+            out.networks
+                .push(serde_json::from_value(api::as_cluster_network(object))?);
+        }
+    }
+    Ok(())
 }
 
 /// Also reads the namespaces, if they are needed to find a pod's EgressIP.

@@ -149,6 +149,7 @@ const fn of(kind: Kind) -> &'static Fields {
         Kind::NodeRoutes
         | Kind::RouteAdvertisements
         | Kind::ClusterUserDefinedNetwork
+        | Kind::UserDefinedNetwork
         | Kind::EgressIp => &CUSTOM,
         Kind::FrrNodeState => &FRR_NODE_STATE,
         Kind::BgpSessionState => &SESSION,

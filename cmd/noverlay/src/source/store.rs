@@ -101,6 +101,7 @@ impl Kind {
             Self::FrrConfiguration => (FRR, "FRRConfiguration"),
             Self::RouteAdvertisements => (OVN, "RouteAdvertisements"),
             Self::ClusterUserDefinedNetwork => (OVN, "ClusterUserDefinedNetwork"),
+            Self::UserDefinedNetwork => (OVN, "UserDefinedNetwork"),
             Self::EgressIp => (OVN, "EgressIP"),
             Self::NetworkAttachmentDefinition => {
                 ("k8s.cni.cncf.io/v1", "NetworkAttachmentDefinition")

@@ -44,6 +44,8 @@ pub(super) async fn read(store: &Store, openshift: bool) -> anyhow::Result<offli
             "warning: the CRD of {name} is not installed; the plan assumes that you install it"
         ));
     }
+    // An earlier release's role lacks this kind, and its cluster-manager ignores it.
+    add(store, Kind::UserDefinedNetwork, &mut out).await?;
     Ok(out)
 }
 

@@ -258,7 +258,10 @@ fn attached(snapshot: &Snapshot, pod: &Pod, interface: &str, addresses: Vec<IpAd
             nowhere(&format!("its node {node} does not exist"))
         }
         Some(node) if uses_host_network(pod) => Place::Host(node),
-        Some(_) if addresses.is_empty() => nowhere("has no IP address"),
+        Some(_) if addresses.is_empty() => nowhere(&format!(
+            "has no IP address{}",
+            network_problem(snapshot, pod).unwrap_or_default()
+        )),
         Some(node) => Place::Pod {
             node,
             network: network_of(snapshot, interface),
@@ -268,6 +271,28 @@ fn attached(snapshot: &Snapshot, pod: &Pod, interface: &str, addresses: Vec<IpAd
         pod: (interface == primary_interface(pod).0).then(|| key_of(pod)),
         ..Endpoint::new(label, place, addresses)
     }
+}
+
+/// Why the UserDefinedNetwork of the pod's namespace was not created.
+fn network_problem(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
+    let prefix = format!("{}/", pod.namespace()?);
+    snapshot
+        .networks
+        .iter()
+        .filter(|network| network.name_any().starts_with(&prefix))
+        .find_map(|network| {
+            let failed = network
+                .status
+                .as_ref()?
+                .conditions
+                .iter()
+                .find(|c| c.status == "False")?;
+            Some(format!(
+                "; UserDefinedNetwork {} reports: {}",
+                network.name_any(),
+                failed.message
+            ))
+        })
 }
 
 fn network_of(snapshot: &Snapshot, interface: &str) -> NetworkName {
@@ -341,7 +366,9 @@ fn on_nodes(snapshot: &Snapshot, address: IpAddr) -> Vec<Endpoint> {
             continue;
         }
         for (network, subnets) in node.subnets.known().into_iter().flatten() {
-            if subnets.iter().any(|subnet| subnet.contains_ip(address)) {
+            if !model::user_network::tenant::is_namespaced(network)
+                && subnets.iter().any(|subnet| subnet.contains_ip(address))
+            {
                 let mut owner = endpoint(Place::Pod {
                     node: node.name.to_string(),
                     network: network.clone(),
@@ -369,7 +396,10 @@ fn unowned(snapshot: &Snapshot, address: IpAddr) -> Place {
     let discovered = snapshot.nodes.iter().map(api::decode_node);
     ranges.extend(discovered.flat_map(|node| node.discovered.cluster_subnets));
     let networks = snapshot.networks.iter().map(api::read_cudn);
-    let networks = networks.flat_map(|object| object.network);
+    // A tenant's range may also belong to external hosts.
+    let networks = networks
+        .filter(|object| object.namespace().is_none())
+        .flat_map(|object| object.network);
     ranges.extend(networks.filter(|n| n.primary).flat_map(|n| n.subnets));
     match ranges.iter().find(|range| range.cidr.contains_ip(address)) {
         None => Place::External,

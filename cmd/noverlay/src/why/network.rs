@@ -8,8 +8,7 @@ use api::route_advertisements::RouteAdvertisements;
 use kube::ResourceExt;
 use model::intent::TargetVrf;
 use model::network::{IN_FORCE, Topology, Transport};
-use model::selector::Labels;
-use model::user_network::CUDN_PREFIX;
+use model::user_network::tenant;
 use model::{NetworkName, ObjectKey, intent};
 use settings::{OvnTopology, Settings};
 
@@ -51,15 +50,18 @@ impl<'a> Network<'a> {
             advertisements: Vec::new(),
             uses_vrf: false,
         };
-        let short = name.as_str().strip_prefix(CUDN_PREFIX);
+        let short = tenant::object_of(name);
         let mut objects = snapshot.networks.iter();
         let transport = if name.is_default() {
-            network.select(snapshot, None);
+            network.select(snapshot, |ra| ra.selects(None));
             default_transport(snapshot)
-        } else if let Some(object) = objects.find(|o| o.metadata.name.as_deref() == short) {
+        } else if let Some(object) = objects.find(|o| o.metadata.name == short) {
             let changed = crate::facts::networks::changed_transport(object, &snapshot.attachments);
             let object = api::read_cudn(object);
-            network.select(snapshot, Some(&object.labels));
+            let granted = granted_advertisements(snapshot, &object.name);
+            network.select(snapshot, |ra| {
+                object.is_selected_by(ra) || granted.contains(&ra.name)
+            });
             network.lacks_tunnel = object.no_overlay_spec().is_some();
             let requested = object.requested().and_then(Result::ok);
             let spec = object.network.ok();
@@ -70,7 +72,7 @@ impl<'a> Network<'a> {
             let transport = requested.or(spec.map(|spec| spec.transport));
             changed.or(Some(transport.map_or(Transport::Geneve, |t| t.transport())))
         } else {
-            // Only a ClusterUserDefinedNetwork can be advertised. The pods of any other network show that it exists.
+            // noverlay does not serve this network. Its pods show that it exists.
             network.is_layer3 = false;
             Some(Transport::Geneve)
         };
@@ -93,12 +95,15 @@ impl<'a> Network<'a> {
         }
     }
 
-    /// `labels` are those of the ClusterUserDefinedNetwork, and `None` for the default network.
-    fn select(&mut self, snapshot: &'a Snapshot, labels: Option<&Labels>) {
+    fn select(
+        &mut self,
+        snapshot: &'a Snapshot,
+        selects: impl Fn(&intent::RouteAdvertisements) -> bool,
+    ) {
         for object in &snapshot.advertisements {
             if let Ok(decoded) = intent::RouteAdvertisements::try_from(object)
                 && decoded.pod_network
-                && decoded.selects(labels)
+                && selects(&decoded)
             {
                 self.advertisements.push(object);
                 self.uses_vrf |= decoded.target_vrf != TargetVrf::Default;
@@ -117,6 +122,17 @@ impl<'a> Network<'a> {
         let mut states = objects.map(api::read_pod_advertisement);
         !states.any(|state| state.accepted == Some(true))
     }
+}
+
+/// The RouteAdvertisements of a UserDefinedNetwork, as its NetworkAttachmentDefinition records them.
+fn granted_advertisements(snapshot: &Snapshot, name: &str) -> std::collections::BTreeSet<String> {
+    let key = tenant::key_of(name);
+    let own = snapshot.attachments.iter().find(|a| {
+        a.metadata.namespace.as_ref() == Some(&key.namespace)
+            && a.metadata.name.as_ref() == Some(&key.name)
+    });
+    own.map(|own| api::read_attachment(own).advertisements())
+        .unwrap_or_default()
 }
 
 /// Whether noverlay's node-agents run, and leave the topology to OVN-Kubernetes.

@@ -74,8 +74,6 @@ fn a_namespace_that_needs_a_user_defined_network_never_gets_the_default_one_alon
     assert_eq!(roles(&networks, "shop", true), Ok(both));
     assert!(roles(&networks, "shop", false).is_err());
 
-    networks.built.get_mut(&red).unwrap().network.topology = Topology::Layer2;
-    assert_eq!(code(&networks), Code::REFUSED);
     networks.built.remove(&red);
     assert_eq!(code(&networks), Code::TRY_AGAIN);
 }

@@ -15,10 +15,11 @@ use ovsdb::{
 use pod_network::{Networks, NodeNetwork};
 use tokio::sync::watch;
 
-use super::{North, PORT, SWITCH, Switch};
+use super::{North, PORT, SWITCH, Switch, remote};
 use crate::allocator::{Allocator, capacity};
 use crate::bandwidth::Limits;
 use crate::database::{Outcomes, Schema};
+use crate::layer2::plan::RemotePorts;
 use crate::port::{Port, Role};
 use crate::{isolation, layout};
 
@@ -38,6 +39,8 @@ pub(crate) enum Change {
     Remove(Sandbox),
     /// Records a port's bandwidth limits. The next transaction creates their QoS rows.
     Limit(Port, Limits),
+    /// Makes these the ports of other nodes' pods, on the switches that are named.
+    Remote(RemotePorts),
     /// Only corrects the port group of the locked ports and the QoS rows, as every change does.
     Isolate,
 }
@@ -84,6 +87,7 @@ impl Schema for Writer {
             inserts: Vec::new(),
             updates: Vec::new(),
             removals: BTreeSet::new(),
+            remote: Vec::new(),
         };
         let outcomes = changes.iter().map(|change| batch.add(change)).collect();
         (batch.transaction(), outcomes)
@@ -107,6 +111,7 @@ struct Batch<'a> {
     inserts: Vec<Insert<'a>>,
     updates: Vec<(Uuid, Row)>,
     removals: BTreeSet<Uuid>,
+    remote: Vec<remote::Difference>,
 }
 
 impl<'a> Batch<'a> {
@@ -147,6 +152,7 @@ impl<'a> Batch<'a> {
                 self.updates
                     .extend(view.row(port).map(|row| (row.uuid, update)));
             }
+            Change::Remote(wanted) => self.remote = remote::differences(view, wanted),
             Change::Isolate => {}
         }
         Ok(created)
@@ -168,6 +174,9 @@ impl<'a> Batch<'a> {
         port: &Port,
         reserved: &[(NetworkName, IpAddr)],
     ) -> Result<Port, Failure> {
+        if port.tunnel_key.is_some() {
+            return Ok(port.clone());
+        }
         let (network, switch) = self.locate(port)?;
         let mut used = self.used(switch).clone();
         let reserved = reserved.iter().filter(|(name, _)| *name == port.network);
@@ -239,6 +248,9 @@ impl<'a> Batch<'a> {
         for difference in self.view.qos_differences() {
             transaction = difference.apply(transaction);
         }
+        for difference in self.remote {
+            transaction = difference.apply(transaction);
+        }
         (transaction.operations().len() > 1).then_some(transaction)
     }
 
@@ -273,7 +285,10 @@ fn external_ids(port: &Port) -> BTreeMap<&'static str, String> {
     ids.insert("pod", "true".to_owned());
     if !port.network.is_default() {
         ids.insert("k8s.ovn.org/nad", port.attachment());
-        ids.insert("k8s.ovn.org/topology", "layer3".to_owned());
+        ids.insert(
+            "k8s.ovn.org/topology",
+            port.tunnel_key.map_or("layer3", |_| "layer2").to_owned(),
+        );
     }
     ids
 }
@@ -290,5 +305,5 @@ fn settings(port: &Port) -> Row {
     Row::new()
         .with("addresses", port.address_column())
         .with("port_security", port.address_column())
-        .with("options", Datum::map([("iface-id-ver", &port.pod.uid)]))
+        .with("options", port.options())
 }

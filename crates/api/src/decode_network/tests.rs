@@ -54,6 +54,7 @@ fn a_selector_that_cannot_be_read_costs_the_selector_only() {
         labels: [("team".to_owned(), "a".to_owned())].into(),
         deleting: false,
         multicast: false,
+        grant: None,
     };
     assert!(!cudn.selects(&namespace));
 }

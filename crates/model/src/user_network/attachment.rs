@@ -40,7 +40,7 @@ pub struct Attachment {
     pub annotations: BTreeMap<String, String>,
     /// `metadata.finalizers`.
     pub finalizers: BTreeSet<String>,
-    /// uid of the ClusterUserDefinedNetwork that is its controller.
+    /// uid of its controller: a ClusterUserDefinedNetwork, or a UserDefinedNetwork that noverlay serves.
     pub owner: Option<String>,
     /// `metadata.deletionTimestamp` is set.
     pub deleting: bool,

@@ -20,3 +20,4 @@ mod scope;
 mod small;
 mod sources;
 mod table;
+mod tenants;

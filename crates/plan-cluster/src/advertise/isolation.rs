@@ -167,10 +167,10 @@ fn standing<'a>(world: &'a World, owned: impl Iterator<Item = Generated<'a>>) ->
 fn targets(world: &World, network: &Network) -> BTreeSet<String> {
     let cudn = world.cudns.values();
     let cudn = cudn.filter(|cudn| cudn.network_name() == network.name);
-    let labels: Vec<_> = cudn.map(|cudn| &cudn.labels).collect();
+    let objects: Vec<_> = cudn.collect();
     let selected = world.ras.values().filter_map(|ra| ra.as_ref().ok());
     let selected = selected.filter(|ra| {
-        let by_labels = labels.iter().any(|labels| ra.selects(Some(labels)));
+        let by_labels = objects.iter().any(|cudn| cudn.is_selected_by(ra));
         ra.pod_network && (by_labels || network.name.is_default() && ra.selects(None))
     });
     let mut targets: BTreeSet<String> = selected

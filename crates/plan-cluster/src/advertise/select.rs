@@ -228,7 +228,7 @@ fn one<'a>(world: &'a World, ra: &RouteAdvertisements) -> Result<Selection<'a>, 
     for cudn in world.cudns.values() {
         // A label that somebody copied makes no other network part of the fabric.
         let is_meant = !of_fabric || is_its_network(ra, cudn);
-        if is_meant && ra.selects(Some(&cudn.labels)) {
+        if is_meant && cudn.is_selected_by(ra) {
             selection.take(world, cudn);
         }
     }

@@ -12,6 +12,7 @@ fn namespace(tenant: &str) -> Namespace {
         labels: labels.map(|(k, v)| (k.to_owned(), v.to_owned())).into(),
         deleting: false,
         multicast: false,
+        grant: None,
     }
 }
 

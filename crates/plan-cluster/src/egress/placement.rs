@@ -57,7 +57,7 @@ pub(super) fn selects(world: &World, ra: &RouteAdvertisements, network: &Network
     world
         .cudns
         .values()
-        .any(|cudn| ra.selects(Some(&cudn.labels)) && cudn.network_name() == *network)
+        .any(|cudn| cudn.is_selected_by(ra) && cudn.network_name() == *network)
 }
 
 pub(super) struct Placement<'a> {
@@ -97,6 +97,21 @@ impl<'a> Placement<'a> {
     /// The node whose own address this is.
     pub(super) fn node_with(&self, address: IpAddr) -> Option<&NodeName> {
         self.node_addresses.get(&address).copied()
+    }
+
+    /// The subnet of an egress node whose first or last address this is.
+    pub(super) fn subnet_bounded_by(&self, address: IpAddr) -> Option<model::Prefix> {
+        let mut subnets = self
+            .labeled
+            .iter()
+            .flat_map(|node| interfaces(node))
+            .map(|own| own.subnet());
+        subnets.find(|subnet| {
+            let last = subnet
+                .subnet_count(subnet.family().host_len())
+                .saturating_sub(1);
+            subnet.network() == address || address.is_ipv4() && subnet.nth(last) == Some(address)
+        })
     }
 
     /// `placed` has the current nodes of the object's addresses.

@@ -141,7 +141,7 @@ fn advertisements<'a>(
     all.filter(move |ra| {
         !ra.name.starts_with(MANAGED_PREFIX)
             && ra.pod_network
-            && ra.selects(cudn.map(|cudn| &cudn.labels))
+            && cudn.map_or_else(|| ra.selects(None), |cudn| cudn.is_selected_by(ra))
     })
 }
 

@@ -3,8 +3,6 @@
 //! Invariant: a layout that would make pods' addresses or gateways others than pods have is not built.
 //! Not here: which addresses pods get (the CNI).
 
-use std::net::IpAddr;
-
 use model::address::Prefix;
 use model::network::Layer2;
 use model::user_network::attachment::TUNNEL_KEYS;
@@ -51,42 +49,7 @@ pub(super) fn read(attachment: &Attachment, network: &UserNetwork) -> Result<Lay
     Ok(Layer2 {
         switch_key,
         router_key,
+        excluded: model::user_network::layer2::excluded(network),
         transit_subnets: transit_subnets.into_iter().filter(of_a_family).collect(),
-    })
-}
-
-/// Why a network's layout is not built: its gateways or management ports would have other addresses than the first and the
-/// second of its subnets.
-pub(super) fn unsupported(network: &UserNetwork) -> Option<String> {
-    let nth = |offset| {
-        let subnets = network.subnets.iter();
-        subnets.filter_map(move |subnet| subnet.cidr.nth(offset))
-    };
-    let firsts: Vec<IpAddr> = nth(1).collect();
-    let mut gateways = network.layer2.gateways.iter();
-    if let Some(gateway) =
-        gateways.find(|text| !text.parse().is_ok_and(|ip: IpAddr| firsts.contains(&ip)))
-    {
-        let allowed: Vec<String> = firsts.iter().map(ToString::to_string).collect();
-        return Some(format!(
-            "spec.config: defaultGatewayIPs has {gateway}; noverlay uses the first address of each subnet as the gateway; allowed: absent, or {}",
-            allowed.join(",")
-        ));
-    }
-    let infrastructure = network.layer2.infrastructure.iter();
-    let infrastructure: Vec<Prefix> = infrastructure.filter_map(|s| s.parse().ok()).collect();
-    let mut needed = nth(1).chain(nth(2));
-    let outside = needed.find(|ip| {
-        let mut same = infrastructure
-            .iter()
-            .filter(|s| s.family() == Prefix::host(*ip).family())
-            .peekable();
-        same.peek().is_some() && !same.any(|subnet| subnet.contains_ip(*ip))
-    });
-    outside.map(|ip| {
-        format!(
-            "spec.config: infrastructureSubnets is {} without {ip}; noverlay uses the first and second address of each subnet for the gateway and management port; allowed: absent, or subnets that contain them",
-            network.layer2.infrastructure.join(",")
-        )
     })
 }

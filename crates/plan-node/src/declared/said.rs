@@ -1,6 +1,6 @@
 //! What one NetworkAttachmentDefinition says of its network.
 //! In: the object. Out: a network, or what is wrong with it. Invariant: only objects are heard that were made for a
-//! ClusterUserDefinedNetwork, each of the network that is called as it is.
+//! (Cluster)UserDefinedNetwork, each of the network that is called as it is.
 //! Not here: which of several objects is believed ([`super::declare`]).
 
 use std::collections::BTreeSet;
@@ -12,7 +12,9 @@ use model::tunneling::Tunneling;
 use model::user_network::attachment::{
     IDS, NETWORK_ID, NETWORK_NAME, ROUTING, routing_of, routing_word,
 };
-use model::user_network::{Attachment, CUDN_PREFIX, Undescribed, UserNetwork, UserTransport};
+use model::user_network::{
+    Attachment, CUDN_PREFIX, Undescribed, UserNetwork, UserTransport, tenant,
+};
 
 use super::{CONTRADICTION, layer2};
 
@@ -64,7 +66,7 @@ pub fn read(key: &ObjectKey, attachment: &Attachment, default: &ObjectKey) -> Op
     let (network, said) = if key == default {
         (NetworkName::default_network(), Said::Default)
     } else {
-        let name = NetworkName::from(format!("{CUDN_PREFIX}{}", key.name));
+        let name = network_name(key, attachment);
         let said = of_users(key, &name, attachment)?;
         (name, said)
     };
@@ -81,6 +83,24 @@ pub fn read(key: &ObjectKey, attachment: &Attachment, default: &ObjectKey) -> Op
         advertisements: attachment.advertisements(),
         said,
     })
+}
+
+/// An object can describe only the network of its own name, and of its own namespace if that network is namespaced.
+fn network_name(key: &ObjectKey, attachment: &Attachment) -> NetworkName {
+    let namespaced = tenant::network_of(&key.to_string());
+    let is_named = attachment
+        .annotations
+        .get(NETWORK_NAME)
+        .is_some_and(|name| name == namespaced.as_str())
+        || attachment
+            .network
+            .as_ref()
+            .is_some_and(|(name, _)| *name == namespaced);
+    if is_named {
+        namespaced
+    } else {
+        tenant::network_of(&key.name)
+    }
 }
 
 fn of_users(key: &ObjectKey, name: &NetworkName, attachment: &Attachment) -> Option<Said> {
@@ -190,7 +210,8 @@ fn unsupported(network: &UserNetwork) -> Option<(&'static str, String)> {
             Some((UNSUPPORTED, why.to_owned()))
         }
         (UserTransport::Unset | UserTransport::Geneve, Topology::Layer2) => {
-            layer2::unsupported(network).map(|why| (LAYOUT, why))
+            model::user_network::layer2::unsupported(network)
+                .map(|why| (LAYOUT, format!("spec.config: {why}")))
         }
     }
 }

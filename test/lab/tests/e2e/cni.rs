@@ -328,7 +328,14 @@ fn a_pod_with_a_user_defined_network_is_isolated_on_the_default_one() {
     let lab = Standing::up(&["--pod-network", "--nodes", "2", "--network", networks]);
     let before = inventory(&lab);
     let layer2 = Sandbox::new(&lab, "layer2", &create_pod(&lab, "blue", "web"));
-    layer2.fails("ADD", 101, "has topology Layer2");
+    let result = layer2.call("ADD").unwrap();
+    finish(layer2.start("CHECK", &json!({"prevResult": result}))).unwrap();
+    assert!(
+        annotation("blue", "web")
+            .pointer("/blue~1blue/tunnel_id")
+            .is_some()
+    );
+    layer2.call("DEL").unwrap();
 
     let sandbox = Sandbox::new(&lab, "green", &create_pod(&lab, "green", "web"));
     let result = sandbox.call("ADD").unwrap();

@@ -13,6 +13,7 @@ mod networks_of_users;
 mod pods;
 mod services;
 mod transport;
+mod user_networks;
 mod vrf;
 mod vrf_devices;
 mod vrf_lite;

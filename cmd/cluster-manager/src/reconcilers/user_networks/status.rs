@@ -6,18 +6,29 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::cluster_user_defined_network::ClusterUserDefinedNetwork;
+use api::user_defined_network::UserDefinedNetwork;
 use kube_edge::WriteError;
+use model::Problem;
 use model::intent::{Condition, Event};
-use model::{ObjectKey, Problem};
+use model::user_network::tenant;
 use plan_cluster::attachments::SYNC_ERROR;
 use plan_cluster::transition;
 use plan_cluster::transport::BESIDE;
+use plan_cluster::{network_support, tenants};
 use serde_json::json;
 
 use super::super::ClusterReconciler;
 use super::super::advertisement::conditions;
 use crate::caches::{ExistingCondition, Planned};
 use crate::key::Key;
+
+/// The conditions that are removed when they no longer apply.
+const OPTIONAL: [&str; 4] = [
+    BESIDE,
+    transition::CONDITION,
+    tenants::GRANTED,
+    network_support::CONDITION,
+];
 
 impl ClusterReconciler {
     /// `NetworkCreated` with what the API server refused and which pods hold objects.
@@ -61,8 +72,23 @@ impl ClusterReconciler {
         planned: Option<&Planned>,
         wanted: &[Condition],
     ) -> Result<(), WriteError> {
-        let key = ObjectKey::new("", name);
-        let Some(entry) = self.caches.cudns.get(&key) else {
+        if tenant::kind_of(name) == tenant::KIND {
+            self.write_conditions::<UserDefinedNetwork>(name, planned, wanted)
+                .await
+        } else {
+            self.write_conditions::<ClusterUserDefinedNetwork>(name, planned, wanted)
+                .await
+        }
+    }
+
+    async fn write_conditions<K: kube::Resource<DynamicType = ()>>(
+        &self,
+        name: &str,
+        planned: Option<&Planned>,
+        wanted: &[Condition],
+    ) -> Result<(), WriteError> {
+        let key = tenant::key_of(name);
+        let Some(entry) = self.caches.network(&key) else {
             return Ok(());
         };
         // Another object of this name, or one that is new: the next pass is about it.
@@ -71,7 +97,8 @@ impl ClusterReconciler {
         };
         let (existing, generation) = (&entry.value.conditions, planned.generation);
         self.clients.metrics.forget_network(name, wanted);
-        for condition in wanted {
+        // Tenants must not create series or alerts.
+        for condition in wanted.iter().filter(|_| key.namespace.is_empty()) {
             let metric = &self.clients.metrics.network_condition;
             metric
                 .with_label_values(&[name, condition.kind])
@@ -90,7 +117,7 @@ impl ClusterReconciler {
                 .iter()
                 .any(|s| s.kind == w.kind && s.generation == generation)
         };
-        let mut obsolete = vec![BESIDE, transition::CONDITION];
+        let mut obsolete = OPTIONAL.to_vec();
         obsolete.retain(|kind| wanted.iter().all(|w| w.kind != *kind));
         let is_surplus = |s: &ExistingCondition| obsolete.contains(&s.kind.as_str());
         let has_all = wanted.iter().all(|w| says(w) && is_current(w));
@@ -100,17 +127,15 @@ impl ClusterReconciler {
         let status = json!({"conditions": conditions(wanted, existing, generation)});
         let writer = &self.clients.writer;
         writer
-            .apply_status_without::<ClusterUserDefinedNetwork>(&key, status, obsolete.as_slice())
+            .apply_status_without::<K>(&key, status, obsolete.as_slice())
             .await?;
-        for condition in wanted.iter().filter(|c| !c.status && !says(c)) {
+        for condition in wanted.iter().filter(|c| is_problem(c) && !says(c)) {
             let event = Event {
                 warning: true,
                 reason: event_reason(&condition.reason),
                 message: condition.message.clone(),
             };
-            self.clients
-                .events
-                .publish::<ClusterUserDefinedNetwork>(&key, &entry.uid, &event);
+            self.clients.events.publish::<K>(&key, &entry.uid, &event);
         }
         Ok(())
     }
@@ -121,15 +146,20 @@ pub(super) fn problems<'a>(
     name: &'a str,
     conditions: &'a [Condition],
 ) -> impl Iterator<Item = Problem> + 'a {
-    let bad = conditions.iter().filter(|condition| !condition.status);
+    let bad = conditions.iter().filter(|condition| is_problem(condition));
     bad.map(move |condition| {
-        let subject = format!("ClusterUserDefinedNetwork/{name}");
+        let subject = format!("{}/{name}", tenant::kind_of(name));
         Problem::new(
             subject,
             event_reason(&condition.reason),
             condition.message.as_str(),
         )
     })
+}
+
+/// Every new network briefly lacks its subnets, and a failed allocation has an event of its own.
+fn is_problem(condition: &Condition) -> bool {
+    !condition.status && condition.kind != tenants::ALLOCATED
 }
 
 /// Reasons of events are from a closed set.

@@ -137,6 +137,7 @@ fn an_egress_ip_that_can_no_longer_be_read_stays_announced_where_it_is() {
         labels: LabelSelector::label("team", "red").match_labels,
         deleting: false,
         multicast: false,
+        grant: None,
     };
     world.namespaces.insert("of-red".to_owned(), namespace);
     let egress = EgressIp {

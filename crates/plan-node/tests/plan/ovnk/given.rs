@@ -326,6 +326,7 @@ impl GivenNetwork {
                 let transit = self.transit.iter();
                 let transit = transit.filter(|subnet| families.contains(&subnet.family()));
                 network.layer2 = Some(Layer2 {
+                    excluded: Vec::new(),
                     switch_key: self.keys[0],
                     router_key: self.keys[1],
                     transit_subnets: transit.copied().collect(),

@@ -1,11 +1,11 @@
-//! Who may set `noverlay.io/external-access` on a ClusterUserDefinedNetwork.
+//! Who may set `noverlay.io/external-access` on a ClusterUserDefinedNetwork, or advertise the network of a namespace.
 
 use kube_tests::ApiServer;
 
 use super::{APPLY, tenant};
 
 const EDITORS: &str = "{apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRole, metadata: {name: networks}, rules: \
-    [{apiGroups: [k8s.ovn.org], resources: [clusteruserdefinednetworks], verbs: [get, create, patch]}]}\n---\n\
+    [{apiGroups: [k8s.ovn.org, ''], resources: [clusteruserdefinednetworks, namespaces], verbs: [get, create, patch]}]}\n---\n\
     {apiVersion: rbac.authorization.k8s.io/v1, kind: ClusterRoleBinding, metadata: {name: networks}, \
     roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: networks}, \
     subjects: [{apiGroup: rbac.authorization.k8s.io, kind: Group, name: 'system:serviceaccounts:default'}]}\n";
@@ -42,4 +42,15 @@ pub(super) fn opening_needs_the_verb_advertise(api: &ApiServer) {
     plain.may(&annotate("x=1"), "");
     plain.may(&annotate("noverlay.io/external-access=disabled"), "");
     api.kubectl(&["delete", "clusteruserdefinednetwork/red", "--wait=false"]);
+
+    plain.may(&["create", "namespace", "granted"], "");
+    for pair in [
+        "noverlay.io/advertised-subnets=10.0.0.0/8",
+        "noverlay.io/no-overlay=disabled",
+    ] {
+        let grant = ["annotate", "namespace/granted", pair];
+        plain.may_not(&grant, "", "may not change the routing of a namespace");
+        trusted.may(&grant, "");
+    }
+    plain.may(&["annotate", "namespace/granted", "x=1"], "");
 }
