@@ -39,7 +39,16 @@ pub(crate) async fn run(node: Arc<Node>, readiness: Readiness) {
     );
     loop {
         let result = check.during(pass(&node)).await;
-        check.record(result.as_ref().err().map(|failure| failure.msg.as_str()));
+        // A node without such pods stays ready, for example with an earlier release's role.
+        let is_affected =
+            result.is_err() && ports(&node).await.is_ok_and(|ports| !ports.is_empty());
+        check.record(
+            result
+                .as_ref()
+                .err()
+                .filter(|_| is_affected)
+                .map(|failure| failure.msg.as_str()),
+        );
         if let Err(error) = &result {
             warned.warn(
                 (),

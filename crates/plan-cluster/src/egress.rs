@@ -91,6 +91,7 @@ impl<'a> Allocator<'a> {
         let mut networks = self.networks(request);
         networks.retain(|network| {
             self.unsupported(network)
+                .or_else(|| self.captured(network, request))
                 .map(|why| problems.push(why))
                 .is_none()
         });
@@ -147,6 +148,22 @@ impl<'a> Allocator<'a> {
         (is_layer2 || has_own_vrf).then(|| {
             format!("spec.namespaceSelector selects network {name}; allowed: Layer 3 networks that use the default VRF for external traffic")
         })
+    }
+
+    /// A tenant whose subnet contains an address must not take it from the other namespaces.
+    fn captured(&self, name: &NetworkName, request: &Request) -> Option<String> {
+        let network = self
+            .world
+            .networks
+            .get(name)
+            .filter(|_| model::user_network::tenant::is_namespaced(name))?;
+        let address = request
+            .addresses
+            .iter()
+            .find(|ip| network.holds(&Prefix::host(**ip)))?;
+        Some(format!(
+            "network {name} is left out, because its subnets contain {address}"
+        ))
     }
 
     fn claim(

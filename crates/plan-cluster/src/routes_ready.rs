@@ -133,7 +133,8 @@ impl Targets {
             let mut named: Vec<&str> = names.iter().copied().take(NAMED).collect();
             named.extend((names.len() > NAMED).then_some("..."));
             message = format!(
-                "{message}; see ClusterUserDefinedNetwork {}",
+                "{message}; see {} {}",
+                model::user_network::tenant::kind_of(&named.concat()),
                 named.join(", ")
             );
         }

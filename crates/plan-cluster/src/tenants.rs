@@ -9,7 +9,7 @@ use model::Prefix;
 use model::intent::Condition;
 use model::network::Topology;
 use model::user_network::tenant::{self, ADVERTISED_SUBNETS, Grant};
-use model::user_network::{ClusterUserDefinedNetwork, TRANSIT_SUBNETS, UserNetwork};
+use model::user_network::{Attachment, ClusterUserDefinedNetwork, TRANSIT_SUBNETS, UserNetwork};
 
 use crate::attachments::{NAME_LABEL, PRIMARY_LABEL, SYNC_ERROR, primary_of};
 use crate::suitable;
@@ -83,21 +83,14 @@ pub fn admit(world: &mut World, limit: usize) {
     }
 }
 
-/// The subnets of each UserDefinedNetwork that has a NetworkAttachmentDefinition.
-fn running(world: &World) -> BTreeMap<String, Vec<Prefix>> {
+/// The NetworkAttachmentDefinition of each UserDefinedNetwork that has one.
+fn running(world: &World) -> BTreeMap<String, Attachment> {
     let owners = Owners::of(world);
     let owned = world.attachments.values().filter_map(|attachment| {
         let udn = owners
             .of_object(attachment)
             .filter(|udn| udn.namespace().is_some())?;
-        let subnets = attachment
-            .described
-            .iter()
-            .flat_map(|network| &network.subnets);
-        Some((
-            udn.name.clone(),
-            subnets.map(|subnet| subnet.cidr).collect(),
-        ))
+        Some((udn.name.clone(), attachment.clone()))
     });
     owned.collect()
 }
@@ -106,26 +99,69 @@ fn refuse_added_subnets(
     world: &World,
     namespace: &str,
     network: &mut UserNetwork,
-    in_force: &[Prefix],
+    attachment: &Attachment,
 ) {
+    let described = attachment.described.as_ref();
+    let in_force = described.map_or(&[][..], |network| &network.subnets);
+    let is_routed = !attachment.advertisements().is_empty()
+        || described.is_some_and(|network| network.transport.transport().no_overlay().is_some());
     for subnet in std::mem::take(&mut network.subnets) {
-        let check = || {
-            unusable(
-                world,
-                namespace,
-                &UserNetwork {
-                    subnets: vec![subnet],
-                    refused: Vec::new(),
-                    mtu: None,
-                    ..network.clone()
-                },
-            )
+        let cidr = subnet.cidr;
+        let refusal = if in_force.contains(&subnet) {
+            None
+        } else if is_routed && granted(world, namespace).is_none() {
+            Some(format!(
+                "subnet {cidr} cannot be added while the network is routed without annotation {ADVERTISED_SUBNETS}"
+            ))
+        } else if described.is_some()
+            && in_force
+                .iter()
+                .all(|old| old.cidr.family() != cidr.family())
+        {
+            Some(format!(
+                "subnet {cidr} adds an IP family; recreate the network for that"
+            ))
+        } else {
+            let alone = UserNetwork {
+                subnets: vec![subnet],
+                refused: Vec::new(),
+                mtu: None,
+                ..network.clone()
+            };
+            unusable(world, namespace, &alone).map(|(_, why)| why)
         };
-        match (!in_force.contains(&subnet.cidr)).then(check).flatten() {
-            Some((_, why)) => network.refused.push(why),
+        match refusal {
+            Some(why) => network.refused.push(why),
             None => network.subnets.push(subnet),
         }
     }
+}
+
+fn granted<'a>(world: &'a World, namespace: &str) -> Option<&'a [Prefix]> {
+    let grant = world.namespaces.get(namespace)?.grant.as_ref()?;
+    grant.subnets.as_deref().ok()
+}
+
+fn missing_family(world: &World, network: &UserNetwork) -> Option<String> {
+    let (families, joins) = (
+        world.default_network()?.families(),
+        network.join_subnets_in_force(),
+    );
+    network
+        .subnets
+        .iter()
+        .map(|subnet| subnet.cidr)
+        .find_map(|subnet| {
+            if !families.contains(&subnet.family()) {
+                return Some(format!(
+                    "subnet {subnet} has an IP family that the cluster lacks"
+                ));
+            }
+            joins
+                .iter()
+                .all(|join| join.family() != subnet.family())
+                .then(|| format!("joinSubnets lacks the IP family of subnet {subnet}"))
+        })
 }
 
 fn unusable(world: &World, namespace: &str, network: &UserNetwork) -> Option<Refusal> {
@@ -141,6 +177,7 @@ fn unusable(world: &World, namespace: &str, network: &UserNetwork) -> Option<Ref
         .first()
         .cloned()
         .or_else(|| too_small(network))
+        .or_else(|| missing_family(world, network))
         .or_else(|| model::user_network::layer2::unsupported(network))
     {
         return Some(("NetworkNotSupported", why));
@@ -151,15 +188,10 @@ fn unusable(world: &World, namespace: &str, network: &UserNetwork) -> Option<Ref
     if let Some(why) = suitable::mtu(world, network) {
         return Some(("MTUTooLarge", why));
     }
-    let granted = world
-        .namespaces
-        .get(namespace)?
-        .grant
-        .as_ref()?
-        .subnets
-        .as_ref()
-        .ok()?;
-    Some(("SubnetsNotGranted", outside(network, granted)?))
+    Some((
+        "SubnetsNotGranted",
+        outside(network, granted(world, namespace)?)?,
+    ))
 }
 
 fn too_small(network: &UserNetwork) -> Option<String> {

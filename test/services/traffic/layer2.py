@@ -84,7 +84,7 @@ def layer2_pods(lab: Lab) -> None:
         networks.has_node_ports(lab, [lab.outside, *pods], service)
         networks.cannot_reach(lab, lab.pod, pods[1])
         reports(lab, "Healthy")
-        lab.check("why", "Geneve" in lab.noverlay("why flat/a flat/b"), True)
+        lab.check("why", "is an overlay" in lab.noverlay("why flat/a flat/b"), True)
         networks.withdraw(lab, "flat")
     networks.remove_pods(lab, "flat")
     lab.kubectl("delete cudn flat --wait=false")

@@ -31,7 +31,7 @@ def _mistakes_affect_only_the_tenant(lab: Lab) -> None:
     for cidr, text in (("172.30.0.0/16", "address of node n1"), ("10.254.0.0/16", "Service CIDR")):
         lab.apply(_network("bad", cidr))
         has_reason(lab, "udn net -n bad", "NetworkCreated", "SubnetsInUse")
-        reports(lab, "bad/net", text)
+        reports(lab, "Healthy", "bad/net", text)
         lab.kubectl("delete udn net -n bad")
     objects = _network("bad", "10.171.0.0/30")
     objects[1]["spec"]["layer3"]["subnets"][0]["hostSubnet"] = 31
@@ -58,7 +58,7 @@ def _grant(lab: Lab, pods: list[Peer], server: Peer) -> None:
     networks.are_connected(lab, pods)
     networks.cannot_reach(lab, lab.pod, pods[1])
     reports(lab, "Healthy", "shop/net")
-    lab.check("why", lab.noverlay("why shop/a shop/b").split()[0], "Reachable:")
+    lab.check("why", lab.noverlay("why shop/a shop/b").split()[0], "Healthy:")
     lab.apply(_network("shop", *SUBNETS, "8.8.0.0/16"))
     reports(lab, "subnet 8.8.0.0/16 is outside")
     written = lab.kubectl("get frrconfigurations,net-attach-def -A -o json")

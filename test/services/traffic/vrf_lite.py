@@ -83,7 +83,7 @@ def vrf_lite(lab: Lab) -> None:
         expect(lab, lab.pod, direct(public), sees(public, lab.host))
         _equal_connections_stay_apart(lab, left, right)
         reports(lab, "Healthy")
-        lab.check("why", lab.noverlay("why left/a left/b").split()[0], "Reachable:")
+        lab.check("why", lab.noverlay("why left/a left/b").split()[0], "Healthy:")
         lab.on(NODES[0], f"ip link set vlan{VLANS['left']} down")
         reports(lab, "left", "BgpSession")
         for server in (left[1], right[1], public):

@@ -68,6 +68,7 @@ pub(super) fn allocated_networks(snapshot: &Snapshot, report: &Report) -> Vec<Ne
     let is_in_use = |line: &&NetworkLine| {
         line.is_well()
             && !line.third_party
+            && !line.is_tenant_overlay()
             && line.nodes_with_subnets.is_some()
             && !line.namespaces.is_empty()
     };

@@ -67,9 +67,14 @@ pub struct NetworkLine {
 }
 
 impl NetworkLine {
+    /// The table shows a tenant's mistakes, but they are no fault of the cluster.
+    pub(crate) fn is_tenant_overlay(&self) -> bool {
+        tenant::kind_of(&self.name) == tenant::KIND && self.routing.is_none()
+    }
+
     pub(crate) fn is_well(&self) -> bool {
         let is_ready = self.created != Some(false) && self.accepted != Some(false);
-        (is_ready || self.third_party)
+        (is_ready || self.third_party || self.is_tenant_overlay())
             && self.configuration_refused.is_empty()
             && self.transport_change.is_none()
     }
@@ -317,15 +322,16 @@ fn health(
     let optional = [
         plan_cluster::network_support::CONDITION,
         plan_cluster::tenants::GRANTED,
+        plan_cluster::tenants::ALLOCATED,
     ];
     let unmet = optional
         .into_iter()
         .find_map(|kind| find(kind).and_then(|_| problem(kind)));
-    let (not_created, not_accepted) = (problem(CREATED), unmet.or_else(|| problem(accepted_by)));
+    let (not_created, not_accepted) = (problem(CREATED), problem(accepted_by));
     Health {
         created: not_created.is_none(),
         accepted: not_accepted.is_none(),
-        message: not_created.or(not_accepted).unwrap_or_default(),
+        message: not_created.or(not_accepted).or(unmet).unwrap_or_default(),
         third_party,
     }
 }

@@ -273,26 +273,25 @@ fn attached(snapshot: &Snapshot, pod: &Pod, interface: &str, addresses: Vec<IpAd
     }
 }
 
-/// Why the UserDefinedNetwork of the pod's namespace was not created.
+/// Why the pod's namespace has no usable UserDefinedNetwork, if it has any.
 fn network_problem(snapshot: &Snapshot, pod: &Pod) -> Option<String> {
     let prefix = format!("{}/", pod.namespace()?);
-    snapshot
+    let required = ["NetworkCreated", plan_cluster::tenants::ALLOCATED];
+    let own = snapshot
         .networks
         .iter()
-        .filter(|network| network.name_any().starts_with(&prefix))
-        .find_map(|network| {
-            let failed = network
-                .status
-                .as_ref()?
-                .conditions
-                .iter()
-                .find(|c| c.status == "False")?;
-            Some(format!(
-                "; UserDefinedNetwork {} reports: {}",
-                network.name_any(),
-                failed.message
-            ))
-        })
+        .filter(|network| network.name_any().starts_with(&prefix));
+    own.map(|network| {
+        let mut conditions = network.status.as_ref()?.conditions.iter();
+        let failed =
+            conditions.find(|c| c.status == "False" && required.contains(&c.type_.as_str()))?;
+        Some(format!(
+            "; UserDefinedNetwork {} reports: {}",
+            network.name_any(),
+            failed.message
+        ))
+    })
+    .collect()
 }
 
 fn network_of(snapshot: &Snapshot, interface: &str) -> NetworkName {

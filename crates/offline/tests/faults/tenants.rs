@@ -63,6 +63,10 @@ fn spec(subnets: &[&str]) -> Value {
 #[test]
 fn a_tenant_gets_no_range_of_the_cluster_and_cannot_grant_itself_routing() {
     let mut cluster = Cluster::new();
+    assert_eq!(
+        cluster.apply("a/net", &["fd09::/48"]),
+        ["NetworkNotSupported"]
+    );
     for taken in [
         "172.30.0.0/16",
         "10.128.0.0/16",
@@ -130,6 +134,9 @@ fn only_granted_subnets_are_advertised() {
         1
     );
     assert!(cluster.mentions(FRR, "10.9.1.0/24") && !cluster.mentions(FRR, "8.8.0.0"));
+    cluster.grant("typo");
+    cluster.settle("a/net");
+    assert!(!cluster.mentions(NAD, "8.8.0.0"));
     cluster.grant("10.8.0.0/16");
     assert!(
         cluster

@@ -10,6 +10,7 @@ use model::intent::{RouteAdvertisements, TargetVrf};
 use model::names::UNIMPORTABLE_VRF;
 use model::network::Topology;
 use model::user_network::ClusterUserDefinedNetwork;
+use model::user_network::tenant::is_namespaced;
 use model::{Network, NetworkName, Prefix};
 
 use super::{Facts, LeftOut, Refusal, pending, wrong};
@@ -140,7 +141,8 @@ pub(crate) fn all<'a>(world: &'a World, facts: &Facts<'a>) -> Selections<'a> {
                         rank == Rank::Wanted
                     }
                 };
-                let networks: Vec<&Network> = networks.filter(of_rank).collect();
+                let mut networks: Vec<&Network> = networks.filter(of_rank).collect();
+                networks.sort_by_key(|network| is_namespaced(&network.name));
                 claims.settle(ra, &networks, selection);
             }
         }
@@ -271,7 +273,12 @@ fn consistent<'a>(
     }
     if ra.target_vrf != TargetVrf::Auto && ra.pod_network {
         let mut seen: Vec<Served<'_>> = Vec::new();
-        for served in selection.networks.values() {
+        // An overlap with a tenant's network leaves only that network out.
+        for served in selection
+            .networks
+            .values()
+            .filter(|served| !is_namespaced(&served.network.name))
+        {
             if let Some((other, (own, theirs))) = seen
                 .iter()
                 .find_map(|o| Some((o, overlap(served.network, o.network)?)))

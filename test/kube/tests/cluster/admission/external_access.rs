@@ -53,4 +53,10 @@ pub(super) fn opening_needs_the_verb_advertise(api: &ApiServer) {
         trusted.may(&grant, "");
     }
     plain.may(&["annotate", "namespace/granted", "x=1"], "");
+    let typo = [
+        "annotate",
+        "namespace/default",
+        "noverlay.io/advertised-subnets=10.0.0/8",
+    ];
+    trusted.may_not(&typo, "", "comma-separated CIDRs");
 }
