@@ -85,6 +85,9 @@ pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 /// So often what the kernel did beyond what it was asked to is made good: secondary addresses go with their primary, and
 /// routes with the last address.
 const ROUNDS: usize = 3;
+/// Separates the creation and deletion of VRFs from changes to their routes. zebra reads the two from different sockets, and
+/// acknowledges neither. Version 10.3 uses a freed table if it sees routes both before and after their VRF exists.
+const ZEBRA_PAUSE: Duration = Duration::from_secs(1);
 
 /// Brings the kernel to what is wanted. Entries of ours that are not wanted go: rules and routes only while the wish is
 /// `complete`.
@@ -192,10 +195,21 @@ impl Writer {
             }
             self.put(links, &key, &entry, !exchanged).await;
         }
+        let is_vrf = |key: &KernelKey| matches!(key, KernelKey::Vrf { .. });
+        let mut has_new_vrf = false;
         for (key, entry) in diff.create {
+            if !is_vrf(&key) && std::mem::take(&mut has_new_vrf) {
+                tokio::time::sleep(ZEBRA_PAUSE).await;
+            }
+            let before = self.written.done.len();
             self.put(links, &key, &entry, false).await;
+            has_new_vrf |= is_vrf(&key) && self.written.done.len() > before;
         }
+        let mut has_paused = false;
         for (removal, key) in diff.delete.into_iter().rev() {
+            if is_vrf(&key) && !std::mem::replace(&mut has_paused, true) {
+                tokio::time::sleep(ZEBRA_PAUSE).await;
+            }
             self.remove(&key, removal).await;
         }
     }
