@@ -25,7 +25,7 @@ def _addresses_are_unique_and_move(lab: Lab, pods: list[Peer]) -> None:
     given = sorted(pod.addresses[0] for pod in [*pods, last])
     lab.check("addresses", given, [f"10.160.0.{n}" for n in (3, 5, 6, 7)])
     becomes(lab, pods[1], direct(last), last.name)
-    words = [lab.program, "--name", lab.name, *"pod add n2 fifth -n flat".split()]
+    words = [lab.program, "--name", lab.name, "pod", "add", "n2", "fifth", "-n", "flat"]
     error = str(subprocess.run(words, text=True, capture_output=True, check=False))
     lab.check(f"a fifth pod: {error}", "all 4 pod addresses are in use" in error, True)
     for name in ("fifth", "last"):

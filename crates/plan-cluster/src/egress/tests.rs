@@ -147,3 +147,14 @@ fn a_new_address_avoids_the_leaders_node() {
             .eq([&"n2".into()])
     );
 }
+
+#[test]
+fn network_and_broadcast_addresses_are_refused() {
+    let mut world = cluster();
+    request(
+        &mut world,
+        "a",
+        &["192.0.2.0", "192.0.2.254", "192.0.2.255"],
+    );
+    assert_eq!(settle(&mut world, &[]), "n1");
+}

@@ -3,6 +3,7 @@
 mod mtu;
 mod no_uplink;
 mod services;
+mod tenants;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
