@@ -63,6 +63,11 @@ impl<T: Clone + PartialEq + Send + Sync + 'static> Source<T> {
 }
 
 pub(super) fn awaited<T: Clone>(cache: &Cache<T>, resource: &str) -> String {
+    if cache.refused() == Some(403) {
+        return format!(
+            "permission to list {resource} (status 403); apply the ClusterRole noverlay-pod-network from this release's manifests"
+        );
+    }
     let refusal = cache.refused().map(|code| format!(" (status {code})"));
     let refusal = refusal.unwrap_or_default();
     format!("the API server to list {resource}{refusal}")
