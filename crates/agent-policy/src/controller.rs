@@ -15,7 +15,8 @@ use agent_core::Context;
 use agent_core::readiness::Check;
 use agent_core::resync::Resync;
 use agent_core::transact::TransactionFailed;
-use model::{NetworkName, Prefix};
+use model::NetworkName;
+use model::address::ClusterSubnet;
 use ovsdb::{
     AccessError, Client, ClientConfig, MonitorTable, Mutation, Mutator, OpResult, Replica,
     Transaction,
@@ -61,7 +62,7 @@ pub(crate) struct Controller {
     planner: Planner,
     has_probe_sources: bool,
     /// The last known pod subnets of each network.
-    subnets: BTreeMap<NetworkName, Vec<Prefix>>,
+    subnets: BTreeMap<NetworkName, Vec<ClusterSubnet>>,
     /// The value that they were last updated from.
     networks: Option<Arc<Networks>>,
     has_planned: bool,
@@ -176,9 +177,9 @@ impl Controller {
             });
             for (name, built) in &all.built {
                 self.subnets
-                    .insert(name.clone(), built.network.prefixes().collect());
+                    .insert(name.clone(), built.network.subnets.clone());
             }
-            self.planner.set_subnets(&self.subnets);
+            self.planner.set_pod_ranges(&self.subnets);
             self.networks = Some(all);
         }
         // A plan without the probe sources would block the probes of running pods. Later, the last known addresses stay in place.
@@ -235,7 +236,6 @@ impl Controller {
         let is_planned = |request: &Request| {
             self.tracker.has_ports(&request.ports)
                 && !self.tracker.holds(&request.key.namespace)
-                && !(self.tracker.holds("") && self.planner.has_cluster_policy(&request.key))
                 && (is_complete || !self.planner.needs_remote_pods_for(&request.key))
         };
         if self.pending.iter().any(is_planned) {

@@ -239,7 +239,12 @@ impl Tracker {
         self.held.clear();
         let mut decided = BTreeMap::new();
         if !is_complete {
-            self.held = hold::namespaces(planner, &self.groups, &self.sets);
+            self.held = hold::namespaces(
+                planner,
+                &self.groups,
+                &self.sets,
+                replica.table(PORT_GROUP)?,
+            );
             decided = planner.decided_addresses();
             self.sets
                 .dirty

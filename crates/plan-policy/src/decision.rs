@@ -1,7 +1,7 @@
 //! Finds the policies and rules that decide one connection of one pod.
 //!
 //! Invariant: the result equals that of the rendered ACLs, which the random tests verify.
-//! Not here: traffic that no policy blocks (kubelet probes, hairpin).
+//! Not here: traffic that no policy blocks (kubelet probes, hairpin), and sources in a pod range that belong to no known pod.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

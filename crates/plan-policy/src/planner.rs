@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::{Family, NetworkName, ObjectKey};
+use model::{NetworkName, ObjectKey};
 
 use crate::budget::{Budget, Cost};
 use crate::decision::{self, Connection, Decision};
@@ -174,18 +174,23 @@ impl Planner {
     /// Whether a policy has a named egress port that no known pod defines, in any IP family.
     #[must_use]
     pub fn has_unresolved_port(&self, policy: &ObjectKey) -> bool {
-        let mut sets = self
+        let is_admin = self.ranking.policies.contains_key(policy);
+        let mut resolved: BTreeMap<_, bool> = BTreeMap::new();
+        let sets = self
             .applied
             .get(policy)
             .into_iter()
             .flat_map(|applied| &applied.sets);
-        sets.any(|(scope, filter)| {
-            let mut filters = Family::ALL.into_iter().map(|family| Filter {
-                family,
-                ..filter.clone()
-            });
-            filters.all(|filter| !self.index.has_set(scope, &filter))
-        })
+        for (scope, filter) in sets {
+            let Some((protocol, name)) = &filter.port else {
+                continue;
+            };
+            // An administrator's named port has a filter for each protocol, of which pods usually define one.
+            let port = (name, (!is_admin).then_some(protocol));
+            let key = (scope, &filter.selector, &filter.network, port);
+            *resolved.entry(key).or_default() |= self.index.has_set(scope, filter);
+        }
+        resolved.into_values().any(|is_resolved| !is_resolved)
     }
 
     /// Whether the ACLs of a local pod in the last plan depend on the pods of other nodes.

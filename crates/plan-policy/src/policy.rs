@@ -130,6 +130,13 @@ pub struct PodPeer {
 }
 
 impl PodPeer {
+    pub(crate) fn any() -> Self {
+        Self {
+            scope: Scope::Matching(Selector::default()),
+            selector: Selector::default(),
+        }
+    }
+
     /// Also selects pods and namespaces whose labels are unknown.
     pub(crate) fn or_unknown(&self) -> Self {
         let scope = match &self.scope {

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use model::address::ClusterSubnet;
 use model::{Family, NetworkName, ObjectKey, Prefix};
 
 use crate::admin::{Action, AdminPolicy, AdminRule, Node, Tier};
@@ -23,6 +24,7 @@ pub(crate) struct Ranking {
     pub(crate) node_users: BTreeSet<ObjectKey>,
     pub(crate) nodes: BTreeMap<String, Node>,
     pub(crate) subnets: BTreeMap<NetworkName, Vec<Prefix>>,
+    pub(crate) pod_ranges: BTreeMap<NetworkName, Vec<ClusterSubnet>>,
     pub(crate) has_tiers: bool,
 }
 

@@ -7,15 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::net::IpAddr;
 
-use model::{Family, NetworkName, ObjectKey};
+use model::address::ClusterSubnet;
+use model::{Family, NetworkName, ObjectKey, Prefix};
 
 use crate::admin::{Action, AdminPolicy};
 use crate::peers::{Filter, PeerIndex};
 use crate::pod::{Pod, PortId, SwitchPort};
 use crate::policy::{Peers, PodPeer, Policy, PortMatch, Protocol, Rule};
-use crate::ranking::{Ranking, Subjects};
+use crate::ranking::{Ranking, Resolved, Subjects};
 use crate::rows::{Acl, Direction, Verdict};
-use crate::selector::{Scope, Selector};
+use crate::selector::Scope;
 use crate::tiers::{NETWORK_POLICY_TIER, Rank};
 
 /// The packet mark that the gateway router gives the host's own Service traffic (`plan-node`). Its source address does not identify
@@ -92,6 +93,12 @@ impl Renderer<'_> {
                 };
                 ranked.push((pass, self.peers(direction, Some(&exempt))));
             }
+            if ranking.has_tiers && direction == Direction::Ingress {
+                acls.extend(self.deny_unknown_sources(&rules));
+                if rules.iter().any(|rule| rule.rank.action == Action::Pass) {
+                    ranked.push((Rank::AFTER_PASS, vec!["ip".to_owned()]));
+                }
+            }
             for rule in rules {
                 ranked.push((rule.rank, self.rule(direction, &rule.traffic)));
             }
@@ -104,6 +111,51 @@ impl Renderer<'_> {
             }
             acls.extend(self.keep_blocked(direction, top.tier));
         }
+        acls
+    }
+
+    /// A pod can send before this node has seen its address, and after a forced deletion. Any Deny rule might select it.
+    fn deny_unknown_sources(&mut self, rules: &[Resolved]) -> Vec<Acl> {
+        let (direction, mut acls) = (Direction::Ingress, Vec::new());
+        let Some(ranges) = self.ranking.pod_ranges.get(self.network) else {
+            return acls;
+        };
+        let in_range = Peers {
+            blocks: ranges.iter().map(|range| range.cidr).collect(),
+            ..Peers::default()
+        };
+        for Resolved { rank, traffic, .. } in rules {
+            if rank.action == Action::Deny
+                && traffic
+                    .peers
+                    .as_ref()
+                    .is_some_and(|peers| !peers.pods.is_empty())
+            {
+                let rule = Rule {
+                    peers: Some(in_range.clone()),
+                    ports: traffic.ports.clone(),
+                };
+                for term in self.rule(direction, &rule) {
+                    acls.push(self.acl(direction, Verdict::Ranked(Rank::UNKNOWN_SOURCE), &term));
+                }
+            }
+        }
+        if acls.is_empty() {
+            return acls;
+        }
+        let pods = Peers {
+            pods: vec![PodPeer::any().or_unknown()],
+            ..Peers::default()
+        };
+        let mut known = self.peers(direction, Some(&pods));
+        known.extend(ranges.iter().filter_map(from_management_ports));
+        // These name no port group, so that all policies on a switch share one flow for each pod.
+        let verdict = Verdict::Ranked(Rank::KNOWN_SOURCE);
+        acls.extend(known.into_iter().map(|matches| Acl {
+            direction,
+            verdict,
+            matches,
+        }));
         acls
     }
 
@@ -214,10 +266,7 @@ impl Renderer<'_> {
 
     /// Only pods have named ports, so an `ipBlock` or an empty peer list stands for the pods that it covers.
     fn named_egress(&mut self, protocol: Protocol, name: &str, peers: Option<&Peers>) -> Terms {
-        let any_pod = PodPeer {
-            scope: Scope::Matching(Selector::default()),
-            selector: Selector::default(),
-        };
+        let any_pod = PodPeer::any();
         let mut terms = Terms::new();
         for family in self.families() {
             let mut to = |peer| self.named_destinations(peer, family, protocol, name);
@@ -274,6 +323,18 @@ fn address_field(family: Family, direction: Direction) -> String {
         Direction::Ingress => format!("{}.src", family.ovn_protocol()),
         Direction::Egress => format!("{}.dst", family.ovn_protocol()),
     }
+}
+
+/// Matches address 2 of every node's subnet, which hosts use for local pods and over Geneve.
+fn from_management_ports(range: &ClusterSubnet) -> Option<String> {
+    let family = range.cidr.family();
+    let bits_after = |length: u8| {
+        u128::MAX.unbounded_shr(u32::from(128 - family.host_len()) + u32::from(length))
+    };
+    let node_bits = bits_after(range.cidr.bits()) & !bits_after(range.host_len);
+    let mask = Prefix::all(family).nth(bits_after(0) & !node_bits)?;
+    let field = address_field(family, Direction::Ingress);
+    Some(format!("{field} == {}/{mask}", range.cidr.nth(2)?))
 }
 
 fn blocks(family: Family, direction: Direction, peers: &Peers) -> Option<String> {

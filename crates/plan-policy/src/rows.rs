@@ -83,6 +83,7 @@ impl Verdict {
             Self::Ranked(rank) => match rank.action {
                 Action::Accept => "allow-related",
                 Action::Deny => "drop",
+                Action::Pass if rank.tier == tiers::LAST_TIER => "allow-related",
                 Action::Pass => "pass",
             },
         }

@@ -9,10 +9,12 @@
 //! | 0 | 1049 | EgressFirewall exemptions | The pod's own network is not filtered. |
 //! | 0 | 1048 to 1 | EgressFirewall rules | Allow is `pass`, so it overrides no policy. It must not skip network isolation. |
 //! | 0 | 1, 2 | Source ranges (`agent-services`) | They apply before load balancing, in a stage without policies. |
+//! | 0 | 2, 1 | Ingress: `pass` for known pods, then drop | A Deny rule might select a pod that this node does not know. |
 //! | 1 | 32767 | Exemptions | Probes, hairpin and neighbor discovery pass any Deny. |
 //! | 1 | 32766 to 1 | Admin rules | They are numbered by rank, so that every `spec.priority` fits. |
 //! | 2 | 1001, 1000 | NetworkPolicy allow and drop | The drop keeps isolated pods out of the baseline. |
-//! | 3 | 32767 to 1 | Baseline exemptions and rules | As in tier 1. |
+//! | 3 | 32767 to 1 | Baseline exemptions and rules | As in tier 1. Pass allows, because no tier follows. |
+//! | 3 | 0 | Ingress: allow after a Pass | OVN neither commits nor unblocks a connection that ends with `pass`. |
 //! | 0 to 2 | 0 | `pass` for blocked connections | OVN would unblock them in the first tier in which no ACL matches. |
 //!
 //! OVN before 23.06 has neither tiers nor `pass`. Only Deny rules apply there: the baseline's at 999, the others at 1048, and
@@ -23,6 +25,7 @@
 use crate::admin::{Action, Tier};
 
 pub(crate) const NETWORK_POLICY_TIER: u8 = 2;
+pub(crate) const LAST_TIER: u8 = 3;
 pub(crate) const NETWORK_POLICY_ALLOW: u16 = 1001;
 pub(crate) const NETWORK_POLICY_DROP: u16 = 1000;
 const BELOW_ISOLATION: u16 = 1049;
@@ -39,12 +42,28 @@ pub struct Rank {
 }
 
 impl Rank {
+    pub(crate) const KNOWN_SOURCE: Self = Self {
+        tier: 0,
+        priority: 2,
+        action: Action::Pass,
+    };
+    pub(crate) const UNKNOWN_SOURCE: Self = Self {
+        tier: 0,
+        priority: 1,
+        action: Action::Deny,
+    };
+    pub(crate) const AFTER_PASS: Self = Self {
+        tier: LAST_TIER,
+        priority: 0,
+        action: Action::Accept,
+    };
+
     /// Above all rules of a tier.
     pub(crate) fn exemption(tier: Tier, has_tiers: bool) -> Self {
         let (tier, priority) = match (tier, has_tiers) {
             (Tier::Firewall, _) | (_, false) => (0, BELOW_ISOLATION),
             (Tier::Admin, true) => (1, HIGHEST),
-            (Tier::Baseline, true) => (3, HIGHEST),
+            (Tier::Baseline, true) => (LAST_TIER, HIGHEST),
         };
         Self {
             tier,

@@ -1,7 +1,8 @@
 """Administrator policies and EgressFirewalls. The policies' CRDs arrive while the daemons run."""
 
 import socket
-from contextlib import ExitStack, suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import product
 
@@ -103,29 +104,93 @@ def admin_policies(lab: Lab) -> None:
         expect(lab, client, service.cluster_ip, pod.name)
     lab.kubectl(f"delete {','.join(VERSIONS)},NetworkPolicy default")
     inbound("the policies are deleted", passes=True)
+    for tier in ("Admin", "Baseline"):
+        _pass_unblocks_a_connection(lab, pod, tier)
+    _unknown_peers_are_denied(lab, pod)
+    _remote_node_ports_need_a_node_peer(lab, pod, other)
+    lab.kubectl(f"delete {CLUSTER} default")
 
 
-def _established_connections_stay_blocked(lab: Lab, pod: Peer) -> None:
-    """In a tier without a matching ACL, OVN would let every second packet through."""
-    with ExitStack() as stack:
-        ip = pod.addresses[0]
-        server, client = (stack.enter_context(p.open("UDP", ip)) for p in (pod, lab.other_pod))
+def _pass_unblocks_a_connection(lab: Lab, pod: Peer, tier: str) -> None:
+    with _udp_connection(lab, pod) as (client, server):
+        for action, count in (("Deny", 0), ("Pass", 6)):
+            rule = {"action": action, "from": ALL_PODS}
+            _policy(lab, CLUSTER, tier=tier, priority=0, ingress=[rule])
+            _await(lab, f"{tier} {action}", lab.other_pod, pod, passes=count > 0)
+            lab.wait_for_datapath()
+            lab.check(f"requests after {tier} {action}", _delivered(client, server, count), count)
+            lab.check(f"replies after {tier} {action}", _delivered(server, client, count), count)
+
+
+def _unknown_peers_are_denied(lab: Lab, pod: Peer) -> None:
+    selector = {"matchExpressions": [{"key": "app", "operator": "NotIn", "values": ["on-n2"]}]}
+    rule = {
+        "action": "Deny",
+        "from": [{"pods": {"namespaceSelector": {}, "podSelector": selector}}],
+        "protocols": [{"tcp": {"destinationPort": {"number": 8080}}}],
+    }
+    serve(pod, 8081)
+    _policy(lab, CLUSTER, tier="Admin", priority=0, ingress=[rule])
+    _await(lab, "a known peer is denied", lab.pod, pod, passes=False)
+    # A stopped node-agent stands in for a slow watch.
+    lab.call("daemon", "end", "n1", "node-agent")
+    new = lab.add_pod("unseen", "n2")
+    expect(lab, new, direct(pod, 8081), pod.name)
+    expect(lab, new, direct(pod), "timeout")
+    lab.call("daemon", "start", "n1", "node-agent")
+
+    def is_known() -> bool:
+        return f'"{new.addresses[0]}"' in lab.on("n1", "ovn-nbctl list address_set")
+
+    lab.eventually("n1 learns the new peer", is_known, True)
+    lab.kubectl("delete pod unseen --force --grace-period=0")
+    lab.eventually("n1 forgets the deleted peer", is_known, False)
+    lab.wait_for_datapath()
+    expect(lab, new, direct(pod, 8081), pod.name)
+    expect(lab, new, direct(pod), "timeout")
+    for client in (lab.other_pod, lab.host, lab.other_host):
+        expect(lab, client, direct(pod), pod.name)
+
+
+def _remote_node_ports_need_a_node_peer(lab: Lab, pod: Peer, service: Service) -> None:
+    """The pod's node does not translate another node's ports, so it cannot see the endpoint."""
+    deny = {"action": "Deny", "to": ALL_PODS}
+    ports = [{"tcp": {"destinationPort": {"range": {"start": 30000, "end": 32767}}}}]
+    nodes = {"action": "Deny", "to": [{"nodes": {}}], "protocols": ports}
+    _policy(lab, CLUSTER, tier="Admin", priority=0, egress=[deny, nodes])
+    _await(lab, "egress is denied", pod, lab.pod, passes=False)
+    for frontend in service.exposed:
+        expect(lab, pod, frontend, "timeout")
+    expect(lab, pod, direct(lab.host), lab.host.name)
+
+
+@contextmanager
+def _udp_connection(lab: Lab, pod: Peer) -> Iterator[tuple[socket.socket, socket.socket]]:
+    ip = pod.addresses[0]
+    with pod.open("UDP", ip) as server, lab.other_pod.open("UDP", ip) as client:
         server.bind((ip, 8099))
         client.connect((ip, 8099))
         for end in (server, client):
             end.settimeout(TIMEOUT)
         client.send(b"open")
-        server.sendto(*server.recvfrom(9))
+        server.connect(server.recvfrom(9)[1])
+        server.send(b"open")
         client.recv(9)
+        yield client, server
+
+
+def _established_connections_stay_blocked(lab: Lab, pod: Peer) -> None:
+    """In a tier without a matching ACL, OVN would let every second packet through."""
+    with _udp_connection(lab, pod) as (client, server):
         _network_policy(lab, ingress=[])
         _await(lab, "a NetworkPolicy denies after Pass", lab.other_pod, pod, passes=False)
         lab.wait_for_datapath()
         lab.check("packets of a denied connection", _delivered(client, server), 0)
 
 
-def _delivered(client: socket.socket, server: socket.socket) -> int:
+def _delivered(client: socket.socket, server: socket.socket, expected: int = 0) -> int:
     count = 0
-    server.settimeout(SILENCE / 4)
+    server.settimeout(TIMEOUT if expected else SILENCE / 4)
     for _ in range(6):
         client.send(b"x")
         with suppress(TimeoutError):

@@ -2,17 +2,22 @@
 //!
 //! A namespace waits as a whole, because its default-deny policy must not take effect before the policies that allow its peers.
 //! Its running pods keep their previous ACLs, and its new pods are not connected.
-//! Cluster-scoped policies wait together, as the empty namespace, because their priorities depend on each other.
+//! If a cluster-scoped policy applies on the node, all policies wait together, because its rules override or back up theirs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use ovsdb::Record;
+use ovsdb::{Record, Uuid};
 use plan_policy::{Planner, PortGroup};
 
 use super::{Ids, Named, diff};
 
-/// The namespaces that need a row with peers that does not exist yet.
-pub(super) fn namespaces(planner: &Planner, groups: &Named, sets: &Named) -> BTreeSet<String> {
+/// The namespaces that wait for a row with peers that does not exist yet. Cluster-scoped policies have the empty one.
+pub(super) fn namespaces(
+    planner: &Planner,
+    groups: &Named,
+    sets: &Named,
+    rows: &BTreeMap<Uuid, Record>,
+) -> BTreeSet<String> {
     let waiting = planner.groups_with_peers().filter(|(name, group)| {
         let words = group
             .acls
@@ -23,9 +28,20 @@ pub(super) fn namespaces(planner: &Planner, groups: &Named, sets: &Named) -> BTr
             || planner.has_unresolved_port(&group.policy)
             || used.any(|set| !sets.by_name.contains_key(set))
     });
-    waiting
-        .map(|(_, group)| group.policy.namespace.clone())
-        .collect()
+    let mut held = BTreeSet::from_iter(waiting.map(|(_, group)| group.policy.namespace.as_str()));
+    let planned = planner
+        .port_groups()
+        .values()
+        .map(|group| group.policy.namespace.as_str());
+    let existing = groups
+        .by_uuid
+        .keys()
+        .filter_map(|uuid| namespace_of(None, rows.get(uuid)));
+    let all = BTreeSet::from_iter(planned.chain(existing));
+    if !held.is_empty() && all.contains("") {
+        held = all;
+    }
+    held.into_iter().map(str::to_owned).collect()
 }
 
 /// The namespace of a planned or existing port group.

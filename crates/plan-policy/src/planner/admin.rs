@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use model::address::ClusterSubnet;
 use model::{NetworkName, ObjectKey, Prefix};
 
 use super::{Applied, Planner};
@@ -63,12 +64,16 @@ impl Planner {
         }
     }
 
-    /// Whether a cluster-scoped policy applies to a local pod.
-    #[must_use]
-    pub fn has_cluster_policy(&self, pod: &ObjectKey) -> bool {
-        self.policies_of(pod)
+    /// Like [`Self::set_subnets`]. Ingress Deny rules then also match the addresses in these ranges that no known pod has.
+    pub fn set_pod_ranges(&mut self, ranges: &BTreeMap<NetworkName, Vec<ClusterSubnet>>) {
+        let subnets = ranges
             .iter()
-            .any(|key| key.namespace.is_empty())
+            .map(|(name, own)| (name.clone(), own.iter().map(|range| range.cidr).collect()));
+        self.set_subnets(&subnets.collect());
+        if self.ranking.pod_ranges != *ranges {
+            self.ranking.pod_ranges.clone_from(ranges);
+            self.stale.extend(self.ranking.policies.keys().cloned());
+        }
     }
 
     /// Why the last plan is stricter than a valid administrator policy.

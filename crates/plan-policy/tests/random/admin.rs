@@ -4,12 +4,16 @@ use std::sync::Arc;
 
 use model::{Family, ObjectKey};
 use plan_policy::{
-    Action, AdminPolicy, AdminRule, Labels, Peers, Planner, Pod, PodPeer, Rule, Scope, Selector,
-    SwitchPort, Tier,
+    Action, AdminPolicy, AdminRule, Labels, NamedPort, Peers, Planner, Pod, PodPeer, PolicyPort,
+    PortMatch, Protocol, Rule, Scope, Selector, SwitchPort, Tier,
 };
 
 /// A planner with one local port, and one policy whose rules match all pods.
 fn planner(actions: impl IntoIterator<Item = Action>) -> Planner {
+    planner_with_ports(actions, &[])
+}
+
+fn planner_with_ports(actions: impl IntoIterator<Item = Action>, ports: &[PolicyPort]) -> Planner {
     let all = PodPeer {
         scope: Scope::Matching(Selector::default()),
         selector: Selector::default(),
@@ -21,7 +25,7 @@ fn planner(actions: impl IntoIterator<Item = Action>) -> Planner {
                 pods: vec![all.clone()],
                 ..Peers::default()
             }),
-            ports: Vec::new(),
+            ports: ports.to_vec(),
         },
         nodes: Vec::new(),
     };
@@ -77,4 +81,31 @@ fn rules_without_a_priority_or_tier_only_deny_and_are_a_fault() {
     planner.set_has_tiers(false);
     planner.plan();
     assert!(planner.fault().unwrap().contains("no ACL tiers"));
+}
+
+#[test]
+fn a_named_port_is_resolved_by_any_protocol() {
+    let ports = Protocol::ALL.map(|protocol| PolicyPort {
+        protocol,
+        port: PortMatch::Named("http".to_owned()),
+    });
+    let mut planner = planner_with_ports([Action::Deny], &ports);
+    let (policy, key) = (ObjectKey::new("", "policy"), ObjectKey::new("a", "web"));
+    assert!(planner.has_unresolved_port(&policy));
+    let pod = Pod {
+        key: key.clone(),
+        labels: Labels::default(),
+        network: "default".into(),
+        addresses: [[10, 0, 0, 1].into()].into(),
+        attached_at: 0,
+        ports: [NamedPort {
+            name: "http".into(),
+            protocol: Protocol::Tcp,
+            number: 80,
+        }]
+        .into(),
+    };
+    planner.set_pod(&key, Some(Arc::new(pod)));
+    planner.plan();
+    assert!(!planner.has_unresolved_port(&policy));
 }

@@ -18,7 +18,15 @@ spec:
   - {name: v1alpha2, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}
 ";
 
-fn apply(fixture: &Fixture, ingress: &Value) {
+pub(crate) fn install_crds(fixture: &Fixture) {
+    fixture.api.apply(CRD);
+    fixture.api.install("k8s.ovn.org_egressfirewalls.yaml");
+    fixture
+        .api
+        .kubectl(&["wait", "--for=condition=Established", "crd", "--all"]);
+}
+
+pub(crate) fn apply(fixture: &Fixture, ingress: &Value) {
     let subject = json!({"namespaces": {"matchLabels": {"team": "sales"}}});
     let object = json!({"apiVersion": "policy.networking.k8s.io/v1alpha2", "kind": "ClusterNetworkPolicy", "metadata": {"name": "guard"},
         "spec": {"tier": "Admin", "priority": 1000, "subject": subject, "ingress": ingress}});
@@ -36,11 +44,7 @@ fn administrator_policies_apply_from_admission_and_fail_closed_without_tiers() {
     fixture.attach(&component, "shop", 10, "web");
     assert!(!component.policies.may_exist_in("shop"));
 
-    fixture.api.apply(CRD);
-    fixture.api.install("k8s.ovn.org_egressfirewalls.yaml");
-    fixture
-        .api
-        .kubectl(&["wait", "--for=condition=Established", "crd", "--all"]);
+    install_crds(&fixture);
     let deny = json!({"action": "Deny", "from": [{"namespaces": {}}]});
     apply(&fixture, &json!([deny]));
     fixture.eventually(&PACKET, false);
@@ -69,7 +73,17 @@ fn administrator_policies_apply_from_admission_and_fail_closed_without_tiers() {
     } else {
         fixture.eventually(&PACKET, true);
         drop(component);
+        only_hosts_may_use_a_pod_address_without_a_pod(&fixture);
         acls_leave_tier_0_in_one_transaction(&fixture);
+    }
+}
+
+fn only_hosts_may_use_a_pod_address_without_a_pod(fixture: &Fixture) {
+    let range = testkit::mk_network().subnets[0];
+    let remote = range.cidr.subnet(5, range.host_len).unwrap();
+    for (offset, passes) in [(2, true), (3, false)] {
+        let peer = &remote.nth(offset).unwrap().to_string();
+        assert_eq!(fixture.passes(&Packet { peer, ..PACKET }), passes, "{peer}");
     }
 }
 
@@ -82,6 +96,17 @@ fn a_firewall_filters_only_external_addresses(fixture: &Fixture) {
         .api
         .try_kubectl_with(&["create", "-f", "-"], &firewall("other"));
     assert!(rejected.unwrap_err().contains("must be default"));
+    let mut all_fields: Value = firewall("default").parse().unwrap();
+    let nodes = json!({"matchLabels": {"a": "b"}, "matchExpressions": [{"key": "c", "operator": "In", "values": ["d"]}]});
+    all_fields["spec"]["egress"] = json!([
+        {"type": "Allow", "to": {"dnsName": "*.example.com."}, "ports": [{"protocol": "SCTP", "port": 65_535}]},
+        {"type": "Deny", "to": {"nodeSelector": nodes}},
+    ]);
+    let strict = ["create", "--dry-run=server", "--validate=strict", "-f", "-"];
+    fixture
+        .api
+        .try_kubectl_with(&strict, &all_fields.to_string())
+        .unwrap();
     fixture.api.apply(&firewall("default"));
     let subnet = testkit::mk_network().subnets[0].cidr;
     let internal = subnet.nth(9).unwrap().to_string();
@@ -110,4 +135,29 @@ fn acls_leave_tier_0_in_one_transaction(fixture: &Fixture) {
     });
     assert_eq!(component.transactions(), 1);
     assert!(!fixture.passes(&PACKET));
+}
+
+#[test]
+fn an_older_role_works_without_the_crds_and_is_reported_with_them() {
+    let Some(fixture) = Fixture::start() else {
+        return;
+    };
+    for command in [
+        "create clusterrole older --verb=list,watch --resource=pods,namespaces,networkpolicies,customresourcedefinitions",
+        "create clusterrolebinding older --clusterrole=older --serviceaccount=noverlay-system:node-agent",
+    ] {
+        fixture.api.kubectl(&Vec::from_iter(command.split(' ')));
+    }
+    fixture.namespace("shop", "sales");
+    let component = fixture.component("node-agent");
+    fixture.attach(&component, "shop", 10, "web");
+    install_crds(&fixture);
+    wait_for("the CRDs", || component.policies.may_exist_in("shop"));
+    fixture.pod("shop", 11, "web");
+    let readiness = &component.context.readiness;
+    wait_for("the cause", || {
+        readiness.causes(&readiness.missing()).contains(
+            "permission to list clusternetworkpolicies (status 403); apply the ClusterRole",
+        )
+    });
 }

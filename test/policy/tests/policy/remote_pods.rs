@@ -7,6 +7,7 @@ use http::{Request, Response};
 use kube::client::Body;
 use serde_json::json;
 
+use crate::admin;
 use crate::fixture::{Component, Fixture, PACKET, Packet, Way, wait_for};
 
 const TO_NAMED_PORT: Packet<'static> = Packet {
@@ -189,4 +190,44 @@ fn an_unreadable_policy_isolates_its_namespace(fixture: &Fixture) {
     }
     assert!(fixture.passes(&Packet { pod: 12, ..PACKET }));
     fixture.await_event("odd", "every pod in the namespace: port: invalid type");
+}
+
+#[test]
+fn a_deny_stays_until_the_policy_that_replaces_it_has_its_peers() {
+    let Some(fixture) = Fixture::start() else {
+        return;
+    };
+    admin::install_crds(&fixture);
+    fixture.namespace("shop", "sales");
+    fixture.namespace("free", "none");
+    fixture.pod("shop", 20, "other");
+    fixture.policy("shop", "deny", &json!({"podSelector": {}}));
+    fixture.attach(&fixture.component("admin"), "shop", 10, "web");
+    let stays_denied = || {
+        let (component, lists) = start(&fixture);
+        let readiness = &component.context.readiness;
+        wait_for("the first pass", || {
+            readiness
+                .causes(&readiness.missing())
+                .contains("pods of other nodes")
+        });
+        assert!(!fixture.passes(&PACKET));
+        fixture.attach(&component, "free", 11, "web");
+        lists.are_allowed.store(true, SeqCst);
+        wait_for("readiness", || readiness.missing().is_empty());
+        assert!(!fixture.passes(&PACKET));
+    };
+    admin::apply(
+        &fixture,
+        &json!([{"action": "Deny", "from": [{"namespaces": {}}]}]),
+    );
+    fixture
+        .api
+        .kubectl(&["delete", "networkpolicy", "-n", "shop", "deny"]);
+    stays_denied();
+    add_policy_with_peers(&fixture);
+    fixture
+        .api
+        .kubectl(&["delete", "clusternetworkpolicy", "guard"]);
+    stays_denied();
 }
