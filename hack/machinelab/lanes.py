@@ -11,7 +11,8 @@ from .machine import Machine
 from .setups import REMOTE, ROUTER, ROUTER_V6
 
 Machines = Sequence[Machine]
-NAMESPACES = ("default", "red", "green", "blue")
+ROUTED = ("default", "red")
+NAMESPACES = (*ROUTED, "green", "blue")
 REFLECTOR = f"""
 router bgp 64512
  bgp router-id {ROUTER}
@@ -84,7 +85,7 @@ def networks_work(machines: Machines, routing: str) -> None:
         host.until(f"network {name}", partial(workload.check, machines, name))
         host.say(f"ok: pods, Services and node ports work on network {name}")
     for name, machine in ((name, machine) for name in NAMESPACES for machine in machines):
-        script = f"wget -qO- -T 20 http://{machines[0].name}"
+        script = f"wget -qO- -T 20 http://{machines[0].name}.{name}"
         kubectl(f"exec -n {name} {machine.name} -- sh -c '{script}'")
     host.until("the verdict", lambda: checks.is_healthy(machines))
     host.say("ok: pods of all networks resolve their Services")
@@ -97,16 +98,16 @@ def _remote_pods(namespace: str, result: str) -> dict[str, str]:
 def are_isolated(machines: Machines) -> None:
     for source, target in permutations(NAMESPACES, 2):
         # An unadvertised network leaves with the node's address, and then counts as that host.
-        if target != "default" or source == "red":
+        if source in ROUTED or target not in ROUTED:
             workload.expect(machines[0], source, _remote_pods(target, "failed.*"))
     host.say("ok: the networks are isolated")
 
 
 def only_overlays_need_geneve(machines: Machines) -> None:
     chain = "{ type filter hook input priority -300; udp dport 6081 drop; }"
-    machines[1].shell("nft -f -", stdin=f"table inet lane {{ chain geneve {chain}; }}\n")
+    machines[1].shell("nft -f -", stdin=f"table inet lane {{ chain tunnels {chain}; }}\n")
     for name in NAMESPACES:
-        result = workload.ANY_ADDRESS if name in ("default", "red") else "failed.*"
+        result = workload.ANY_ADDRESS if name in ROUTED else "failed.*"
         workload.expect(machines[0], name, _remote_pods(name, result))
     machines[1].shell("nft delete table inet lane")
     host.say("ok: blocking Geneve stops only the overlay networks")
@@ -119,7 +120,7 @@ def disable_snat(machines: Machines, overlay: str, routing: str) -> None:
     options = json.dumps({"outboundSNAT": "Disabled", "routing": routing})
     kubectl(f"annotate cudn red 'noverlay.io/no-overlay={options}'")
     kubectl("rollout status daemonsets,deployments -n noverlay-system --timeout=10m")
-    for name, machine in ((name, machine) for name in NAMESPACES[:2] for machine in machines):
+    for name, machine in ((name, machine) for name in ROUTED for machine in machines):
         pod = workload.servers(name)[machine.name].addresses[0]
         if routing == "Managed":
             host.run(*host.IN_LAN, "ip", "route", "replace", pod, "via", machine.address)

@@ -49,7 +49,7 @@ fn new_nodes_get_the_smallest_free_id_and_subnet_and_old_ones_keep_theirs() {
 #[test]
 fn other_networks_entries_are_kept_and_those_of_a_network_that_is_gone_are_not() {
     let mut node = mk_node("a", "1.0.0.1", Some(2), None);
-    let (blue, theirs) = ("cluster_udn_blue", "shop_own");
+    let (blue, theirs) = ("cluster_udn_blue", "third-party");
     let subnets = [blue, theirs].map(|name| (name.into(), vec!["10.10.1.0/24".parse().unwrap()]));
     node.subnets = Fact::Known(subnets.into());
     let names = |world: &World| -> Vec<String> {
