@@ -239,12 +239,8 @@ impl Tracker {
         self.held.clear();
         let mut decided = BTreeMap::new();
         if !is_complete {
-            self.held = hold::namespaces(
-                planner,
-                &self.groups,
-                &self.sets,
-                replica.table(PORT_GROUP)?,
-            );
+            let rows = replica.table(PORT_GROUP)?;
+            self.held = hold::namespaces(planner, &self.groups, &self.sets, rows);
             decided = planner.decided_addresses();
             self.sets
                 .dirty
