@@ -5,6 +5,7 @@
 //! Not here: which flows (planners), ports and databases (`ovn`).
 
 pub mod echo;
+mod flow_diff;
 mod flow_table;
 pub mod nft;
 
@@ -98,7 +99,7 @@ impl BridgeControl {
             .await?;
         match code {
             0 => Ok(String::new()),
-            2 => Ok(said),
+            2 => Ok(flow_diff::without_equal_pairs(&said)),
             _ => Err(failed("diff-flows", bridge, said)),
         }
     }
