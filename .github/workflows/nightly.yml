@@ -31,7 +31,7 @@ jobs:
           # From the last release and back, under traffic.
           - name: upgrade
             run: |
-              release=$(git describe --tags --match 'v[0-9]*' --abbrev=0 HEAD^ 2>/dev/null || echo ea42465)
+              release=$(git describe --tags --match 'v[0-9]*' --abbrev=0 HEAD^ 2>/dev/null || echo a3b6421)
               hack/upgrade "$release"
               hack/upgrade "$release" --adopt
     runs-on: ubuntu-24.04
