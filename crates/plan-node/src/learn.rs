@@ -85,7 +85,11 @@ fn inputs(
         return None;
     }
     let addresses = machine.bridge_addresses.iter().chain(&machine.host_cidrs);
-    let is_host_routed = machine.gateway.as_ref().is_some_and(|g| !g.has_uplink());
+    // The gateway router has no port on a VRF-lite link.
+    let is_vrf_lite = network.advertised.own_vrf
+        && !network.advertised.default_vrf
+        && machine.mode == GatewayMode::Local;
+    let is_host_routed = is_vrf_lite || machine.gateway.as_ref().is_some_and(|g| !g.has_uplink());
     Some(Inputs {
         table: vrf::table(&network.name, network.id, links),
         scope: Scope {
