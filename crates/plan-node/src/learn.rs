@@ -88,7 +88,8 @@ fn inputs(
     // The gateway router has no port on a VRF-lite link.
     let is_vrf_lite = network.advertised.own_vrf
         && !network.advertised.default_vrf
-        && machine.mode == GatewayMode::Local;
+        && machine.mode == GatewayMode::Local
+        && vrf::links_in(network, links).next().is_some();
     let is_host_routed = is_vrf_lite || machine.gateway.as_ref().is_some_and(|g| !g.has_uplink());
     Some(Inputs {
         table: vrf::table(&network.name, network.id, links),

@@ -80,5 +80,24 @@ pub fn plan(
     Ok(Some(Vrf { device, table }))
 }
 
+/// The links in a network's VRF, without management ports.
+pub(crate) fn links_in<'a>(
+    network: &model::Network,
+    links: &'a [LinkFact],
+) -> impl Iterator<Item = &'a LinkFact> + use<'a> {
+    let device = network.name.vrf_device(network.id);
+    let vrf = links
+        .iter()
+        .find(|link| Some(&link.name) == device.as_ref());
+    let vrf = vrf
+        .filter(|link| link.vrf_table.is_some())
+        .map(|link| link.index);
+    let of_it = links
+        .iter()
+        .filter(move |link| vrf.is_some() && link.master == vrf);
+    // Also not one that the network had before it was made anew.
+    of_it.filter(|link| !model::names::is_management_device(&link.name))
+}
+
 #[cfg(test)]
 mod tests;

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use model::address::{Family, Prefix};
 use model::kernel::LinkFact;
-use model::names::{NodeName, is_management_device, management_device};
+use model::names::{NodeName, management_device};
 use model::network::{Network, Topology, Transport};
 use model::node::Fact;
 use model::prefixes::PrefixMap;
@@ -31,7 +31,7 @@ fn above_link(network: &Network, machine: &Machine, own_mtu: Option<u32>) -> Opt
     let mtu = network.mtu?;
     let elsewhere = network.advertised.own_vrf && !network.advertised.default_vrf;
     let (least, which) = if elsewhere {
-        let links = vrf_links(network, machine.links.as_deref().unwrap_or_default());
+        let links = vrf::links_in(network, machine.links.as_deref().unwrap_or_default());
         let link = links.min_by_key(|link| link.mtu)?;
         (link.mtu, format!("{} in its VRF", link.name))
     } else {
@@ -44,25 +44,6 @@ fn above_link(network: &Network, machine: &Machine, own_mtu: Option<u32>) -> Opt
         )
     };
     (mtu > least).then(|| NotYet::MtuAboveLink(network.name.clone(), mtu, least, which))
-}
-
-/// The links in a network's VRF, without management ports.
-fn vrf_links<'a>(
-    network: &Network,
-    links: &'a [LinkFact],
-) -> impl Iterator<Item = &'a LinkFact> + use<'a> {
-    let device = network.name.vrf_device(network.id);
-    let vrf = links
-        .iter()
-        .find(|link| Some(&link.name) == device.as_ref());
-    let vrf = vrf
-        .filter(|link| link.vrf_table.is_some())
-        .map(|link| link.index);
-    let of_it = links
-        .iter()
-        .filter(move |link| vrf.is_some() && link.master == vrf);
-    // Also not one that the network had before it was made anew.
-    of_it.filter(|link| !is_management_device(&link.name))
 }
 
 impl Memory {

@@ -36,8 +36,8 @@ const OVERLAYS: [(&str, &[(&str, usize)]); 10] = [
         &[
             ("Deployment", 1),
             ("DaemonSet", 5),
-            ("ValidatingAdmissionPolicy", 2),
-            ("ValidatingAdmissionPolicyBinding", 2),
+            ("ValidatingAdmissionPolicy", 5),
+            ("ValidatingAdmissionPolicyBinding", 5),
         ],
     ),
     (
@@ -79,8 +79,8 @@ const OVERLAYS: [(&str, &[(&str, usize)]); 10] = [
     (
         "components/admission",
         &[
-            ("ValidatingAdmissionPolicy", 4),
-            ("ValidatingAdmissionPolicyBinding", 4),
+            ("ValidatingAdmissionPolicy", 5),
+            ("ValidatingAdmissionPolicyBinding", 5),
         ],
     ),
 ];
