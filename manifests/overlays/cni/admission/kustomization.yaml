@@ -5,7 +5,7 @@ nameSuffix: -cni
 components:
 - ../../../components/admission
 patches:
-- target: {name: noverlay-(advertise|external-access|raw|routing).*}
+- target: {name: noverlay-(advertise|external-access|raw|routing|tenant-routing).*}
   patch: |
     $patch: delete
     kind: each-target

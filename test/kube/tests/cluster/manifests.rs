@@ -36,8 +36,8 @@ const OVERLAYS: [(&str, &[(&str, usize)]); 10] = [
         &[
             ("Deployment", 1),
             ("DaemonSet", 5),
-            ("ValidatingAdmissionPolicy", 5),
-            ("ValidatingAdmissionPolicyBinding", 5),
+            ("ValidatingAdmissionPolicy", 4),
+            ("ValidatingAdmissionPolicyBinding", 4),
         ],
     ),
     (
