@@ -136,7 +136,7 @@ fn add_networks(world: &mut World, objects: &Objects) {
     let tenants = Vec::from_iter(tenants.map(api::as_cluster_network));
     for object in objects.all(CUDN).chain(&tenants) {
         let mut cudn = api::read_cudn(object);
-        // Only a server gives one, and owners are told apart by it.
+        // A manifest has no UID, but owner references need one.
         if cudn.uid.is_empty() {
             cudn.uid = format!("uid-of-{}", cudn.name);
         }

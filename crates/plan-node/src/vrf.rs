@@ -95,7 +95,7 @@ pub(crate) fn links_in<'a>(
     let of_it = links
         .iter()
         .filter(move |link| vrf.is_some() && link.master == vrf);
-    // Also not one that the network had before it was made anew.
+    // This also excludes the old management port of a recreated network.
     of_it.filter(|link| !model::names::is_management_device(&link.name))
 }
 
