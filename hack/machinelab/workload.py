@@ -24,7 +24,10 @@ class Server(NamedTuple):
 
 
 def create(machines: Sequence[Machine], namespace: str = "default") -> None:
-    script = f"""socat -lp {namespace}-pod SCTP6-LISTEN:80,fork,reuseaddr PIPE &
+    # If a dual-stack SCTP socket has two IPv6 addresses, Linux leaves its private IPv4 addresses
+    # out of associations with other IPv4 clients, and aborts them. So each family has a socket.
+    script = f"""socat -lp {namespace}-pod SCTP4-LISTEN:80,fork,reuseaddr PIPE &
+        socat SCTP6-LISTEN:80,fork,reuseaddr,ipv6only=1 PIPE &
         socat -T 2 UDP6-RECVFROM:80,fork PIPE & exec nginx"""
     container = {"name": "echo", "image": "nginx", "command": ["sh", "-c", script]}
     ports = [{"name": p.lower(), "protocol": p, "port": 80} for p in ("TCP", "UDP", "SCTP")]
