@@ -77,7 +77,9 @@ def vrf_lite(lab: Lab) -> None:
             for pod in pods:
                 becomes(lab, pod, direct(router), sees(router, pod))
                 expect(lab, router, direct(pod), pod.name)
-            networks.enforces_policies(lab, pods, networks.has_service(lab, pods, number))
+            service = networks.has_service(lab, pods, number)
+            networks.has_node_ports(lab, [lab.outside], service)
+            networks.enforces_policies(lab, pods, service)
             networks.cannot_reach(lab, lab.pod, pods[0])
             networks.cannot_reach(lab, pods[0], lab.other_pod)
         expect(lab, lab.pod, direct(public), sees(public, lab.host))

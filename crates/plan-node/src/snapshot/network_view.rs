@@ -187,6 +187,17 @@ impl NetworkView<'_> {
         self.no_overlay().is_some() || advertised.default_vrf || advertised.own_vrf
     }
 
+    /// Whether node port traffic for remote pods leaves through the management port. With VRF-lite, only the VRF's links lead to them.
+    pub(crate) fn balances_through_vrf(&self) -> bool {
+        let advertised = self.share.network.advertised;
+        let is_vrf_lite =
+            advertised.own_vrf && !advertised.default_vrf && !self.name().is_default();
+        is_vrf_lite
+            && !self.is_overlay()
+            && self.node.mode == GatewayMode::Local
+            && self.node.has_load_balancers()
+    }
+
     /// Whether traffic that leaves the network bears the node's address. Source: `[no-overlay] outbound-snat`.
     #[must_use]
     pub fn outbound_snat(&self) -> bool {

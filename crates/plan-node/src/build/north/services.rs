@@ -66,8 +66,26 @@ pub fn plan(view: NetworkView<'_>) -> Rows {
         if view.node.mode == GatewayMode::Shared && !view.name().is_default() {
             ways_there(view, &mut rows_builder);
         }
+        if view.balances_through_vrf() {
+            remote_endpoints_through_vrf(view, &mut rows_builder);
+        }
     }
     rows_builder.into_rows()
+}
+
+/// Cluster router: the route by source address covers only pods, and not the gateway router.
+fn remote_endpoints_through_vrf(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
+    for subnet in view.share.network.prefixes() {
+        if let Some(next_hop) = of_family(&view.management(), subnet.family()) {
+            let route = (subnet.to_string(), next_hop.to_string(), "");
+            put_route(
+                rows_builder,
+                (view.cluster_router().as_str(), ""),
+                route,
+                None,
+            );
+        }
+    }
 }
 
 /// Gateway router: what answers masquerade addresses goes to the host, by a next hop that nobody has to be asked for.

@@ -59,8 +59,21 @@ pub fn plan(view: NetworkView<'_>) -> Rows {
         if !view.name().is_default() {
             cluster_rows(view, family, exemption.as_ref(), &mut rows_builder);
         }
+        if view.balances_through_vrf() {
+            node_port_row(view, family, &mut rows_builder);
+        }
     }
     rows_builder.into_rows()
+}
+
+/// Node port traffic has the gateway router's join address, but a tenant's router only has routes to the node's subnet.
+fn node_port_row(view: NetworkView<'_>, family: Family, rows_builder: &mut RowsBuilder) {
+    let join = of_family(&view.gateway_join(), family);
+    if let Some((join, gateway)) = join.zip(of_family(&view.subnet_gateways(), family)) {
+        let mut row = Row::new(gateway, join.to_string());
+        row.port = Some(view.switch_router_port());
+        put_row(view, &view.cluster_router(), row, rows_builder);
+    }
 }
 
 /// A network of users whose pods' addresses nobody outside knows.

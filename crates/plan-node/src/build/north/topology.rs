@@ -522,6 +522,9 @@ fn gateway_routes(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
 /// The next hop for remote pods without a route, unless that is the default router.
 fn last_resort(view: NetworkView<'_>, family: Family) -> Option<String> {
     let gateway = &view.node.gateway;
+    if view.balances_through_vrf() {
+        return of_family(&view.cluster_join(), family).map(|inside| inside.to_string());
+    }
     if !gateway.has_uplink() {
         // No route is imported, and the kernel drops what it cannot route.
         return None;
