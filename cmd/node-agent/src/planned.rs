@@ -68,12 +68,9 @@ impl Planned {
     /// Whether the network's part waits for what passes with the start of the node; what somebody has to change is in its
     /// condition, and keeps no other network's node from being ready.
     pub(crate) fn awaits(&self, network: &NetworkName) -> bool {
-        // A tenant must not be able to make node-agents unready, for example with fewer subnets than nodes.
-        let why = self
-            .stale
+        self.stale
             .get(network)
-            .filter(|_| !model::user_network::tenant::is_namespaced(network));
-        why.is_some_and(|why| why.reason().is_none())
+            .is_some_and(|why| !why.may_last(network))
     }
 }
 

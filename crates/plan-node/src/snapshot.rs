@@ -74,8 +74,7 @@ impl Snapshot {
     /// Networks that somebody has to mend, and of which nothing stands here, keep nothing of others from being taken away.
     pub(crate) fn refuse_what_never_stood(&mut self) {
         for (name, why) in &self.stale {
-            // A tenant's network may wait for a subnet forever.
-            if (why.reason().is_some() || model::user_network::tenant::is_namespaced(name))
+            if why.may_last(name)
                 && self.has_nothing_of(name)
                 && let Some(share @ Share::Unknown(_)) = self.networks.get_mut(name)
             {

@@ -83,6 +83,17 @@ pub enum NotYet {
 }
 
 impl NotYet {
+    /// Whether the network can stay in this state on a healthy node, so that readiness and cleanup must not wait for it.
+    #[must_use]
+    pub fn may_last(&self, network: &NetworkName) -> bool {
+        // A user-defined network may have fewer subnets than the cluster has nodes.
+        let lacks_subnet = matches!(self, Self::Waiting(..)) && !network.is_default();
+        // A tenant must not be able to block a node-agent in any way.
+        self.reason().is_some()
+            || lacks_subnet
+            || model::user_network::tenant::is_namespaced(network)
+    }
+
     /// CamelCase reason, where somebody has to change something; `None`: it passes with the start of the node, or the log tells.
     #[must_use]
     pub fn reason(&self) -> Option<&'static str> {

@@ -865,6 +865,25 @@ fn one_network_that_is_not_known_keeps_no_other_from_being_planned() {
 }
 
 #[test]
+fn a_network_without_a_subnet_delays_cleanup_only_if_it_has_rows() {
+    let blue = mk_user_network(
+        "cluster_udn_blue",
+        5,
+        &["10.200.0.0/23/24"],
+        &["100.65.0.0/16"],
+    );
+    for has_rows in [false, true] {
+        let mut facts = whole();
+        facts.networks.push(blue.clone());
+        facts.management_ports = Some([].into());
+        facts.row_owners = Some(has_rows.then(|| blue.name.clone()).into_iter().collect());
+        let snapshot = memory().snapshot(facts);
+        assert!(snapshot.stale[&blue.name].may_last(&blue.name));
+        assert_eq!(plan_node::plan(&snapshot).is_complete(), !has_rows);
+    }
+}
+
+#[test]
 fn a_layout_that_is_not_built_is_left_alone() {
     let mut facts = whole();
     facts.networks[0].topology = Topology::Layer2;
