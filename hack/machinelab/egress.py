@@ -44,6 +44,13 @@ def _all_leave_as(machines: Sequence[Machine], address: str) -> None:
             host.until(f"namespace {name} to use the EgressIP", leaves)
 
 
+def _probes_do_not_loop(machine: Machine) -> None:
+    """With tunnels, a router policy sends probe replies to the host, which must not return them."""
+    worn = "icmp[icmptype] == icmp-echoreply and ip[8] == 200"
+    seen = machine.shell(f"timeout 5 tcpdump -lni any -c 1 '{worn}' || [ $? = 124 ]")
+    host.require(not seen.strip(), f"a probe reply is in a routing loop: {seen}")
+
+
 def _cut_power(client: Machine, node: Machine, address: str) -> float:
     """Returns the seconds until a new connection succeeds."""
     words = [*client.ssh(), f"{workload.in_pod()} python3 -c '{CLIENT}'"]
@@ -73,6 +80,7 @@ def survives_power_loss(machines: Sequence[Machine], address: str) -> None:
     kubectl(f"label node {first.name} {LABEL}=")
     host.until("the verdict", lambda: checks.is_healthy(machines))
     kubectl(f"wait egressip out --for=jsonpath={{.status.items[0].node}}={second.name} --timeout=0")
+    _probes_do_not_loop(first)
     seconds = _cut_power(first, second, address)
     host.say(f"ok: {seconds:.1f} s after the power loss, new connections come from {address} again")
     _all_leave_as([first], address)

@@ -152,10 +152,14 @@ fn probe_match(view: NetworkView<'_>, subnet: Prefix, path: PodPath) -> Option<S
     // The routing stage has already decremented the TTL.
     let (source, ttl) = (path.probe_source(subnet)?, TTL - 1);
     let replies = match path {
-        // No switch port has this node's probe address, so its replies need the policy too.
+        // No switch port has this node's probe address, so its replies need the policy too. Those that come from the host must not
+        // match, because they would loop.
         PodPath::Host => format!(
-            "(inport == \"{}\" && {reply} && {ip}.src == {routers} && {ip}.dst == {sources}) || ({reply} && {ip}.src == {routers} && {ip}.dst == {source})",
-            view.switch_router_port()
+            "(inport == \"{}\" && {reply} && {ip}.src == {} && {ip}.dst == {sources}) || (inport == {{\"{}\", \"{}\"}} && {reply} && {ip}.src == {routers} && {ip}.dst == {source})",
+            view.switch_router_port(),
+            probe_target(subnet)?,
+            view.name().transit_router_port(&view.node.name),
+            nb::rtoj(&view.cluster_router()),
         ),
         PodPath::Direct => format!(
             "(inport == \"{}\" && {reply} && {ip}.src == {} && {ip}.dst == {sources})",

@@ -27,6 +27,7 @@ use model::kernel::{
 use model::names::management_device;
 use model::network::{Network, Topology};
 use model::ovs::{INTEGRATION_BRIDGE, InternalPort};
+use model::path::PodPath;
 use model::route::{MAIN_TABLE, TableId};
 
 use crate::snapshot::{NetworkView, Snapshot, Vrf, mac_of, of_family};
@@ -268,6 +269,10 @@ impl Builder {
             if let Some(via) = of_family(&gateways, subnet.family()) {
                 self.inside(table, Prefix::host(via), None, None);
                 self.inside(table, *subnet, Some(via), None);
+            }
+            // Probe replies end at this address's neighbor entry. The cluster router would broadcast an ARP request for each.
+            if let Some(source) = PodPath::Host.probe_source(*subnet) {
+                self.inside(table, Prefix::host(source), None, None);
             }
         }
     }

@@ -126,7 +126,7 @@ fn the_probe_policy_precedes_readiness_and_names_no_peer() {
         .filter(|row| row.get("priority") == Some(&Value::Number(priority::PROBES)))
         .map(|row| &row["match"])
         .collect();
-    let expected = "(icmp4.type == 8 && ip4.src == 10.128.1.0 && ip4.dst == {10.128.0.1/255.255.0.255} && ip.ttl == 63) || (inport == \"rtos-n1\" && icmp4.type == 0 && ip4.src == {10.128.0.1/255.255.0.255} && ip4.dst == {10.128.0.0/255.255.0.255}) || (icmp4.type == 0 && ip4.src == {10.128.0.1/255.255.0.255} && ip4.dst == 10.128.1.0)";
+    let expected = "(icmp4.type == 8 && ip4.src == 10.128.1.0 && ip4.dst == {10.128.0.1/255.255.0.255} && ip.ttl == 63) || (inport == \"rtos-n1\" && icmp4.type == 0 && ip4.src == 10.128.1.1 && ip4.dst == {10.128.0.0/255.255.0.255}) || (inport == {\"rtots-n1\", \"rtoj-ovn_cluster_router\"} && icmp4.type == 0 && ip4.src == {10.128.0.1/255.255.0.255} && ip4.dst == 10.128.1.0)";
     assert!(
         matches.contains(&&Value::Text(expected.to_owned())),
         "{matches:?}"
