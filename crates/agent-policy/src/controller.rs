@@ -236,6 +236,8 @@ impl Controller {
         let is_planned = |request: &Request| {
             self.tracker.has_ports(&request.ports)
                 && !self.tracker.holds(&request.key.namespace)
+                // Cluster-scoped policies also select pods in namespaces that have no rows.
+                && !self.tracker.holds("")
                 && (is_complete || !self.planner.needs_remote_pods_for(&request.key))
         };
         if self.pending.iter().any(is_planned) {

@@ -148,7 +148,7 @@ impl Renderer<'_> {
             ..Peers::default()
         };
         let mut known = self.peers(direction, Some(&pods));
-        known.extend(ranges.iter().filter_map(from_management_ports));
+        known.extend(ranges.iter().filter_map(from_nodes));
         // These name no port group, so that all policies on a switch share one flow for each pod.
         let verdict = Verdict::Ranked(Rank::KNOWN_SOURCE);
         acls.extend(known.into_iter().map(|matches| Acl {
@@ -325,8 +325,9 @@ fn address_field(family: Family, direction: Direction) -> String {
     }
 }
 
-/// Matches address 2 of every node's subnet, which hosts use for local pods and over Geneve.
-fn from_management_ports(range: &ClusterSubnet) -> Option<String> {
+/// Matches address 2 of every node's subnet, which hosts use for local pods and over Geneve, and address 1, which VRF-lite node
+/// ports use.
+fn from_nodes(range: &ClusterSubnet) -> Option<String> {
     let family = range.cidr.family();
     let bits_after = |length: u8| {
         u128::MAX.unbounded_shr(u32::from(128 - family.host_len()) + u32::from(length))
@@ -334,7 +335,11 @@ fn from_management_ports(range: &ClusterSubnet) -> Option<String> {
     let node_bits = bits_after(range.cidr.bits()) & !bits_after(range.host_len);
     let mask = Prefix::all(family).nth(bits_after(0) & !node_bits)?;
     let field = address_field(family, Direction::Ingress);
-    Some(format!("{field} == {}/{mask}", range.cidr.nth(2)?))
+    Some(format!(
+        "{field} == {{{}/{mask}, {}/{mask}}}",
+        range.cidr.nth(1)?,
+        range.cidr.nth(2)?
+    ))
 }
 
 fn blocks(family: Family, direction: Direction, peers: &Peers) -> Option<String> {

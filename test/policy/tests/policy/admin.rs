@@ -81,7 +81,7 @@ fn administrator_policies_apply_from_admission_and_fail_closed_without_tiers() {
 fn only_hosts_may_use_a_pod_address_without_a_pod(fixture: &Fixture) {
     let range = testkit::mk_network().subnets[0];
     let remote = range.cidr.subnet(5, range.host_len).unwrap();
-    for (offset, passes) in [(2, true), (3, false)] {
+    for (offset, passes) in [(1, true), (2, true), (3, false)] {
         let peer = &remote.nth(offset).unwrap().to_string();
         assert_eq!(fixture.passes(&Packet { peer, ..PACKET }), passes, "{peer}");
     }

@@ -231,3 +231,45 @@ fn a_deny_stays_until_the_policy_that_replaces_it_has_its_peers() {
         .kubectl(&["delete", "clusternetworkpolicy", "guard"]);
     stays_denied();
 }
+
+#[test]
+fn a_new_pod_waits_for_its_postponed_cluster_policy() {
+    let Some(fixture) = Fixture::start() else {
+        return;
+    };
+    admin::install_crds(&fixture);
+    fixture.namespace("shop", "sales");
+    fixture.namespace("vault", "security");
+    fixture.attach(&fixture.component("admin"), "shop", 10, "web");
+    add_policy_with_peers(&fixture);
+    let policy = json!({"apiVersion": "policy.networking.k8s.io/v1alpha2", "kind": "ClusterNetworkPolicy", "metadata": {"name": "vault"},
+        "spec": {"tier": "Admin", "priority": 1, "subject": {"namespaces": {"matchLabels": {"team": "security"}}},
+            "egress": [{"action": "Deny", "to": [{"networks": ["0.0.0.0/0"]}]}]}});
+    fixture.api.apply(&policy.to_string());
+    let (component, lists) = start(&fixture);
+    let readiness = &component.context.readiness;
+    wait_for("the first pass", || {
+        readiness
+            .causes(&readiness.missing())
+            .contains("pods of other nodes")
+    });
+    let (pod, ports) = (fixture.pod("vault", 11, "web"), [fixture.port("vault", 11)]);
+    fixture.runtime.block_on(async {
+        let early = tokio::time::timeout(
+            std::time::Duration::from_secs(2),
+            component.policies.admit(&pod, &ports),
+        );
+        assert!(early.await.is_err(), "admitted without its policy");
+    });
+    lists.are_allowed.store(true, SeqCst);
+    wait_for("readiness", || readiness.missing().is_empty());
+    fixture
+        .runtime
+        .block_on(component.policies.admit(&pod, &ports))
+        .unwrap();
+    assert!(!fixture.passes(&Packet {
+        namespace: "vault",
+        pod: 11,
+        ..TO_NAMED_PORT
+    }));
+}

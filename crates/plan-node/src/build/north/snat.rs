@@ -71,6 +71,14 @@ fn node_port_row(view: NetworkView<'_>, family: Family, rows_builder: &mut RowsB
     let join = of_family(&view.gateway_join(), family);
     if let Some((join, gateway)) = join.zip(of_family(&view.subnet_gateways(), family)) {
         let mut row = Row::new(gateway, join.to_string());
+        let id = format!("noverlay:local-pods:{}:{}", family.version(), view.name());
+        let local = view
+            .share
+            .host_subnets
+            .iter()
+            .filter(|subnet| subnet.family() == family);
+        let local = local.map(ToString::to_string).collect();
+        row.exempted = Some(put_set(&id, local, vec![(ID, id.clone())], rows_builder));
         row.port = Some(view.switch_router_port());
         put_row(view, &view.cluster_router(), row, rows_builder);
     }
