@@ -86,5 +86,5 @@ def survives_power_loss(machines: Sequence[Machine], address: str) -> None:
     _all_leave_as([first], address)
     second.boot_when_off()
     _all_leave_as(machines, address)
-    host.until("the Layer 2 network", partial(workload.check, machines, "blue"))
+    host.until("the Layer 2 network", partial(workload.check, machines, "blue", tunneled=True))
     host.say("ok: all networks work after the node has returned")

@@ -82,7 +82,7 @@ def networks_work(machines: Machines, routing: str) -> None:
     for name in NAMESPACES:
         workload.create(machines, name)
     for name in NAMESPACES:
-        host.until(f"network {name}", partial(workload.check, machines, name))
+        host.until(f"network {name}", partial(workload.check, machines, name, name not in ROUTED))
         host.say(f"ok: pods, Services and node ports work on network {name}")
     for name, machine in ((name, machine) for name in NAMESPACES for machine in machines):
         script = f"wget -qO- -T 20 http://{machines[0].name}.{name}"

@@ -98,7 +98,7 @@ def _cases(address: str, port: int, source: str = ANY_ADDRESS) -> dict[str, str]
     }
 
 
-def check(machines: Sequence[Machine], namespace: str = "default") -> None:
+def check(machines: Sequence[Machine], namespace: str = "default", tunneled: bool = False) -> None:
     """TCP, SCTP and fragmented UDP from every pod and host to every pod and Service."""
     pods = servers(namespace)
     node_ports: dict[str, str] = {}
@@ -111,6 +111,10 @@ def check(machines: Sequence[Machine], namespace: str = "default") -> None:
         own = pods[machine.name]
         from_pod = node_ports | {f"http,{REMOTE},80": machine.address}
         from_host = dict(node_ports)
+        for other in (m for m in machines if tunneled and m != machine):
+            # A host ignores another node's path MTU errors, which would break the pods' tunnels.
+            large = f"udp,{other.address},", f"udp,{other.address_v6},"
+            from_host |= {r: f"{FRAGMENTED}|.*timed out" for r in node_ports if r.startswith(large)}
         for server in pods.values():
             for source, *targets in zip(
                 own.addresses, server.addresses, server.cluster_ips, strict=False
@@ -119,8 +123,8 @@ def check(machines: Sequence[Machine], namespace: str = "default") -> None:
                     from_pod |= _cases(target, 80, ANY_ADDRESS if server == own else source)
                     # Hosts are isolated from user-defined networks.
                     from_host |= _cases(target, 80) if namespace == "default" else {}
-        expect(machine, namespace, from_pod)
         expect(machine, None, from_host)
+        expect(machine, namespace, from_pod)
 
     host.each(check_from, machines)
     expect(None, None, {r: p for r, p in node_ports.items() if not r.startswith("sctp")})

@@ -31,15 +31,18 @@ impl Table {
     /// Whether a set of this name may be ours, wanted or not.
     #[must_use]
     pub fn has_set(self, name: &str) -> bool {
-        self == Self::Own || SETS.contains(&name)
+        self == Self::Own || name.starts_with(OWN_PREFIX) || SETS.contains(&name)
     }
 
     /// Whether a chain of this name may be ours, wanted or not.
     #[must_use]
     pub fn has_chain(self, name: &str) -> bool {
-        self == Self::Own || CHAINS.contains(&name)
+        self == Self::Own || name.starts_with(OWN_PREFIX) || CHAINS.contains(&name)
     }
 }
+
+/// Sets and chains of the shared table that have no counterpart in OVN-Kubernetes start with this.
+const OWN_PREFIX: &str = "noverlay-";
 
 /// Sets of the shared table that may be ours, wanted or not.
 pub const SETS: [&str; 8] = [

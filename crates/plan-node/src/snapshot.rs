@@ -373,6 +373,8 @@ pub struct NetworkShare {
     pub remote_subnets: Vec<(Prefix, NodeName)>,
     /// MTU of pods and of the management port, bytes.
     pub mtu: u32,
+    /// Whether the node's link carries larger packets than that.
+    pub is_below_link_mtu: bool,
     /// Its VRF device, made or to be made; `None` for the default network, and while there can be none.
     pub vrf: Option<Vrf>,
     /// How it uses its tunnels.

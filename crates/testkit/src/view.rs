@@ -69,6 +69,7 @@ pub fn mk_view(number: u8) -> View {
             network: mk_network(),
             host_subnets: vec![format!("10.128.{number}.0/24").parse().unwrap()],
             remote_subnets: Vec::new(),
+            is_below_link_mtu: false,
             tunnels: plan_node::snapshot::Tunnels::default(),
             mtu: 1500,
             vrf: None,
@@ -150,6 +151,7 @@ pub fn mk_layer2_share(network: Network) -> NetworkShare {
     NetworkShare {
         host_subnets: network.prefixes().collect(),
         remote_subnets: Vec::new(),
+        is_below_link_mtu: false,
         tunnels: plan_node::snapshot::Tunnels::default(),
         mtu: 1442,
         vrf,

@@ -13,6 +13,8 @@
 //! ```
 //! Names: OVN-Kubernetes `go-controller/pkg/node/gateway_nftables.go`, `udn_isolation.go`.
 
+mod tunnel_mtu;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -48,6 +50,7 @@ pub fn plan(snapshot: &Snapshot) -> Ruleset {
     if views.iter().any(|view| !view.name().is_default()) {
         ruleset.extend(host_drop(node, &views));
     }
+    ruleset.extend(tunnel_mtu::plan(node, &views));
     ruleset
 }
 

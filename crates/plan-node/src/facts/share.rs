@@ -120,6 +120,7 @@ impl Memory {
                 host_subnets: subnets,
                 remote_subnets,
                 mtu,
+                is_below_link_mtu: own_mtu > Some(mtu),
                 vrf,
                 tunnels: self.tunnels(network, own_mtu),
             };

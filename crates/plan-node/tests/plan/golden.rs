@@ -255,6 +255,7 @@ fn two_of_one_subnet() -> (View, [NetworkShare; 3]) {
         network: mk_user_network(name, id, &["10.200.0.0/16/24"], &["100.65.0.0/16"]),
         host_subnets: vec!["10.200.1.0/24".parse().unwrap()],
         remote_subnets: Vec::new(),
+        is_below_link_mtu: false,
         tunnels: plan_node::snapshot::Tunnels::default(),
         mtu: 1500,
         vrf: None,

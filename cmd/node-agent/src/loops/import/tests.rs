@@ -63,6 +63,7 @@ fn mk_planned(missing: Option<NotYet>, both: bool) -> Arc<Planned> {
             ),
             host_subnets: vec!["10.200.1.0/24".parse().unwrap()],
             remote_subnets: Vec::new(),
+            is_below_link_mtu: false,
             tunnels: plan_node::snapshot::Tunnels::default(),
             mtu: 1500,
             vrf: None,

@@ -371,7 +371,18 @@ impl Maker<'_> {
         }
         let packet_mark = kernel::mark(network.network_id);
         let marked = format!("pkt_mark={packet_mark:#x},{ip}");
-        flows.push(Flow::new(2, 250, marked, to_patch(self.input, network)));
+        // A Geneve packet inherits the mark, which would route it through the network's VRF.
+        let unmark = if self.services.load_balancers {
+            "set_field:0->pkt_mark,"
+        } else {
+            ""
+        };
+        flows.push(Flow::new(
+            2,
+            250,
+            marked,
+            format!("{unmark}{}", to_patch(self.input, network)),
+        ));
         if self.input.mode == GatewayMode::Local && network.no_overlay {
             self.by_kernel(network, flows);
         }

@@ -40,7 +40,28 @@ pub fn plan(view: NetworkView<'_>) -> Rows {
     external(view, &mut rows_builder);
     host_policies(view, &mut rows_builder);
     gateway_routes(view, &mut rows_builder);
+    if view.node.has_load_balancers() {
+        limit_ingress_mtu(view, &mut rows_builder);
+    }
     rows_builder.into_rows()
+}
+
+/// Makes the gateway router answer packets from the uplink that are too large for pods. In local gateway mode, the host does that.
+fn limit_ingress_mtu(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
+    let router = view.gateway_router();
+    let port = match view.layer2() {
+        Some(_) => nb::rtotr(&router),
+        None => nb::rtoj(&router),
+    };
+    let is_needed = view.share.is_below_link_mtu && view.node.mode == GatewayMode::Shared;
+    // 0 turns the check off. A plan cannot remove a key.
+    let mtu = if is_needed { view.share.mtu } else { 0 };
+    let key = RowKey::child(Table::RouterPort, router.as_str(), port);
+    rows_builder.set(
+        &key,
+        "options",
+        Value::entries([("gateway_mtu", mtu.to_string())]),
+    );
 }
 
 /// What only layer-3 networks have.

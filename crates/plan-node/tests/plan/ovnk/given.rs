@@ -177,6 +177,7 @@ impl Given {
             network,
             host_subnets,
             remote_subnets,
+            is_below_link_mtu: false,
             tunnels: plan_node::snapshot::Tunnels::default(),
             mtu: MTU,
             vrf: given.vrf.clone(),

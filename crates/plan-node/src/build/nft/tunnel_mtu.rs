@@ -1,0 +1,58 @@
+//! Keeps node port traffic from lowering the path MTU between nodes, which the tunnels depend on.
+//!
+//! A node answers "fragmentation needed" if a packet for its node port does not fit a tunneled network. The sender's kernel would
+//! apply that MTU to all traffic for the node, and drop full-size Geneve packets for ten minutes. Errors from routers still count.
+
+use model::address::{Family, Prefix};
+use model::nft::{AddressSet, Chain, Hook, Ruleset};
+
+use super::nft_family;
+use crate::snapshot::{NetworkView, NodeView};
+
+const CHAIN: &str = "noverlay-tunnel-mtu";
+
+pub(super) fn plan(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
+    let mut ruleset = Ruleset::default();
+    if !node.has_load_balancers() || !views.iter().any(NetworkView::has_tunnels) {
+        return ruleset;
+    }
+    // These pods announce a segment size that their tunnels cannot carry, and TCP would need the errors.
+    let narrowed = views
+        .iter()
+        .filter(|view| view.has_tunnels() && view.tunnel_mtu() < view.share.mtu);
+    let narrowest = narrowed.map(NetworkView::tunnel_mtu).min();
+    let mut rules = Vec::new();
+    for family in Family::ALL {
+        let (ip, set) = (
+            nft_family(family),
+            format!("noverlay-tunnel-peers-{}", family.version()),
+        );
+        // nft 1.0 and 1.1 list ICMP codes differently, but only "fragmentation needed" has an MTU.
+        let (too_big, headers) = match family {
+            Family::V4 => ("icmp mtu != 0", 40),
+            Family::V6 => ("icmpv6 type packet-too-big", 60),
+        };
+        rules.push(format!(
+            "{ip} saddr @{set} {too_big} ct original {ip} daddr @{set} drop"
+        ));
+        rules.extend(narrowest.map(|mtu| {
+            let size = mtu.saturating_sub(headers);
+            format!("{ip} saddr @{set} tcp flags syn ct direction reply tcp sport > 1023 tcp option maxseg size set {size}")
+        }));
+        let peers = node.node_addresses.difference(&node.host_addresses);
+        let elements = peers
+            .filter(|ip| Family::of(**ip) == family)
+            .map(|ip| Prefix::host(*ip))
+            .collect();
+        ruleset.sets.insert(set, AddressSet { family, elements });
+    }
+    let hook = Some(Hook {
+        kind: "filter",
+        hook: "input",
+        priority: 0,
+    });
+    ruleset
+        .chains
+        .insert(CHAIN.to_owned(), Chain { hook, rules });
+    ruleset
+}
