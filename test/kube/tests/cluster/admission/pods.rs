@@ -39,6 +39,7 @@ pub(super) fn agents_annotate_only_their_own_pods(api: &ApiServer) {
     });
     own.may_not(&patch("pending", NETWORKS), "", "pods of its own node");
     changes_only_the_annotation(&own);
+    claims_only_its_own_layer2_ports(api, &own);
     // A token that is not bound to a pod has no node, but the other rules apply.
     changes_only_the_annotation(&agent(api, "node-agent", None));
 }
@@ -68,5 +69,37 @@ fn changes_only_the_annotation(agent: &Account<'_>) {
     ] {
         let body = format!(r#"{{"status": {status}}}"#);
         agent.may_not(&patch("local", &body), "", "may not change the status");
+    }
+}
+
+fn claims_only_its_own_layer2_ports(api: &ApiServer, agent: &Account<'_>) {
+    let port = |node: &str| {
+        format!(
+            "{{apiVersion: noverlay.io/v1alpha1, kind: Layer2Port, metadata: {{name: {node}}}, \
+             spec: {{network: blue, addresses: '', pod: a/b, node: {node}, chassis: c}}}}"
+        )
+    };
+    let (create, reason) = (
+        ["create", "--validate=false", "-f", "-"],
+        "Layer2Ports of its own node",
+    );
+    agent.may(&create, &port("n1"));
+    agent.may_not(&create, &port("n2"), reason);
+    api.apply(&port("n2"));
+    agent.may(&["delete", "--wait=false", "layer2port/n1"], "");
+    agent.may_not(&["delete", "--wait=false", "layer2port/n2"], "", reason);
+}
+
+pub(super) fn egress_ips_need_a_valid_selector(api: &ApiServer) {
+    let create = |requirement: &str| {
+        let object = format!(
+            "{{apiVersion: k8s.ovn.org/v1, kind: EgressIP, metadata: {{name: out}}, \
+             spec: {{egressIPs: [192.0.2.9], namespaceSelector: {{matchExpressions: [{{key: a, {requirement}}}]}}}}}}"
+        );
+        api.try_kubectl_with(&["create", "--dry-run=server", "-f", "-"], &object)
+    };
+    create("operator: In, values: [b]").unwrap();
+    for invalid in ["operator: In", "operator: Equals, values: [b]"] {
+        assert!(create(invalid).unwrap_err().contains("invalid operator"));
     }
 }
