@@ -181,6 +181,14 @@ enum Cmd {
         #[command(flatten)]
         options: faults::Options,
     },
+    /// Inject random faults while pods, Services, policies and nodes change (needs `up --pod-network` or `up --adopt`).
+    ///
+    /// Exits with 1 if a denied packet arrives, an address is assigned twice, a pod's packet is translated, or state or memory leaks.
+    #[command(after_help = "Example:\n  hack/lab soak --minutes 45 --seed 7")]
+    Soak {
+        #[command(flatten)]
+        options: faults::soak::Options,
+    },
     /// Cut the first node's links and silence a leaf, under 48 TCP connections (needs `up --dual-homed --pod-network`).
     ///
     /// Exits with 1 if a connection breaks, or a repaired link stays unused.
@@ -441,6 +449,7 @@ pub(crate) fn run() -> Result<bool> {
         Cmd::Dataplane { wanted } => dataplane::print(&name, &wanted),
         Cmd::Failover { wanted } => locked(&name, |lab| failover::demonstrate(lab, &wanted)),
         Cmd::Faults { options } => locked(&name, |lab| faults::run(lab, &options)),
+        Cmd::Soak { options } => locked(&name, |lab| faults::soak::run(lab, &options)),
         Cmd::CutLinks { options } => locked(&name, |lab| cuts::run(lab, &options)),
         Cmd::Node { change } => {
             let _lock = lock(&name)?;

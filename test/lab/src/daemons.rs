@@ -129,6 +129,10 @@ pub(crate) struct Outward {
     #[arg(long, conflicts_with_all = ["example", "overlay", "adopt", "ovn_kubernetes"])]
     #[serde(default)]
     pub(crate) fallback: bool,
+    /// Leave the NIC to the host, as the overlay cni-routed does (needs --gateway-mode local).
+    #[arg(long, conflicts_with_all = ["example", "overlay", "adopt", "ovn_kubernetes", "dual_homed"])]
+    #[serde(default)]
+    pub(crate) no_uplink: bool,
     /// Run OVN-Kubernetes or its simulator with this option, as OpenShift does (needs --adopt or --ovn-kubernetes).
     #[arg(long)]
     #[serde(default)]
@@ -230,9 +234,11 @@ impl Outward {
             path: _,
             probe_interval: _,
             fallback: _,
+            no_uplink,
             disable_snat_multiple_gws,
         } = self;
         let mut more: Vec<String> = self.path_keys().lines().map(str::to_owned).collect();
+        more.extend(no_uplink.then(|| "no uplink".to_owned()));
         more.extend(disable_snat_multiple_gws.then(|| "disable-snat-multiple-gws".to_owned()));
         let more: String = more.iter().flat_map(|text| [", ", text.as_str()]).collect();
         let overlay = overlay

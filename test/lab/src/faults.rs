@@ -9,6 +9,7 @@ mod catalog;
 mod expect;
 mod inject;
 mod observe;
+pub(crate) mod soak;
 
 use std::path::PathBuf;
 use std::time::Duration;

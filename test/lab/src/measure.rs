@@ -96,7 +96,7 @@ fn ticks(daemon: &Record) -> Option<u64> {
     Some(fields.next()?.parse::<u64>().ok()? + fields.next()?.parse::<u64>().ok()?)
 }
 
-fn resident(daemon: &Record) -> Option<u64> {
+pub(crate) fn resident(daemon: &Record) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{}/status", daemon.pid)).ok()?;
     let line = status
         .lines()

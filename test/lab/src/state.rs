@@ -172,7 +172,9 @@ impl Lab {
 
     /// The external bridges have no uplink, so OVN imports no routes.
     pub(crate) fn is_host_routed(&self) -> bool {
-        self.values.layout.dual_homed || self.outward.overlay.as_deref() == Some("cni-routed")
+        self.values.layout.dual_homed
+            || self.outward.no_uplink
+            || self.outward.overlay.as_deref() == Some("cni-routed")
     }
 
     /// A phrase that names whom our daemons run beside, or are to.

@@ -207,6 +207,9 @@ fn check(wanted: &Wanted) -> Result<()> {
         Some("cni-routed") if !wanted.outward.is_local() => {
             bail!("--overlay cni-routed: needs --gateway-mode local")
         }
+        None if wanted.outward.no_uplink && !wanted.outward.is_local() => {
+            bail!("--no-uplink: needs --gateway-mode local")
+        }
         Some(_) | None => {}
     }
     if let Some(binary) = &wanted.frr_k8s {

@@ -42,7 +42,7 @@ pub(super) const HOST_MTU: &str = "noverlay.io/host-mtu";
 const OVN_ROUTE_ADVERTISEMENTS: &str = "noverlay.io/ovn-route-advertisements";
 
 /// Lines of each part, and how often each is there.
-type Lines = BTreeMap<String, BTreeMap<String, usize>>;
+pub(crate) type Lines = BTreeMap<String, BTreeMap<String, usize>>;
 
 /// What is otherwise, by part: lines with `+` that were not there, with `-` that are there no more.
 pub(crate) type Difference = BTreeMap<String, Vec<String>>;
@@ -115,7 +115,7 @@ fn file(lab: &Lab, node: &Node) -> std::path::PathBuf {
     lab.node_dir(&node.name).join("found.json")
 }
 
-fn between(before: &Lines, now: &Lines) -> Difference {
+pub(crate) fn between(before: &Lines, now: &Lines) -> Difference {
     let mut all = Difference::new();
     for part in before.keys().chain(now.keys()) {
         let of = |lines: &Lines| lines.get(part).cloned().unwrap_or_default();
@@ -137,7 +137,7 @@ fn between(before: &Lines, now: &Lines) -> Difference {
     all
 }
 
-fn look(lab: &Lab, node: &Node) -> Result<Lines> {
+pub(crate) fn look(lab: &Lab, node: &Node) -> Result<Lines> {
     let inside = |words: [&str; 3]| {
         let tool = tool(words[0]).args(words.into_iter().skip(1).filter(|word| !word.is_empty()));
         tool.inside(&lab.namespace(&node.name)).run()

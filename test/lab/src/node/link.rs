@@ -114,11 +114,13 @@ pub(super) fn up(lab: &Lab, node: &Node) -> Result<()> {
         &format!("link set {far} group {segment} master {BRIDGE} up"),
     )?;
     let mac = mac(lab.address(node));
-    no_ipv6(lab, &namespace, UPLINK)?;
+    if !lab.outward.no_uplink {
+        no_ipv6(lab, &namespace, UPLINK)?;
+        drop_ingress(lab, &namespace, UPLINK)?;
+    }
     batch(&namespace, &format!("link set {UPLINK} address {mac} up"))?;
     no_offload(&namespace, UPLINK)?;
-    no_offload(&underlay, &far)?;
-    drop_ingress(lab, &namespace, UPLINK)
+    no_offload(&underlay, &far)
 }
 
 /// Makes the namespace of a router and its link to the underlay.
@@ -158,15 +160,20 @@ pub(crate) fn up_router(lab: &Lab, router: &Node) -> Result<()> {
 /// Gives br-ex the node's addresses; with routing by an administrator and with OVN-Kubernetes the node has a default router, the
 /// outside host, too: what nodes do with packets that nobody has a route for is theirs then.
 pub(super) fn address(lab: &Lab, node: &Node) -> Result<()> {
-    if lab.is_host_routed() {
+    if lab.is_host_routed() && !lab.outward.no_uplink {
         return batch(&lab.namespace(&node.name), "link set br-ex up");
     }
-    let own = addresses(lab, node.index, "br-ex");
+    let device = if lab.outward.no_uplink {
+        UPLINK
+    } else {
+        "br-ex"
+    };
+    let own = addresses(lab, node.index, device);
     let routers = lab.values.default_routers(node.index).into_iter();
     let has_racks = lab.values.layout.has_racks();
     let routes: String = routers
         .filter(|_| has_racks || !lab.outward.is_managed() || lab.ovn_kubernetes.is_some())
-        .map(|via| format!("\nroute add default via {via} dev br-ex"))
+        .map(|via| format!("\nroute add default via {via} dev {device}"))
         .collect();
     batch(
         &lab.namespace(&node.name),

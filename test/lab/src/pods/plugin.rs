@@ -150,7 +150,8 @@ pub(crate) fn add(lab: &Lab, spec: &Spec, netns: &str) -> Result<Pod> {
     })
 }
 
-fn remove(lab: &Lab, namespace: &str, name: &str) -> Result<()> {
+/// Detaches a pod, and deletes its network namespace and its Pod.
+pub(crate) fn remove(lab: &Lab, namespace: &str, name: &str) -> Result<()> {
     let object = get(lab, &format!("/api/v1/namespaces/{namespace}/pods/{name}"))?;
     let netns = lab.namespace(&format!("{namespace}.{name}"));
     plugin(lab, "DEL", &object, &netns)?.run()?;
