@@ -23,7 +23,7 @@ def parse() -> argparse.Namespace:
         nargs="*",
         metavar="DATAPATH|MTU",
         help="userspace (default) for throughput and round trip, or kernel for instructions per "
-        "packet in a virtual machine; the link MTU, 1500 (default) or 9000",
+        "packet, also of build mode and plain Linux; the link MTU, 1500 (default) or 9000",
     )
     parser.add_argument(
         "--ovn-kubernetes",

@@ -7,6 +7,7 @@ the sender's system call, so the only CPU never idles and elapsed time is the in
 import ctypes
 import json
 import mmap
+import re
 import sys
 import time
 from collections.abc import Callable
@@ -39,6 +40,8 @@ class Result(TypedDict):
     # The same within one pod.
     loopback: dict[str, float]
     fragments: int
+    # What Open vSwitch does for each packet.
+    work: str
 
 
 def slope(work: Callable[[int], object], few: int, many: int) -> float:
@@ -72,16 +75,35 @@ def per_packet(connection: traffic.Connection, nodes: replay.Replay) -> float:
         return slope(connection.exchange, FEW, MANY) / 2
 
 
+def datapath_work(nodes: replay.Replay) -> str:
+    """Counts the flows, and their conntrack actions, that the packets of a connection match."""
+
+    def totals() -> tuple[int, int]:
+        flows = "".join(pod.node.run("ovs-dpctl", "dump-flows") for pod in nodes.pods)
+        used = [(int(n), actions) for n, actions in re.findall(r"packets:(\d+)(.*)", flows)]
+        return sum(n for n, _ in used), sum(n * len(re.findall(r"\bct\b", a)) for n, a in used)
+
+    with traffic.udp(nodes.pods) as connection:
+        per_packet(connection, nodes)
+        with nodes.daemons_stopped():
+            before = totals()
+            connection.exchange(FEW)
+            flows, tracked = ((b - a) / (2 * FEW) for a, b in zip(before, totals(), strict=True))
+    return f"{flows:.1f} datapath lookups and {tracked:.1f} conntrack actions"
+
+
 def measure(path: PodPath, nodes: replay.Replay, connections: int) -> Result:
     pods = nodes.pods
     traffic.wait_for_pods(pods)
-    result = Result(instructions={}, loopback={}, fragments=0)
+    result = Result(instructions={}, loopback={}, fragments=0, work="")
     for name, connect in PROTOCOLS.items():
         for _ in range(connections):
             with verified(path, pods), connect(pods) as connection:
                 result["instructions"].setdefault(name, []).append(per_packet(connection, nodes))
         with connect((pods[0], pods[0])) as connection:
             result["loopback"][name] = per_packet(connection, nodes)
+    if nodes.daemons:
+        result["work"] = datapath_work(nodes)
     result["fragments"] = traffic.fragmented_datagrams(pods)
     return result
 

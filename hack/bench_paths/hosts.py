@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import socket
 import subprocess
 import time
@@ -15,7 +16,7 @@ from bench_pods import system
 from bench_pods.system import BenchError
 
 NODES = ("n1", "n2")
-UPLINK, BRIDGE, MANAGEMENT_PORT = "eth0", "br-ex", "ovn-k8s-mp0"
+UPLINK, MANAGEMENT_PORT = "eth0", "ovn-k8s-mp0"
 
 
 def run(*words: str, stdin: str = "", env: dict[str, str] | None = None) -> str:
@@ -56,6 +57,8 @@ class Host:
     sockets: Path | None = None
     # Where OVS and OVN are installed, if the machine's are not used.
     installation: Path | None = None
+    # A command in front of every other.
+    wrapper: tuple[str, ...] = ()
 
     def entered(self) -> AbstractContextManager[None]:
         return system.network(f"/run/netns/{self.namespace}")
@@ -65,9 +68,10 @@ class Host:
         if self.sockets:
             env |= dict.fromkeys(("OVS_RUNDIR", "OVN_RUNDIR", "OVS_LOGDIR"), str(self.sockets))
         if self.installation:
-            env["PATH"] = f"{self.installation}/bin:{self.installation}/sbin:{env['PATH']}"
+            own = shutil.which(words[0], path=f"{self.installation}/bin:{self.installation}/sbin")
+            words = own or words[0], *words[1:]
         with self.entered():
-            return run(*words, stdin=stdin, env=env)
+            return run(*self.wrapper, *words, stdin=stdin, env=env)
 
     def ip(self, *words: str) -> Any:
         return json.loads(self.run("ip", "-json", *words))

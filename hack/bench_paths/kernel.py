@@ -18,6 +18,11 @@ from .report import Goal, Metric, Report
 
 FULL_CONNECTIONS, QUICK_CONNECTIONS = 9, 2
 TIMEOUT = 3600
+GOALS = (
+    Goal(PodPath.GENEVE, "below", 1.0),
+    Goal(PodPath.NATIVE, "at most", 0.7, PodPath.BUILD_SHARED),
+    Goal(PodPath.BUILD_GENEVE, "at most", 0.8, PodPath.BUILD_ROUTED),
+)
 
 
 def record_path(path: PodPath, lab: labs.Lab) -> list[snapshot.Node]:
@@ -41,6 +46,10 @@ def record(setup: labs.Setup, connections: int) -> tuple[guest.Job, str]:
     if setup.peer:
         with labs.native(setup) as lab:
             snapshots[PodPath.NATIVE] = record_path(PodPath.NATIVE, lab)
+    for path in labs.BUILD_OPTIONS:
+        with labs.built(setup, path) as lab:
+            snapshots[path] = record_path(path, lab)
+    snapshots[PodPath.LINUX] = [snapshot.plain_linux(1, 2), snapshot.plain_linux(2, 1)]
     installation = str(setup.installation) if setup.installation else None
     job = guest.Job(installation=installation, connections=connections, snapshots=snapshots)
     return job, described
@@ -50,7 +59,7 @@ def count(job: guest.Job) -> dict[str, guest.Result]:
     with tempfile.TemporaryDirectory() as directory:
         file = Path(directory) / "job.json"
         file.write_text(json.dumps(job))
-        command = [str(labs.HACK / "vm"), "--timeout", str(TIMEOUT), "--icount"]
+        command = [str(labs.HACK / "vm"), "--timeout", str(TIMEOUT), "--icount", "--debian"]
         command += ["python3", "-B", "-m", "bench_paths.guest", f"/run/machine{file}"]
         done = subprocess.run(command, cwd=labs.HACK, stdout=subprocess.PIPE, check=False)
     if done.returncode != 0:
@@ -62,8 +71,7 @@ def summarize(results: dict[str, guest.Result], described: str) -> Report:
     metrics, floors = [], []
     for protocol in guest.PROTOCOLS:
         samples = {PodPath(path): r["instructions"][protocol] for path, r in results.items()}
-        goal = Goal(PodPath.GENEVE, "below", 1.0)
-        metrics.append(Metric(protocol, "instructions per packet", goal, samples))
+        metrics.append(Metric(protocol, "instructions per packet", GOALS, samples))
         floor = statistics.median(result["loopback"][protocol] for result in results.values())
         floors.append(f"{floor:,.0f} for {protocol}")
     fragments = {PodPath(path): result["fragments"] for path, result in results.items()}
@@ -76,6 +84,7 @@ def summarize(results: dict[str, guest.Result], described: str) -> Report:
         "Flows, routes, ip rules and nftables rules come from labs on the userspace datapath.",
         "Geneve is the state after a rollback. Counters and a capture confirmed every path.",
     ]
+    notes += [f"Per packet, {path}: {r['work']}." for path, r in results.items() if r["work"]]
     return Report("kernel", described, metrics, fragments, notes)
 
 

@@ -4,7 +4,7 @@ import json
 import subprocess
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -19,6 +19,11 @@ ADDRESS_SETS = {
     PodPath.DIRECT: "noverlay_direct_default_v4",
     PodPath.HOST: "noverlay_routed_default_v4",
 }
+BUILD_OPTIONS = {
+    PodPath.BUILD_GENEVE: "--transport geneve",
+    PodPath.BUILD_SHARED: "--gateway-mode shared",
+    PodPath.BUILD_ROUTED: "--gateway-mode local --no-uplink",
+}
 
 
 @dataclass(frozen=True)
@@ -31,6 +36,10 @@ class Setup:
     @property
     def installation(self) -> Path | None:
         return self.peer / "ovn" if self.peer else None
+
+    def adopt_options(self) -> list[str]:
+        peer = ["--ovn-kubernetes", str(self.peer)] if self.peer else ["--adopt"]
+        return [*peer, "--gateway-mode", self.gateway_mode]
 
     def __str__(self) -> str:
         alongside = "OVN-Kubernetes" if self.peer else "the OVN-Kubernetes simulator"
@@ -52,7 +61,8 @@ class Lab:
 
     def pod(self, node: str, setup: Setup) -> Pod:
         namespace = f"nvl-{self.name}-{node}"
-        host = Host(namespace, self.directory / node / "ovs", setup.installation)
+        sockets = self.directory / node / "ovs"
+        host = Host(namespace, sockets, setup.installation, (str(HACK / "debian"),))
         return Pod(host, Host(f"{namespace}-pod"), self.addressing(node)["address"])
 
     def addressing(self, node: str) -> dict[str, str]:
@@ -117,8 +127,8 @@ class Lab:
 def running(name: str, setup: Setup, *options: str) -> Iterator[Lab]:
     """Starts a new lab, and removes it afterwards."""
     up = ["up", "--nodes", "2", "--no-prove", *options]
-    up += ["--gateway-mode", setup.gateway_mode, "--underlay-mtu", str(setup.link_mtu)]
-    up += ["--ovn-kubernetes", str(setup.peer)] if setup.peer else ["--adopt"]
+    # A saturated datapath delays BFD packets, and the host path needs the sessions' routes.
+    up += ["--bfd-interval", "2000", "--underlay-mtu", str(setup.link_mtu)]
     try:
         # `up` would keep the lab of an interrupted run, whose agents are paused.
         lab(name, "down")
@@ -128,14 +138,14 @@ def running(name: str, setup: Setup, *options: str) -> Iterator[Lab]:
         lab(name, "down", check=False)
 
 
-@contextmanager
-def adopted(setup: Setup) -> Iterator[Lab]:
-    # A saturated datapath delays BFD packets, and the host path needs the sessions' routes.
-    with running("dpadopt", setup, "--bfd-interval", "2000") as started:
-        yield started
+def adopted(setup: Setup) -> AbstractContextManager[Lab]:
+    return running("dpadopt", setup, *setup.adopt_options())
 
 
-@contextmanager
-def native(setup: Setup) -> Iterator[Lab]:
-    with running("dpnative", setup, "--native-no-overlay") as started:
-        yield started
+def native(setup: Setup) -> AbstractContextManager[Lab]:
+    return running("dpnative", setup, *setup.adopt_options(), "--native-no-overlay")
+
+
+def built(setup: Setup, path: PodPath) -> AbstractContextManager[Lab]:
+    ovn = ["--ovn", str(setup.installation)] if setup.installation else []
+    return running("dpbuild", setup, "--pod-network", *ovn, *BUILD_OPTIONS[path].split())

@@ -9,7 +9,7 @@ from enum import StrEnum
 from bench_pods.system import BenchError
 
 from . import traffic
-from .hosts import BRIDGE, MANAGEMENT_PORT, UPLINK, Pod, Pods
+from .hosts import MANAGEMENT_PORT, UPLINK, Pod, Pods
 
 ETH_P_ALL = 3
 GENEVE_PORT = 6081
@@ -23,6 +23,14 @@ class PodPath(StrEnum):
     HOST = "host path"
     DIRECT = "direct path"
     NATIVE = "OVN-Kubernetes no-overlay"
+    BUILD_GENEVE = "build mode, Geneve"
+    BUILD_SHARED = "build mode, cni"
+    BUILD_ROUTED = "build mode, cni-routed"
+    LINUX = "plain Linux routing"
+
+
+ADOPT_PATHS = PodPath.GENEVE, PodPath.HOST, PodPath.DIRECT, PodPath.NATIVE
+THROUGH_HOST = PodPath.HOST, PodPath.BUILD_ROUTED
 
 
 class Form(StrEnum):
@@ -38,6 +46,10 @@ FORMS = {
     PodPath.HOST: Form.NODE_MAC,
     PodPath.DIRECT: Form.OTHER_MAC,
     PodPath.NATIVE: Form.NODE_MAC,
+    PodPath.BUILD_GENEVE: Form.GENEVE,
+    PodPath.BUILD_SHARED: Form.NODE_MAC,
+    PodPath.BUILD_ROUTED: Form.NODE_MAC,
+    PodPath.LINUX: Form.NODE_MAC,
 }
 
 
@@ -83,7 +95,7 @@ def contradiction(path: PodPath, evidence: Evidence) -> str | None:
             f"but captured {len(evidence.forms)} {seen}"
         )
     share = evidence.management_packets / evidence.pod_packets
-    if share < HOST_SHARE if path == PodPath.HOST else share > BACKGROUND_SHARE:
+    if share < HOST_SHARE if path in THROUGH_HOST else share > BACKGROUND_SHARE:
         return (
             f"{evidence.management_packets} packets crossed the management port, "
             f"and the pod sent and received {evidence.pod_packets}"
@@ -105,7 +117,8 @@ def capture(pods: Pods) -> list[bytes]:
 
 
 def counters(pod: Pod) -> tuple[int, int]:
-    return pod.node.packets(MANAGEMENT_PORT), pod.host.packets("eth0")
+    management = pod.node.packets(MANAGEMENT_PORT) if pod.node.sockets else 0
+    return management, pod.host.packets("eth0")
 
 
 @contextmanager
@@ -118,7 +131,7 @@ def verified(path: PodPath, pods: Pods) -> Iterator[None]:
     yield
     frames = capture(pods)
     for pod, (management_before, pod_before) in zip(pods, before, strict=True):
-        mac = bytes.fromhex(pod.node.ip("link", "show", BRIDGE)[0]["address"].replace(":", ""))
+        mac = bytes.fromhex(pod.node.ip("link", "show", UPLINK)[0]["address"].replace(":", ""))
         forms = [form for frame in frames if (form := classify(frame, pod.address, mac))]
         management, own = counters(pod)
         evidence = Evidence(forms, management - management_before, own - pod_before)

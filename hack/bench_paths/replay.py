@@ -67,6 +67,8 @@ def load_switch(node: Host, state: snapshot.Node) -> None:
     for name, bridge in state["bridges"].items():
         if bridge["tlv_map"]:
             node.run(*snapshot.OFCTL, "add-tlv-map", name, bridge["tlv_map"])
+        for meter in bridge["meters"]:
+            node.run(*snapshot.OFCTL, "add-meter", name, meter.replace("\n", ""))
         if bridge["groups"]:
             node.run(*snapshot.OFCTL, "add-groups", name, "-", stdin=bridge["groups"])
         node.run(*snapshot.OFCTL, "--bundle", "add-flows", name, "-", stdin=bridge["flows"])
@@ -92,18 +94,19 @@ def running(states: list[snapshot.Node], installation: Path | None) -> Iterator[
         pods, daemons = [], []
         for name, state in zip(NODES, states, strict=True):
             directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-            pod = Pod(
-                Host(name, directory, installation), Host(f"{name}-pod"), state["pod_address"]
-            )
+            node = Host(name, directory if state["bridges"] else None, installation)
+            pod = Pod(node, Host(f"{name}-pod"), state["pod_address"])
             add_namespace(pod.node, stack)
             add_namespace(pod.host, stack)
             connect(pod.node, state["pod_port"], pod.host)
-            daemons += start_switch(pod.node, directory, stack)
+            if state["bridges"]:
+                daemons += start_switch(pod.node, directory, stack)
             pods.append(pod)
         first, second = pods
         connect(first.node, UPLINK, second.node)
         for pod, state in zip(pods, states, strict=True):
-            load_switch(pod.node, state)
+            if state["bridges"]:
+                load_switch(pod.node, state)
             configure(pod.node, state["host"])
             configure(pod.host, state["pod"])
         yield Replay((first, second), daemons)

@@ -2,20 +2,22 @@
 
 import json
 import statistics
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
-from .paths import PodPath
+from .paths import ADOPT_PATHS, PodPath
 from .traffic import FRAGMENTED_DATAGRAMS
 
 
 @dataclass(frozen=True)
 class Goal:
-    """A bound for the direct path's value divided by that of another path."""
+    """A bound for one path's value divided by that of another path."""
 
     reference: PodPath
     relation: Literal["at least", "at most", "below"]
     bound: float
+    path: PodPath = PodPath.DIRECT
 
     def is_met(self, ratio: float) -> bool:
         if self.relation == "at least":
@@ -30,25 +32,25 @@ class Goal:
 class Metric:
     name: str
     unit: str
-    goal: Goal
+    goals: Sequence[Goal]
     # One value per round.
     samples: dict[PodPath, list[float]] = field(default_factory=dict)
 
     def add(self, path: PodPath, value: float) -> None:
         self.samples.setdefault(path, []).append(value)
 
-    def ratios(self, reference: PodPath) -> list[float]:
-        """Direct path to reference, round by round, so that slow drifts in load cancel out."""
-        pairs = zip(self.samples[PodPath.DIRECT], self.samples[reference], strict=True)
-        return [direct / other for direct, other in pairs]
+    def ratios(self, path: PodPath, reference: PodPath) -> list[float]:
+        """Round by round, so that slow drifts in load cancel out."""
+        pairs = zip(self.samples[path], self.samples[reference], strict=True)
+        return [own / other for own, other in pairs]
 
-    def comparison(self, reference: PodPath) -> str:
-        ratios = self.ratios(reference)
+    def comparison(self, path: PodPath, reference: PodPath) -> str:
+        ratios = self.ratios(path, reference)
         text = summary(ratios, 2)
-        if reference != self.goal.reference:
-            return text
-        verdict = "met" if self.goal.is_met(statistics.median(ratios)) else "MISSED"
-        return f"{text}, goal {self.goal}: {verdict}"
+        for goal in (g for g in self.goals if (g.path, g.reference) == (path, reference)):
+            verdict = "met" if goal.is_met(statistics.median(ratios)) else "MISSED"
+            text += f", goal {goal}: {verdict}"
+        return text
 
 
 def summary(values: list[float], digits: int) -> str:
@@ -78,10 +80,13 @@ class Report:
         for path in self.paths():
             arrived = f"{self.fragments[path]} of {FRAGMENTED_DATAGRAMS} arrived"
             rows.append([path, *(summary(m.samples[path], 0) for m in self.metrics), arrived])
-        ratios = [["Direct path relative to", *(metric.name for metric in self.metrics)]]
-        for path in self.paths():
-            if path != PodPath.DIRECT:
-                ratios.append([path, *(metric.comparison(path) for metric in self.metrics)])
+        ratios = [["Path", "Relative to", *(metric.name for metric in self.metrics)]]
+        pairs: list[tuple[PodPath, PodPath]]
+        pairs = [(PodPath.DIRECT, path) for path in ADOPT_PATHS if path != PodPath.DIRECT]
+        pairs += [(goal.path, goal.reference) for m in self.metrics for goal in m.goals]
+        for pair in dict.fromkeys(pairs):
+            if set(pair) <= set(self.paths()):
+                ratios.append([*pair, *(metric.comparison(*pair) for metric in self.metrics)])
         title = f"{self.datapath} datapath, {self.setup}"
         return "\n".join([title, "", *aligned(rows), "", *aligned(ratios), "", *self.notes, ""])
 
@@ -93,11 +98,11 @@ class Report:
                 samples = metric.samples[path]
                 value = {"value": statistics.median(samples), "samples": samples}
                 lines.append({**case, "metric": metric.name, "unit": metric.unit, **value})
-                if path == metric.goal.reference:
-                    name = f"{metric.name}, direct path relative to this"
-                    ratio = statistics.median(metric.ratios(path))
-                    goal = {"value": ratio, "goal": str(metric.goal)}
-                    lines.append({**case, "metric": name, "unit": "ratio", **goal})
+                for goal in (goal for goal in metric.goals if goal.reference == path):
+                    name = f"{metric.name}, {goal.path} relative to this"
+                    ratio = statistics.median(metric.ratios(goal.path, path))
+                    result = {"value": ratio, "goal": str(goal)}
+                    lines.append({**case, "metric": name, "unit": "ratio", **result})
             share = self.fragments[path] / FRAGMENTED_DATAGRAMS
             lines.append({**case, "metric": "Fragmented UDP", "unit": "ratio", "value": share})
         return "".join(f"{json.dumps(line)}\n" for line in lines)

@@ -26,6 +26,7 @@ class Network(TypedDict):
 
 class Bridge(TypedDict):
     tlv_map: str
+    meters: list[str]
     groups: str
     flows: str
 
@@ -111,6 +112,7 @@ def bridge_state(node: Host, bridge: str) -> Bridge:
     groups = node.run(*OFCTL, "dump-groups", bridge).splitlines()
     return {
         "tlv_map": tlv_map(node.run(*OFCTL, "dump-tlv-map", bridge)),
+        "meters": re.findall(r"meter=.*\n.*", node.run(*OFCTL, "dump-meters", bridge)),
         "groups": "".join(f"{line}\n" for line in groups if "group_id=" in line),
         "flows": node.run(*OFCTL, "--no-stats", "dump-flows", bridge),
     }
@@ -137,4 +139,23 @@ def take(pod: Pod) -> Node:
         "pod_port": pod_port,
         "vsctl": vsctl,
         "bridges": bridges,
+    }
+
+
+def plain_linux(own: int, peer: int) -> Node:
+    """A node without Open vSwitch and netfilter, which routes between its veth pairs."""
+
+    def routed(addresses: dict[str, str], gateway: str) -> Network:
+        commands = [f"link set {device} up" for device in ("lo", *addresses)]
+        commands += [f"address add {ip}/24 dev {device}" for device, ip in addresses.items()]
+        commands.append(f"route add default via {gateway}")
+        return {"commands": commands, "sysctls": {"net/ipv4/ip_forward": "1"}, "nftables": ""}
+
+    return {
+        "host": routed({UPLINK: f"192.0.2.{own}", "pod": f"10.0.{own}.1"}, f"192.0.2.{peer}"),
+        "pod": routed({"eth0": f"10.0.{own}.3"}, f"10.0.{own}.1"),
+        "pod_address": f"10.0.{own}.3",
+        "pod_port": "pod",
+        "vsctl": [],
+        "bridges": {},
     }

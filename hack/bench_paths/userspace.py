@@ -30,8 +30,8 @@ def schedule(paths: list[PodPath], rounds: int) -> list[PodPath]:
 
 
 def measure(setup: labs.Setup, size: Size) -> Report:
-    throughput = Metric("TCP throughput", "Mbit/s", Goal(PodPath.NATIVE, "at least", 0.9))
-    round_trip = Metric("Round trip", "us", Goal(PodPath.NATIVE, "at most", 1.1))
+    throughput = Metric("TCP throughput", "Mbit/s", [Goal(PodPath.NATIVE, "at least", 0.9)])
+    round_trip = Metric("Round trip", "us", [Goal(PodPath.NATIVE, "at most", 1.1)])
     fragments: dict[PodPath, int] = {}
     loads = []
     with ExitStack() as stack:

@@ -4,7 +4,15 @@ import socket
 import unittest
 
 from bench_paths.hosts import packet_count
-from bench_paths.paths import CAPTURED_EXCHANGES, Evidence, Form, PodPath, classify, contradiction
+from bench_paths.paths import (
+    ADOPT_PATHS,
+    CAPTURED_EXCHANGES,
+    Evidence,
+    Form,
+    PodPath,
+    classify,
+    contradiction,
+)
 
 POD, NODE = "10.128.0.5", "172.30.0.1"
 NODE_MAC, ROUTER_MAC = bytes.fromhex("0a58ac1e0001"), bytes.fromhex("0a5900000001")
@@ -43,7 +51,7 @@ class Frames(unittest.TestCase):
 class Verification(unittest.TestCase):
     def matching(self, forms, management_packets):
         evidence = Evidence(forms, management_packets, 1000)
-        return [path for path in PodPath if contradiction(path, evidence) is None]
+        return [path for path in ADOPT_PATHS if contradiction(path, evidence) is None]
 
     def test_evidence_matches_exactly_one_path(self):
         for form, management_packets, path in (

@@ -5,15 +5,15 @@ import unittest
 from unittest import mock
 
 from bench_paths.guest import slope
-from bench_paths.paths import PodPath
+from bench_paths.paths import ADOPT_PATHS
 from bench_paths.report import Goal, Metric, Report
 from bench_paths.userspace import schedule
 
-GENEVE, HOST, DIRECT, NATIVE = PodPath
+GENEVE, HOST, DIRECT, NATIVE = ADOPT_PATHS
 
 
 def report(samples):
-    metric = Metric("TCP", "Mbit/s", Goal(NATIVE, "at least", 0.9), samples)
+    metric = Metric("TCP", "Mbit/s", [Goal(NATIVE, "at least", 0.9)], samples)
     return Report("userspace", "setup", [metric], dict.fromkeys(samples, 10), [])
 
 
