@@ -9,11 +9,13 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from . import checkout, cleanup, ledger, mirror, tiers
-from .runner import WORKSPACE, Runner, run
+from .processes import each, run
+from .results import Tally
+from .runner import WORKSPACE, Runner
 from .tiers import Group, Test, Tiers, UsageError
 
 CHECKOUT = Path(__file__).resolve().parents[2]
@@ -111,8 +113,6 @@ def run_shard(runner: Runner, shard: Group, tests: Sequence[Test], commit: str |
     set_seed(runner, seed)
     repeat = f"NOVERLAY_SEED={seed} hack/test --long {shard.name}"
     runner.step(repeat)
-    if not runner.prepare(shard):
-        return
     started = time.monotonic()
     passed = runner.group(shard, tests)
     seconds = round(time.monotonic() - started)
@@ -125,6 +125,23 @@ def run_shard(runner: Runner, shard: Group, tests: Sequence[Test], commit: str |
     else:
         ledger.record(CHECKOUT, shard.name, ledger.Entry(commit, seconds))
         runner.step(f"{shard.name} passed in {seconds} s; recorded in {ledger.FILE}")
+
+
+def run_shards(
+    runner: Runner, shards: Sequence[Group], members: Mapping[str, list[Test]], commit: str | None
+) -> None:
+    def run_forked(shard: Group) -> Tally:
+        forked = runner.fork()
+        run_shard(forked, shard, members[shard.name], commit)
+        return forked.tally
+
+    for shard in shards:
+        if not shard.one_core and runner.prepare(shard):
+            run_shard(runner, shard, members[shard.name], commit)
+    paired = [shard for shard in shards if shard.one_core and runner.prepare(shard)]
+    # Each virtual machine takes several GB, so there are at most two.
+    for tally in each(run_forked, paired, min(2, len(os.sched_getaffinity(0)))):
+        runner.tally.merge(tally)
 
 
 def run_tiers(
@@ -148,8 +165,7 @@ def run_tiers(
     for stage in stages:
         if runner.prepare(stage):
             runner.group(stage, members[stage.name])
-    for shard in shards:
-        run_shard(runner, shard, members[shard.name], commit)
+    run_shards(runner, shards, members, commit)
 
 
 def main() -> int:

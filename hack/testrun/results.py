@@ -79,6 +79,10 @@ class Tally:
             else:
                 self.failed.append(f"{test}{result.cause()}")
 
+    def merge(self, other: "Tally") -> None:
+        for name, value in vars(other).items():
+            setattr(self, name, getattr(self, name) + value)
+
     def is_success(self) -> bool:
         return not self.failed and self.passed > 0
 

@@ -5,10 +5,11 @@ import shlex
 import subprocess
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from . import results, tiers
+from .processes import run
 from .results import Result, Tally
 from .tiers import Group, Test
 
@@ -28,6 +29,10 @@ class Runner:
     started: float
     tally: Tally = field(default_factory=Tally)
     tests: list[Test] = field(default_factory=list)
+
+    def fork(self) -> "Runner":
+        """A runner with its own environment and results, for another thread."""
+        return replace(self, environment=dict(self.environment), tally=Tally())
 
     def step(self, text: str) -> None:
         print(f"==> test: [{time.monotonic() - self.started:4.0f} s] {text}", flush=True)
@@ -85,7 +90,7 @@ class Runner:
         report = self.reports / f"{report_name}.xml"
         report.unlink(missing_ok=True)
         # Only a configuration file can name the report, and runs must not share one.
-        config = self.scratch / "nextest.toml"
+        config = self.scratch / f"{report_name}.toml"
         shared = (self.source / ".config/nextest.toml").read_text()
         config.write_text(shared.replace('"junit.xml"', json.dumps(str(report))))
         arguments = self._nextest(
@@ -116,16 +121,3 @@ class Runner:
     @property
     def _binaries(self) -> Path:
         return self.scratch / "binaries.json"
-
-
-def run(arguments: Sequence[str], directory: Path, environment: Mapping[str, str]) -> int:
-    """Runs a program. If this process is interrupted, the program gets time to clean up."""
-    with subprocess.Popen(
-        arguments, cwd=directory, env=environment, stdin=subprocess.DEVNULL
-    ) as child:
-        try:
-            return child.wait()
-        except KeyboardInterrupt:
-            child.terminate()
-            child.wait()
-            raise

@@ -46,6 +46,7 @@ class Group:
     wrapper: str = "hack/debian"
     retry_ovs_abort: bool = False
     slots: int = 1
+    one_core: bool = False
     paths: Sequence[str] = ()
     known: Mapping[str, Known] = field(default_factory=dict)
 

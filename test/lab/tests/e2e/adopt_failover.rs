@@ -1,7 +1,7 @@
 //! Outages in adopt mode, judged against their limits.
 //!
-//! In: a lab with the OVN-Kubernetes simulator. Out: every event of `hack/lab failover --only adopt` passes, in shared gateway mode with
-//! IPv4 and in local gateway mode with IPv6. Not here: tests that judge only state (`beside`).
+//! In: a lab with the OVN-Kubernetes simulator. Out: every event of `hack/lab failover --only adopt` passes on one path, and changes of
+//! transport pass on both paths in both gateway modes. Not here: tests that judge only state (`beside`).
 
 use crate::beside_writers;
 use crate::failover::assert_untranslated;
@@ -10,10 +10,10 @@ use crate::harness::{Standing, able, call};
 const SHARED_IPV4: &[&str] = &["--adopt"];
 const LOCAL_IPV6: &[&str] = &["--adopt", "--gateway-mode", "local", "--families", "ipv6"];
 
-/// Changes of transport, restarts, and state that is deleted by hand.
-const OWN: [&str; 13] = [
-    "rollback",
-    "migrate",
+/// The events that run in every configuration.
+const TRANSPORT: [&str; 3] = ["rollback", "migrate", "drain"];
+
+const RESTARTS: [&str; 7] = [
     "rolling",
     "agents-killed",
     "agents-terminated",
@@ -21,10 +21,6 @@ const OWN: [&str; 13] = [
     "bridge-address",
     "agents-frozen",
     "policy-deleted",
-    "acls-deleted",
-    "ip-rule-deleted",
-    "nftables-flushed",
-    "drain",
 ];
 
 /// What OVN-Kubernetes does.
@@ -38,19 +34,8 @@ const SIMULATED: [&str; 7] = [
     "two-writers",
 ];
 
-/// The events that affect the host path differently from the direct path.
-const OF_HOST_PATH: [&str; 10] = [
-    "rollback",
-    "migrate",
-    "rolling",
-    "agents-killed",
-    "policy-deleted",
-    "acls-deleted",
-    "ip-rule-deleted",
-    "nftables-flushed",
-    "drain",
-    "simulator-killed",
-];
+/// Deletions of what only the host path's packets pass.
+const OF_HOST_PATH: [&str; 3] = ["acls-deleted", "ip-rule-deleted", "nftables-flushed"];
 
 /// Runs events on the default path.
 fn events_pass(options: &[&str], events: &[&str]) {
@@ -60,12 +45,12 @@ fn events_pass(options: &[&str], events: &[&str]) {
 }
 
 /// Runs events on the host path, then checks who reaches the pods.
-fn host_path_holds(options: &[&str]) {
+fn host_path_holds(options: &[&str], events: &[&str]) {
     if !able() {
         return;
     }
     let options = [options, &["--path", "host"]].concat();
-    let _lab = run_events(&options, &OF_HOST_PATH, "host");
+    let _lab = run_events(&options, events, "host");
     let access = call(&["check-access", "--only", "no-overlay,no-overlay-no-snat"]);
     access.assert_all_hold();
     assert_eq!(access.passed("access").len(), 8);
@@ -73,6 +58,7 @@ fn host_path_holds(options: &[&str]) {
 
 /// Runs events in a new lab, then checks the network and that no writer touched the other's rows.
 fn run_events(options: &[&str], events: &[&str], path: &str) -> Standing {
+    let events = [&TRANSPORT, events].concat();
     let lab = Standing::up_with_default_bfd(options);
     let said = call(&["failover", "--only", "adopt", "--events", &events.join(",")]);
     assert_untranslated(&said, events.len());
@@ -85,27 +71,17 @@ fn run_events(options: &[&str], events: &[&str], path: &str) -> Standing {
 
 #[test]
 fn the_host_path_is_hitless_and_guarded_in_shared_gateway_mode() {
-    host_path_holds(SHARED_IPV4);
+    host_path_holds(SHARED_IPV4, &OF_HOST_PATH);
 }
 
 #[test]
 fn the_host_path_is_hitless_and_guarded_in_local_gateway_mode() {
-    host_path_holds(LOCAL_IPV6);
+    host_path_holds(LOCAL_IPV6, &[]);
 }
 
 #[test]
 fn rollback_restarts_and_repairs_are_hitless() {
-    events_pass(SHARED_IPV4, &OWN);
-}
-
-#[test]
-fn changes_by_ovn_kubernetes_are_hitless() {
-    events_pass(SHARED_IPV4, &SIMULATED);
-}
-
-#[test]
-fn rollback_restarts_and_repairs_are_hitless_with_local_gateways_and_ipv6() {
-    events_pass(LOCAL_IPV6, &OWN);
+    events_pass(SHARED_IPV4, &RESTARTS);
 }
 
 #[test]

@@ -170,22 +170,6 @@ fn nothing_is_held(lab: &Standing) {
 }
 
 #[test]
-fn an_frr_that_is_ended_in_good_order_and_started_again_costs_no_row() {
-    if !able() {
-        return;
-    }
-    let lab = Standing::up_with_default_bfd(&[]);
-    let said = call(&["failover", "--only", "frr-stop", "--rounds", "2"]);
-    let node = lab.node(0);
-    for event in said.assert_events(4) {
-        assert_eq!(gaps(event, &node, "ovn"), 0, "{event:?}");
-        // It can fail: the kernel did lose its routes, whichever of the daemons was ended.
-        assert_ne!(gaps(event, &node, "kernel"), 0, "{event:?}");
-    }
-    lab.recovers("1,5");
-}
-
-#[test]
 fn an_frr_with_a_thousand_routes_that_is_ended_in_good_order_costs_no_row() {
     if !able() {
         return;
@@ -195,6 +179,8 @@ fn an_frr_with_a_thousand_routes_that_is_ended_in_good_order_costs_no_row() {
     let said = call(&[&["failover"], &words[..]].concat());
     for event in said.assert_events(4) {
         assert_eq!(gaps(event, &lab.node(0), "ovn"), 0, "{event:?}");
+        // The kernel did lose its routes, so the test can fail.
+        assert_ne!(gaps(event, &lab.node(0), "kernel"), 0, "{event:?}");
         assert_eq!(event.detail("/routes"), 1002);
     }
     lab.recovers("1,5");
