@@ -96,7 +96,7 @@ def reset(machines: Machines) -> None:
 
 
 def uninstall(machines: Machines, overlay: str) -> None:
-    lines = cluster.commands("docs/install.md", "Remove the pod network")
+    lines = cluster.commands("docs/install-new-cluster.md", "Remove the pod network")
     cluster.follow(machines, lines, {"-k cluster": f"-k manifests/overlays/{overlay}"})
     hosts_recover(machines, "the uninstall")
 

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
 
+mod api_reference;
 mod cycles;
 #[cfg(test)]
 mod documented;
@@ -28,7 +29,9 @@ fn main() -> anyhow::Result<()> {
     let words: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     match words.as_slice() {
-        ["crds"] => write_crds(&top().join("manifests/crds")),
+        ["crds"] => {
+            write_crds(&top().join("manifests/crds")).and_then(|()| api_reference::write(&top()))
+        }
         ["images", programs, to, commit] => {
             image::make(&top(), Path::new(programs), Path::new(to), commit)
         }
@@ -36,7 +39,7 @@ fn main() -> anyhow::Result<()> {
         ["cycles"] => cycles::shrink(&top()),
         ["public-api", release, sources] => public_api::record(&top(), release, Path::new(sources)),
         other => bail!(
-            "unknown task {other:?}; allowed: crds (writes manifests/crds from the Rust types), images PROGRAMS FOLDER COMMIT (makes images of \
+            "unknown task {other:?}; allowed: crds (writes manifests/crds and the API reference from the Rust types), images PROGRAMS FOLDER COMMIT (makes images of \
              built programs in a folder), roots PROGRAMS FOLDER (their root file systems alone), cycles (shrinks the list of \
              import cycles), public-api RELEASE CHECKOUT (records the public Rust items of a release)"
         ),

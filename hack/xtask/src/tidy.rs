@@ -307,11 +307,19 @@ fn every_source_file_says_what_it_is_for() {
 
 #[test]
 fn every_package_stands_in_the_architecture() {
-    let text = std::fs::read_to_string(top().join("docs/ARCHITECTURE.md")).unwrap();
+    let pages = [
+        "docs/ARCHITECTURE.md",
+        "crates/README.md",
+        "test/README.md",
+        "hack/README.md",
+    ];
+    let text = pages
+        .map(|page| std::fs::read_to_string(top().join(page)).unwrap())
+        .concat();
     for package in packages() {
         assert!(
             text.contains(&format!("`{}`", package.name)),
-            "{} is missing in docs/ARCHITECTURE.md",
+            "{} is in none of {pages:?}",
             package.name
         );
     }

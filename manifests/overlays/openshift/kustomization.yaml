@@ -1,4 +1,4 @@
-# Adopt mode on OpenShift with frr-k8s. It has not run on OpenShift: follow docs/install.md.
+# Adopt mode on OpenShift with frr-k8s. It has not run on OpenShift: follow docs/install-openshift.md.
 # By default, the cluster-manager copies the transport settings from network.operator.openshift.io/cluster into
 # the ConfigMap noverlay-operator, which overrides noverlay.conf. See components/openshift-config-file.
 # machine-config.yaml reboots the nodes, so it is applied separately.

@@ -87,7 +87,7 @@ fn follow(api: &ApiServer, section: &str, advertisements: &[Option<usize>], then
     api.node("n1", "192.0.2.1");
     api.kubectl(&["annotate", "node", "n1", AGENT_REPORT]);
     let before = inventory(api);
-    let mut steps = blocks("install.md", section, "sh");
+    let mut steps = installation(section, "sh");
     let removal = steps.pop().unwrap();
     assert_eq!(steps.len(), advertisements.len());
     let mut running = None;
@@ -148,7 +148,7 @@ fn the_page_on_installation_does_what_it_says_of_ovn_kubernetes() {
     // The section's first commands bring the kind where it is missing.
     api.delete_crd("routeadvertisements.k8s.ovn.org");
     let section = "Install with OVN-Kubernetes";
-    run(&api, &top(), &blocks("install.md", section, "sh")[0]).unwrap();
+    run(&api, &top(), &installation(section, "sh")[0]).unwrap();
     follow(
         &api,
         section,
@@ -216,7 +216,7 @@ fn the_pages_patch_names_the_api_server_to_all_daemons() {
     let Some(tools) = tools() else { return };
     let folder = tempfile::tempdir().unwrap();
     symlink(top().join("manifests"), folder.path().join("manifests")).unwrap();
-    let patch = &blocks("install.md", "Install without OVN-Kubernetes", "yaml")[0];
+    let patch = &installation("Install without OVN-Kubernetes", "yaml")[0];
     let text = format!("resources: [manifests/overlays/standalone]\n{patch}\n");
     let cluster = folder.path().join("cluster");
     std::fs::create_dir(&cluster).unwrap();
@@ -250,4 +250,15 @@ fn a_manager_runs_with_the_overlay_for_kind() {
     until("it leads", 30, || {
         api.try_kubectl(&["get", "lease", "noverlay-cluster-manager", "-n", SYSTEM])
     });
+}
+
+/// The code blocks of the installation page with this title.
+fn installation(title: &str, language: &str) -> Vec<String> {
+    let page = match title {
+        "Install on a new cluster" => "install-new-cluster.md",
+        "Install with OVN-Kubernetes" => "install-ovn-kubernetes.md",
+        "Install on OpenShift" => "install-openshift.md",
+        _ => "install-standalone.md",
+    };
+    blocks(page, title, language)
 }

@@ -12,9 +12,12 @@ pub(crate) const AGENT_REPORT: &str = "noverlay.io/ovn-route-advertisements=disa
 /// The blocks of code of a language in a section of the second level, in order.
 pub(crate) fn blocks(page: &str, section: &str, language: &str) -> Vec<String> {
     let page = std::fs::read_to_string(top().join("docs").join(page)).unwrap();
-    let head = format!("\n## {section}\n");
-    let (_, text) = page.split_once(&head).unwrap();
-    let text = text.split("\n## ").next().unwrap();
+    let text = page
+        .strip_prefix(&format!("# {section}\n"))
+        .unwrap_or_else(|| {
+            let (_, text) = page.split_once(&format!("\n## {section}\n")).unwrap();
+            text.split("\n## ").next().unwrap()
+        });
     let mark = format!("```{language}");
     let mut found = Vec::new();
     let mut lines = text.lines();

@@ -28,10 +28,13 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     fn of(lab: &'a Standing, title: &str) -> Self {
-        let page = include_str!("../../../../docs/install.md");
-        let section = page
-            .split("\n## ")
-            .find(|text| text.starts_with(title))
+        let pages = [
+            include_str!("../../../../docs/install-ovn-kubernetes.md"),
+            include_str!("../../../../docs/install-standalone.md"),
+        ];
+        let section = pages
+            .iter()
+            .find_map(|page| page.strip_prefix(&format!("# {title}")))
             .unwrap();
         let folder = tempfile::tempdir().unwrap();
         let manifests = std::fs::canonicalize("../../manifests").unwrap();

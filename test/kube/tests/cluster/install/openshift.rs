@@ -1,4 +1,4 @@
-//! The OpenShift section of docs/install.md, on an API server with the kinds that OpenShift's network operator installs.
+//! The commands of docs/install-openshift.md, on an API server with the kinds that OpenShift's network operator installs.
 
 use kube_tests::{ApiServer, tools, top, until};
 use serde_json::{Value, json};
@@ -77,7 +77,7 @@ fn the_page_installs_noverlay_while_the_operators_route_advertisements_are_off()
     let api = ApiServer::start_empty(tools);
     foreign(&api);
     api.apply(MACHINE_CONFIG);
-    let prepare = blocks("install.md", SECTION, "sh").remove(0);
+    let prepare = blocks("install-openshift.md", SECTION, "sh").remove(0);
     set_operator_object(&api, &json!({"routeAdvertisements": "Enabled"}));
     run(&api, &top(), &prepare).unwrap_err();
     // In this state, the operator does not install the kind.
