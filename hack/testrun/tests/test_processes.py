@@ -26,7 +26,8 @@ class SideBySide(unittest.TestCase):
     def test_an_interrupt_ends_all_programs_and_starts_no_more(self):
         with tempfile.TemporaryDirectory() as directory:
             command = [sys.executable, "-B", "-c", SCRIPT, directory]
-            subprocess.run(command, cwd=Path(__file__).parents[2], capture_output=True, timeout=60)
+            hack = Path(__file__).parents[2]
+            subprocess.run(command, cwd=hack, capture_output=True, timeout=60, check=False)
             names = sorted(path.name for path in Path(directory).iterdir())
         self.assertEqual(names, ["a", "a.ended", "b", "b.ended"])
 
