@@ -123,7 +123,10 @@ fn page(name: &str) -> String {
 fn all_pages() -> String {
     let entries = std::fs::read_dir(top().join("docs/reference")).unwrap();
     entries
-        .map(|entry| std::fs::read_to_string(entry.unwrap().path()).unwrap())
+        .map(|entry| entry.unwrap().path())
+        // This page is generated from the sources.
+        .filter(|path| !path.ends_with("api.md"))
+        .map(|path| std::fs::read_to_string(path).unwrap())
         .collect()
 }
 
