@@ -406,3 +406,47 @@ fn a_row_that_translates_pods_is_told() {
     row.insert("exempted_ext_ips", Value::Set(BTreeSet::new()));
     assert!(translates(&row, "10.150.7.9", &all));
 }
+
+fn with_load_balancers(mode: GatewayMode) -> [View; 2] {
+    let mut views = views(mode, false);
+    views[0].node.services.as_mut().unwrap().load_balancers = true;
+    views
+}
+
+#[test]
+fn only_vrf_lite_translates_node_port_traffic_on_the_cluster_router() {
+    for is_vrf_lite in [false, true] {
+        let mut views = with_load_balancers(GatewayMode::Local);
+        let advertised = &mut views[1].share.network.advertised;
+        (advertised.own_vrf, advertised.default_vrf) = (is_vrf_lite, !is_vrf_lite);
+        let rows = nat(&planned(&views), "cluster_udn_red_ovn_cluster_router");
+        let translates = rows.iter().any(|row| row.starts_with("snat|100.65.0."));
+        assert_eq!(translates, is_vrf_lite, "{rows:?}");
+    }
+}
+
+#[test]
+fn a_geneve_network_reports_its_mtu_and_hosts_ignore_that() {
+    for (is_overlay, mtu) in [(false, "0"), (true, "1400")] {
+        let mut views = with_load_balancers(GatewayMode::Shared);
+        if is_overlay {
+            let red = &mut views[1].share;
+            (red.network.transport, red.mtu, red.is_below_link_mtu) =
+                (Transport::Geneve, 1400, true);
+        }
+        let plan = planned(&views);
+        let port = RowKey::child(
+            Table::RouterPort,
+            "GR_cluster_udn_red_n1",
+            "rtoj-GR_cluster_udn_red_n1",
+        );
+        assert_eq!(
+            rows(&plan, "cluster_udn_red")[&port]["options"],
+            Value::entries([("gateway_mtu", mtu)])
+        );
+        assert_eq!(
+            plan.nft.chains.contains_key("noverlay-tunnel-mtu"),
+            is_overlay
+        );
+    }
+}

@@ -68,7 +68,7 @@ pub fn plan(view: NetworkView<'_>) -> Rows {
 
 /// Node port traffic has the gateway router's join address, but a tenant's router only has routes to the node's subnet.
 fn node_port_row(view: NetworkView<'_>, family: Family, rows_builder: &mut RowsBuilder) {
-    let join = of_family(&view.gateway_join(), family);
+    let join = of_family(&view.gateway_join(), family).map(Prefix::host);
     if let Some((join, gateway)) = join.zip(of_family(&view.subnet_gateways(), family)) {
         let mut row = Row::new(gateway, join.to_string());
         let id = format!("noverlay:local-pods:{}:{}", family.version(), view.name());
@@ -77,7 +77,11 @@ fn node_port_row(view: NetworkView<'_>, family: Family, rows_builder: &mut RowsB
             .host_subnets
             .iter()
             .filter(|subnet| subnet.family() == family);
-        let local = local.map(ToString::to_string).collect();
+        // `check` requires every exemption to contain its row's source.
+        let local = local
+            .map(ToString::to_string)
+            .chain([join.to_string()])
+            .collect();
         row.exempted = Some(put_set(&id, local, vec![(ID, id.clone())], rows_builder));
         row.port = Some(view.switch_router_port());
         put_row(view, &view.cluster_router(), row, rows_builder);
