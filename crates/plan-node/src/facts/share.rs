@@ -93,10 +93,7 @@ impl Memory {
                 self.subnets.insert(name.clone(), subnets.clone());
                 (subnets, None)
             }
-            Err(error) => {
-                let before = self.subnets.get(name).cloned();
-                (before.unwrap_or_default(), Some(error))
-            }
+            Err(error) => (self.last_subnets(name), Some(error)),
         };
         if !name.is_default() && !self.config.beside && self.services.is_none() {
             // Without them, what stands of them would be removed.
@@ -234,6 +231,10 @@ impl Memory {
             mtu: mtu.map(|mtu| mtu.saturating_sub(self.tunnel_overhead())),
             routed: BTreeSet::new(),
         }
+    }
+
+    fn last_subnets(&self, network: &model::NetworkName) -> Vec<Prefix> {
+        self.subnets.get(network).cloned().unwrap_or_default()
     }
 
     /// The other nodes' subnets of an overlay. A packet goes to one node: what lies in this node's subnets is this node's, and of
