@@ -6,6 +6,8 @@
 //!
 //! Removing BFD from the configuration of such sessions is no alternative, because a peer that requires BFD would wait forever.
 
+pub mod bfdd;
+
 use std::process::Command;
 
 /// The library in the build directory.

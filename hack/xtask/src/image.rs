@@ -140,6 +140,12 @@ fn root_of(image: &Image, programs: &Path, to: &Path) -> Result<Root> {
     for (place, text) in image.texts {
         root.text(place, text)?;
     }
+    if image.name == "frr" {
+        root.text(
+            "usr/lib/frr/bfd-silent-delete.so",
+            bgpd_preload::bfdd::BYTES,
+        )?;
+    }
     if image.name == "frr" && bgpd_preload::is_needed() {
         root.text("usr/lib/frr/bfd-optional.so", bgpd_preload::BYTES)?;
     }

@@ -15,6 +15,8 @@ use crate::vswitch::handover::Locks;
 const PROGRAMS: &str = "/usr/lib/frr";
 /// The image has this library if its bgpd would otherwise wait for BFD (crate `bgpd-preload`).
 const BGPD_PRELOAD: &str = "/usr/lib/frr/bfd-optional.so";
+/// Keeps bfdd from canceling a graceful restart (`bgpd_preload::bfdd`).
+const BFDD_PRELOAD: &str = "/usr/lib/frr/bfd-silent-delete.so";
 pub(super) const CONFIGURATION: &str = "/etc/frr/frr.conf";
 /// Well below the 120 s for which peers keep the routes.
 pub(super) const AGENT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -99,6 +101,9 @@ fn start(children: &mut Children) -> Result<()> {
         let mut daemon = command(&format!("{PROGRAMS}/{name} {common} {arguments}"));
         if name == "bgpd" && Path::new(BGPD_PRELOAD).exists() {
             daemon.env("LD_PRELOAD", BGPD_PRELOAD);
+        }
+        if name == "bfdd" && Path::new(BFDD_PRELOAD).exists() {
+            daemon.env("LD_PRELOAD", BFDD_PRELOAD);
         }
         children.start(&mut daemon)?;
         let socket = format!("{RUN_DIRECTORY}/{name}.vty");

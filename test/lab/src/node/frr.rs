@@ -76,6 +76,12 @@ fn daemon(lab: &Lab, node: &Node, name: &str) -> Start {
             format!("LD_PRELOAD={}", bgpd_preload::PATH),
         ]);
     }
+    if name == "bfdd" {
+        argv.extend([
+            "env".to_owned(),
+            format!("LD_PRELOAD={}", bgpd_preload::bfdd::PATH),
+        ]);
+    }
     argv.push(format!("{PROGRAMS}/{name}"));
     argv.extend(["-d", "-u", "frr", "-g", "frr", "-P", "0"].map(str::to_owned));
     argv.extend(["--vty_socket".to_owned(), text(&dir)]);
