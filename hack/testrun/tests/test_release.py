@@ -100,8 +100,8 @@ class Release(unittest.TestCase):
 
     def test_the_archive_for_nodes_has_the_local_and_the_short_name(self):
         self.part("amd64", names=["frr"])
-        self.shell("top/hack/oci archive amd64/*-images images.tar")
-        images = json.loads(member(self.work / "images.tar", "index.json"))["manifests"]
+        self.shell("top/hack/release --merge ../all ../amd64")
+        images = json.loads(member(self.work / "all/images.tar", "index.json"))["manifests"]
         self.assertEqual(
             [image["annotations"]["io.containerd.image.name"] for image in images],
             ["localhost/noverlay/frr:latest", "docker.io/noverlay/frr:latest"],
