@@ -17,6 +17,7 @@ mod caches;
 mod configuration;
 mod key;
 mod liveness;
+mod lost_routes;
 mod metrics;
 mod mgmtd;
 mod report;
@@ -204,6 +205,8 @@ fn spawn_tasks(daemon: &mut Daemon, shared: Shared, bootstrap_file: Option<PathB
     daemon.spawn_source("FRR's daemons", followed);
     let followed = liveness::run(frr.clone(), shared.hung, queues.clone());
     daemon.spawn_source("FRR's responsiveness", followed);
+    let followed = lost_routes::run(frr.clone(), shared.mgmtd.clone(), pause_after);
+    daemon.spawn_source("zebra's routes", followed);
     let followed = follow_running(frr, shared.mgmtd, queues.configuration.clone());
     daemon.spawn_source("FRR's configuration", followed);
     let stopped = daemon.stopped();

@@ -9,6 +9,7 @@ mod default_instance;
 pub mod file;
 mod filters;
 mod forwarding;
+mod installed;
 mod program;
 pub mod pulse;
 pub mod refusal;

@@ -30,22 +30,24 @@ impl Frr {
         let Some(router) = router_to_refresh(before, wanted) else {
             return Ok(());
         };
-        self.in_both_families(router, ["maximum-paths 1", "maximum-paths ibgp 1"])
+        self.in_both_families(router, &["maximum-paths 1", "maximum-paths ibgp 1"])
             .await?;
         tokio::time::sleep(SETTLE).await;
-        self.in_both_families(router, ["no maximum-paths", "no maximum-paths ibgp"])
+        self.in_both_families(router, &["no maximum-paths", "no maximum-paths ibgp"])
             .await
     }
 
-    async fn in_both_families(
+    pub(crate) async fn in_both_families(
         &self,
         router: &str,
-        [first, second]: [&str; 2],
+        commands: &[&str],
     ) -> Result<(), ProgramError> {
         let mut vtysh = self.vtysh();
         vtysh.args(["-d", "bgpd", "-c", "configure", "-c", router]);
         for family in ["address-family ipv4 unicast", "address-family ipv6 unicast"] {
-            vtysh.args(["-c", family, "-c", first, "-c", second, "-c", "exit"]);
+            for command in [&[family], commands, &["exit"]].concat() {
+                vtysh.args(["-c", command]);
+            }
         }
         program::run("vtysh -d bgpd", &mut vtysh, self.reload_timeout)
             .await

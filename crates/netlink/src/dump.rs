@@ -198,6 +198,15 @@ pub fn routes(table: Option<TableId>, protocol: u8) -> Result<Vec<KernelRoute>, 
     Err(DumpError::Interrupted { what: "routes" })
 }
 
+/// The number of BGP routes in all tables. It needs no memory for them.
+///
+/// # Errors
+/// As [`routes`].
+pub fn count_bgp_routes() -> Result<usize, DumpError> {
+    let count = |family| dump_routes(family, None, PROTOCOL_BGP, |_| Ok(Some(())));
+    Ok(count(AF_INET)?.len() + count(AF_INET6)?.len())
+}
+
 /// The BGP routes of a table, and its other routes whose destinations are inside `subnets`. One dump reads both.
 ///
 /// # Errors

@@ -55,6 +55,7 @@ mod sabotage;
 mod services;
 mod services_traffic;
 mod smoke;
+mod soak;
 mod test_node;
 mod traces;
 mod transport;

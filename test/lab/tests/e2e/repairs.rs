@@ -43,6 +43,7 @@ fn what_others_break_is_repaired_and_what_nobody_broke_stays() {
     part("kernel broken by hand", |lab| {
         kernel_broken_by_hand(lab, REPAIR)
     });
+    part("a route lost without notification", silently_lost_route);
     part("other rows stay", rows::of_others_never_leave);
     part("events of the kernel lost", rows::overrun);
     part("a router of nobody", daemons::a_router_of_nobody);
@@ -182,4 +183,22 @@ fn unaffected(test_node: &TestNode<'_>, bad: &TestNode<'_>, was: &Held, is: &Hel
         test_node.node,
         bad.node
     );
+}
+
+/// The kernel removes a next hop's IPv4 routes without a notification, as it does if their link goes down.
+fn silently_lost_route(lab: &Standing) {
+    let node = TestNode::of(lab, 0);
+    let before = node.learned();
+    let routes = node.run(&["ip", "-4", "-json", "route", "show", "proto", "bgp"]);
+    let routes: Value = serde_json::from_str(&routes).unwrap();
+    let id = routes.pointer("/0/nhid").unwrap().to_string();
+    node.run(&["ip", "nexthop", "del", "id", &id]);
+    let is_back = || node.learned() == before && node.imported() == before;
+    // frr-agent compares at least once a minute.
+    assert!(
+        wait(Duration::from_secs(75), is_back),
+        "{:?}",
+        node.learned()
+    );
+    pods_ping(lab, PINGS);
 }

@@ -16,7 +16,7 @@ pod() { sed -n 's/.*"address": *"\([^"]*\)".*/\1/p' /run/noverlay-lab/vm/$1/pod-
 # What is on the wire of five requests to the other pod and of three to the outside host.
 sent() {
     : >/tmp/wire
-    LAB exec underlay timeout 60 tcpdump -n -l -i br0 "icmp[icmptype] == icmp-echo and (dst host $far or dst host 172.30.0.100)" >/tmp/wire 2>/dev/null &
+    ip netns exec nvl-vm-underlay timeout 120 tcpdump --immediate-mode -n -l -i br0 "icmp[icmptype] == icmp-echo and (dst host $far or dst host 172.30.0.100)" >/tmp/wire 2>/dev/null &
     # It sees what must be seen before it is asked for what must not.
     for second in $(seq 30); do
         LAB exec n1-pod-red ping -n -q -c 1 -W 1 172.30.0.100 >/dev/null
@@ -26,6 +26,7 @@ sent() {
     before=$(grep -c '> 172.30.0.100:' /tmp/wire)
     LAB exec n1-pod-red ping -n -q -c 5 -W 1 $far | sed -n "s/.* \([0-9]*\) received.*/answered $mode $1 \1/p"
     LAB exec n1-pod-red ping -n -q -c 3 -W 2 172.30.0.100 >/dev/null
+    kill $!
     wait
     echo "pods $mode $1 $(grep -c "> $far:" /tmp/wire)"
     echo "before $mode $1 $before"
