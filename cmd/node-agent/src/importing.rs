@@ -5,6 +5,7 @@
 //! known of routes is checked against a dump soon after events changed it.
 //! Not here: which rows (`import`), when a pass is due (`reconcile`), where the inputs come from (`plan_node::learn`).
 
+mod bypass;
 mod event_buffer;
 mod kernel_routes;
 mod losses;
@@ -144,6 +145,7 @@ pub struct Import {
     metrics: ImportMetrics,
     kernel: KernelRoutes,
     follower: RouteFollower,
+    bypass: bypass::Bypass,
     retention: Retention,
     suppression: Suppression,
     release: Option<String>,
@@ -166,6 +168,7 @@ impl Import {
     ) -> Self {
         Self {
             follower: RouteFollower::new(config.target.clone()),
+            bypass: bypass::Bypass::new(),
             retention: Retention::new(config.limits.stale_time, Some(config.interface.clone())),
             suppression: Suppression::new(threshold(&config.limits)),
             kernel: KernelRoutes::new(&config.limits, event_buffer, metrics.resyncs.clone()),
@@ -259,6 +262,7 @@ impl Import {
             return Ok(None);
         };
         let changes = changes?;
+        self.bypass.note(&changes);
         let foreign = i64::try_from(follower.foreign()).unwrap_or(i64::MAX);
         if self.metrics.foreign.get() != foreign {
             self.metrics.foreign.set(foreign);

@@ -102,6 +102,7 @@ impl World {
         let mut selector = plan_node::build::selection::Selector::default();
         let mut memory = Memory::new(node_config(&self.node, &self.settings))
             .with_load_balancers(self.settings.pod_network.services)
+            .with_pod_bypass(self.settings.gateway.pod_bypass)
             .with_optional_uplink(self.settings.gateway.allow_no_uplink);
         let (mut told, mut schema) = (Told::default(), false);
         loop {

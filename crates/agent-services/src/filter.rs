@@ -60,15 +60,16 @@ impl Rules {
         let key = format!("{ip} daddr . meta l4proto . th dport");
         let source = format!("{ip} daddr . {protocol} . th dport . {ip} saddr");
         let random = format!("{key} . numgen random mod {}", Exposure::SLOTS);
+        // nft can load its own listing of a masked field only if that field comes first.
         let by_client = format!(
-            "{key} . ({ip} saddr & {})",
+            "{ip} saddr & {} . {key}",
             slot_address(family, Exposure::SLOTS - 1)
         );
         self.sets.extend([
             format!("map targets-{v} {{ typeof {key} : {ip} daddr . th dport; }}"),
             format!("map host-targets-{v} {{ typeof {key} : {ip} daddr . th dport; }}"),
             format!("map spread-{v} {{ typeof {random} : {ip} daddr . th dport; }}"),
-            format!("map sticky-{v} {{ typeof {key} . {ip} saddr : {ip} daddr . th dport; }}"),
+            format!("map sticky-{v} {{ typeof {ip} saddr . {key} : {ip} daddr . th dport; }}"),
             format!("map marks-{v} {{ typeof {key} : meta mark; }}"),
             format!("set local-{v} {{ typeof {key}; }}"),
             format!("set restricted-{v} {{ typeof {key}; }}"),
@@ -118,7 +119,13 @@ fn slot_address(family: Family, slot: u8) -> IpAddr {
 }
 
 pub(crate) fn table(routing: &Routing) -> ElementTable {
-    let mut rules = Rules::default();
+    // Pod-to-pod traffic skips the lookups.
+    let untracked = || vec!["ct state untracked accept".to_owned()];
+    let mut rules = Rules {
+        filter: untracked(),
+        untranslated: untracked(),
+        ..Rules::default()
+    };
     for family in Family::ALL {
         rules.add(family, routing);
     }
@@ -139,6 +146,10 @@ pub(crate) fn table(routing: &Routing) -> ElementTable {
         format!("meta mark {mark} ct state new ct mark set {mark}"),
         format!("ct state related ct direction original ct mark {mark} meta mark set {mark}"),
     ]);
+    chains(rules)
+}
+
+fn chains(rules: Rules) -> ElementTable {
     let Rules {
         sets,
         filter,
@@ -206,7 +217,7 @@ pub(crate) fn elements<'a>(exposures: impl Iterator<Item = &'a Exposure>) -> Ele
         for (slot, to) in (0..Exposure::SLOTS).zip(exposure.spread.iter().cycle()) {
             if exposure.sticky.is_some() {
                 let client = slot_address(Family::of(ip), slot);
-                add("sticky", &format!("{key} . {client}"), target(*to));
+                add("sticky", &format!("{client} . {key}"), target(*to));
             } else {
                 add("spread", &format!("{key} . {slot}"), target(*to));
             }

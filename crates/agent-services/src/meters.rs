@@ -75,7 +75,8 @@ pub(crate) fn attach(replica: &Replica, networks: &Networks) -> Result<Transacti
             (ROUTER, name.cluster_router().to_string()),
         ]
     });
-    let datapaths: BTreeSet<(&str, String)> = datapaths.collect();
+    let bypass = (ROUTER, model::bypass::ROUTER.to_owned());
+    let datapaths: BTreeSet<(&str, String)> = datapaths.chain([bypass]).collect();
     for table in [SWITCH, ROUTER] {
         for (id, record) in replica.table(table)? {
             if record.get::<Vec<Uuid>>("copp")?.is_empty()

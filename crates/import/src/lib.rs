@@ -12,6 +12,7 @@
 //! ```
 
 pub mod budget;
+pub mod copies;
 mod counts;
 pub mod coverage;
 pub mod decide;

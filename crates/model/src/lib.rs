@@ -5,6 +5,7 @@
 
 pub mod address;
 pub mod asn;
+pub mod bypass;
 pub mod cause;
 pub mod diff;
 pub mod direct;

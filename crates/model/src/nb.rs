@@ -38,6 +38,8 @@ pub mod priority {
     pub const EGRESS_REROUTE: i64 = 901;
     /// Build mode: exempts the pod's own network from both.
     pub const EGRESS_INTERNAL: i64 = 902;
+    /// Build mode: leads pod-to-pod traffic to the bypass router.
+    pub const BYPASS: i64 = 1008;
     /// The policy for the outside: below those of EgressIP and EgressService (95 to 103), which keep their ways.
     pub const TO_HOST: i64 = 90;
     /// Its exceptions.

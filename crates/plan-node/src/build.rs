@@ -9,3 +9,4 @@ pub mod nft;
 pub mod north;
 pub mod selection;
 pub mod south;
+mod untracked;

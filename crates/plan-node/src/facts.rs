@@ -34,7 +34,7 @@ use model::route::ForeignRoute;
 use crate::claims::{self, Claims};
 use crate::mtu::HostMtus;
 use crate::snapshot::{
-    GatewayView, Machine, NetworkShare, NodeView, RemoteNode, Share, Snapshot, Standing,
+    GatewayView, Machine, NetworkShare, NodeView, PodBypass, RemoteNode, Share, Snapshot, Standing,
 };
 
 use node_addresses::{annotated, network_of, pods_addresses};
@@ -120,6 +120,7 @@ pub struct Memory {
     contradictions: Vec<Contradiction>,
     load_balancers: bool,
     allow_no_uplink: bool,
+    pod_bypass: PodBypass,
     host_routes: Vec<ForeignRoute>,
     /// The indexes of the links that have had BGP routes.
     routed_links: BTreeSet<u32>,
@@ -168,6 +169,7 @@ impl Memory {
             contradictions: Vec::new(),
             load_balancers: false,
             allow_no_uplink: false,
+            pod_bypass: PodBypass::Off,
             host_routes: Vec::new(),
             routed_links: BTreeSet::new(),
             listed_service_cidrs: BTreeSet::new(),
@@ -590,6 +592,7 @@ impl Memory {
             mode: self.config.mode,
             masquerade_subnets: self.config.masquerade_subnets.clone(),
             strict_isolation: self.config.strict_isolation,
+            pod_bypass: self.pod_bypass,
             service_cidrs,
             services,
             transit_subnets: self.config.transit_subnets.clone(),

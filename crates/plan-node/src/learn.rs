@@ -14,8 +14,9 @@ use model::route::TableId;
 use model::subnets::{Owners, Subnets};
 
 use crate::adopt::selection::Selection;
+use crate::build::bridge::bypass;
 pub use crate::build::fallbacks::{fallbacks, topology_prefixes, without_fallbacks};
-use crate::snapshot::{Machine, Snapshot};
+use crate::snapshot::{Machine, PodBypass, Snapshot};
 use crate::vrf;
 
 /// What a network's import depends on beside routes and rows.
@@ -42,6 +43,8 @@ pub struct Inputs {
     pub is_local_gateway: bool,
     /// The bridge has no uplink, so the kernel's routes are reported and none is imported.
     pub is_host_routed: bool,
+    /// On if the bridge's flows serve the bypass router. Otherwise that router gets no new routes.
+    pub bypass: PodBypass,
 }
 
 /// What each network may learn. One that was advertised and is no more is among them: its gateway router may still have what it
@@ -62,7 +65,10 @@ pub fn plan(snapshot: &Snapshot) -> BTreeMap<NetworkName, Inputs> {
     });
     let all = here.chain(unknown);
     all.filter_map(|(network, host_subnets, fallbacks)| {
-        let inputs = inputs(machine, network, host_subnets, fallbacks)?;
+        let mut inputs = inputs(machine, network, host_subnets, fallbacks)?;
+        if network.name.is_default() && bypass::patch(snapshot).is_some() {
+            inputs.bypass = PodBypass::On;
+        }
         Some((network.name.clone(), inputs))
     })
     .collect()
@@ -110,6 +116,7 @@ fn inputs(
             bgp_default: machine.bgp_default,
         },
         learns,
+        bypass: PodBypass::Off,
         owners: if no_overlay {
             claims.owners.clone()
         } else {

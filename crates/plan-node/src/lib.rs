@@ -50,8 +50,8 @@ pub use declared::{Declared, declare};
 pub use facts::{Facts, Memory, NodeConfig, NotYet, ServiceAddresses, Undeclared};
 pub use learn::Inputs;
 pub use snapshot::{
-    GatewayView, Machine, NetworkShare, NetworkView, NodeView, RemoteNode, Reserved, Services,
-    Share, Snapshot, Standing, UnknownShare, Vrf,
+    GatewayView, Machine, NetworkShare, NetworkView, NodeView, PodBypass, RemoteNode, Reserved,
+    Services, Share, Snapshot, Standing, UnknownShare, Vrf,
 };
 pub use unbuilt::{NOT_LOOKED_AT, Unbuilt};
 pub use unknown::Unknown;

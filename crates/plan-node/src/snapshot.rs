@@ -266,6 +266,8 @@ pub struct NodeView {
     pub masquerade_subnets: Vec<Prefix>,
     /// Advertised networks do not reach each other on the node. Source: `[ovnkubernetesfeature] advertised-udn-isolation-mode`.
     pub strict_isolation: bool,
+    /// Source: `[gateway] pod-bypass`.
+    pub pod_bypass: PodBypass,
     /// Ranges of the cluster's Services. Source: `[kubernetes] service-cidrs`.
     pub service_cidrs: Vec<Prefix>,
     /// What the node does for Services of the default network that networks of users may use; `None` while it has no network
@@ -278,6 +280,15 @@ pub struct NodeView {
     pub remotes: BTreeMap<NodeName, RemoteNode>,
     /// Adopt mode: the keys of the configuration file that contradict OVN-Kubernetes.
     pub contradictions: Vec<model::discovery::Contradiction>,
+}
+
+/// Whether pod-to-pod traffic avoids conntrack outside the pods' ports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PodBypass {
+    /// The gateway router or the host tracks it, as in OVN-Kubernetes.
+    Off,
+    /// Only the pods' ports track it.
+    On,
 }
 
 /// Services of the default network that networks of users may use. Source: `[default] udn-allowed-default-services`.

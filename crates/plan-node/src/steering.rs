@@ -1,7 +1,7 @@
 //! The cluster router policies by which both modes take pod traffic out of the tunnel.
 //!
 //! The router's routes lead into the tunnel. Policies reroute the subnets of one address set, and keep probes on the path that they
-//! test. They do not depend on the peers. The direct path here is the node's gateway router; adopt mode has its own.
+//! test. They do not depend on the peers. The direct path here is the node's gateway or bypass router; adopt mode has its own.
 
 use std::net::IpAddr;
 
@@ -68,7 +68,7 @@ pub(crate) fn put_policy(
 fn next_hop(view: NetworkView<'_>, subnet: Prefix, path: PodPath) -> Option<IpAddr> {
     match path {
         PodPath::Host => subnet.nth(2),
-        PodPath::Direct => of_family(&view.gateway_join(), subnet.family()),
+        PodPath::Direct => of_family(&view.underlay_join(), subnet.family()),
     }
 }
 

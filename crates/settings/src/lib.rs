@@ -177,6 +177,8 @@ pub struct Gateway {
     pub bgp_default: BgpDefault,
     /// `allow-no-uplink`, default false: in local gateway mode, the bridge needs neither an uplink nor an address.
     pub allow_no_uplink: bool,
+    /// `pod-bypass`, default false: pod-to-pod traffic avoids conntrack outside the pods' ports.
+    pub pod_bypass: bool,
 }
 
 /// Who builds the OVN topology. Source: `[ovn] topology`.

@@ -218,6 +218,7 @@ impl Keys<'_> {
         let more = [idle, unused, overlap, gateway::ignored_no_uplink(&settings)];
         settings.warnings.extend(ignored);
         settings.warnings.extend(more.into_iter().flatten());
+        settings.warnings.extend(gateway::ignored_bypass(&settings));
         Ok(settings)
     }
 

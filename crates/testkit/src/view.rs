@@ -187,6 +187,7 @@ pub fn mk_node_view(number: u8) -> NodeView {
             .map(|subnet| subnet.parse().unwrap())
             .into(),
         strict_isolation: true,
+        pod_bypass: plan_node::PodBypass::Off,
         service_cidrs: Vec::new(),
         services: None,
         transit_subnets: ["100.88.0.0/16", "fd97::/64"]

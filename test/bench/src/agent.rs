@@ -89,6 +89,7 @@ async fn serve(arguments: &AgentArguments) -> Result<()> {
         selection: plan_node::adopt::selection::Selection::default(),
         is_local_gateway: false,
         is_host_routed: false,
+        bypass: plan_node::PodBypass::Off,
     };
     let networks: BTreeMap<NetworkName, Inputs> = (1..=arguments.networks)
         .map(|number| (network(number), inputs(table(number), None)))

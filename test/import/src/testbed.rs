@@ -93,6 +93,7 @@ impl Testbed {
                 selection: Default::default(),
                 is_local_gateway: false,
                 is_host_routed: false,
+                bypass: plan_node::PodBypass::Off,
             },
             steady: steady.into_keys().collect(),
         }

@@ -494,15 +494,20 @@ fn write_config(lab: &Lab, spec: &Spec<'_>) -> Result<PathBuf> {
     Ok(folder)
 }
 
-/// The `[gateway]` key that leads out of a node.
+/// The `[gateway]` keys that lead out of a node.
 fn exit_key(lab: &Lab, node: &str) -> String {
+    let bypass = if lab.outward.pod_network {
+        "\npod-bypass = true"
+    } else {
+        ""
+    };
     if lab.is_host_routed() {
-        return "allow-no-uplink = true".to_owned();
+        return format!("allow-no-uplink = true{bypass}");
     }
     let index = lab.node(node).map_or(Values::API, |node| node.index);
     let routers = lab.values.default_routers(index);
     let routers: Vec<String> = routers.iter().map(ToString::to_string).collect();
-    format!("next-hop = {}", routers.join(", "))
+    format!("next-hop = {}{bypass}", routers.join(", "))
 }
 
 /// What holds in the whole cluster, and the node's default routers.

@@ -8,7 +8,7 @@ import sys
 from contextlib import ExitStack
 from functools import partial
 
-from . import admin, egress, features, metallb, paths, table, transport, variants
+from . import admin, bypass, egress, features, metallb, paths, table, transport, variants
 from .lab import Lab, run
 from .layer2 import layer2_pods
 from .objects import EXTERNAL_IPS, LOAD_BALANCER_IPS
@@ -19,6 +19,8 @@ from .vrf_lite import vrf_lite
 STEPS = {
     step.__name__: step
     for step in (
+        bypass.tracked_once,
+        bypass.copied_routes,
         paths.one_way_udp,
         paths.path_mtu,
         paths.no_loop,

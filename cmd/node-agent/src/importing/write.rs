@@ -29,7 +29,7 @@ impl Import {
         // After a pass that failed nobody knows what arrived; the replica has reported by now.
         self.kernel.importer.resume();
         let (mut wrote, began) = ((0, 0), now());
-        let mut slice = began;
+        let (mut slice, mut added_before) = (began, 0);
         let mut flying = FuturesOrdered::new();
         let mut adding = 0_usize;
         let mut failed: Option<ImportError> = None;
@@ -47,9 +47,11 @@ impl Import {
                 }
             }
             let Some(outcome) = flying.next().await else {
-                match failed {
+                let copied = self.copy_to_bypass(inputs).await;
+                match failed.take().or(copied.err()) {
                     Some(error) => return Err(error),
-                    None if !late => return Ok(Some(wrote)),
+                    // The pause between passes only serves to fill transactions.
+                    None if !late && wrote.0 - added_before < BATCH => return Ok(Some(wrote)),
                     None if began.elapsed() > LONGEST => {
                         self.unfinished = true;
                         return Ok(Some(wrote));
@@ -57,7 +59,7 @@ impl Import {
                     None => {}
                 }
                 self.hear_kernel(inputs).await?;
-                slice = now();
+                (slice, added_before) = (now(), wrote.0);
                 continue;
             };
             match outcome {

@@ -47,6 +47,9 @@ impl World {
         let Some(why) = plan.flows.refusal() else {
             return BTreeMap::new();
         };
+        for inputs in plan.learn.values_mut() {
+            inputs.bypass = plan_node::PodBypass::Off;
+        }
         let unbuilt = Unbuilt {
             reason: BRIDGE_NOT_SUPPORTED,
             message: why.to_owned(),

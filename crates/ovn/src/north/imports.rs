@@ -114,6 +114,12 @@ impl RouteFollower {
         self.router
     }
 
+    /// The router's rows as of the last call of [`Self::follow`].
+    #[must_use]
+    pub fn rows(&self) -> &BTreeMap<Uuid, RouteRow> {
+        &self.seen
+    }
+
     /// What changed since the last call, each row once.
     ///
     /// # Errors

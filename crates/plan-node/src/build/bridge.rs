@@ -11,6 +11,7 @@
 //! ```
 //! A flow's text is in the spelling of `ovs-ofctl -O OpenFlow15 dump-flows`, so that both can be compared.
 
+pub(crate) mod bypass;
 mod host_routes;
 mod ingress;
 mod layout;
@@ -68,7 +69,7 @@ pub struct BridgeInput {
     pub uplink: u32,
     /// The networks whose patch port is there.
     pub networks: Vec<BridgeNetwork>,
-    /// Patch ports of networks that are not known yet: they hear what everybody hears.
+    /// The other patch ports that receive ARP and neighbor advertisements: those of unknown networks and of the bypass router.
     pub unknown: Vec<u32>,
     /// Every network that may be declared is known.
     pub is_complete: bool,
@@ -172,8 +173,15 @@ pub fn plan(snapshot: &Snapshot) -> FlowTable {
             complete: complete && input.is_some(),
             flows: input.as_ref().map_or_else(Vec::new, internal),
         },
-        Some(input) => {
+        Some(mut input) => {
+            let bypass = bypass::patch(snapshot);
+            input.unknown.extend(bypass);
             let mut flows = full(&input);
+            match bypass {
+                Some(patch) => flows.extend(bypass::flows(&input, patch)),
+                None if !complete => flows.extend(bypass::overwritten(&input)),
+                None => {}
+            }
             if let Some(node) = &snapshot.node {
                 flows.extend(host_routes::flows(&input, &node.host_paths));
                 flows.sort();

@@ -45,6 +45,7 @@ pub fn plan(snapshot: &Snapshot) -> Ruleset {
         ruleset.extend(masquerade(node, &views));
         for view in views.iter().filter(|view| view.name().is_default()) {
             ruleset.extend(pod_subnets(*view));
+            ruleset.extend(super::untracked::ruleset(*view));
         }
     }
     if views.iter().any(|view| !view.name().is_default()) {

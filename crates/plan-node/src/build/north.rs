@@ -29,6 +29,7 @@ pub fn plan(view: NetworkView<'_>) -> Rows {
     if view.node.has_load_balancers() && view.name().is_default() {
         rows.extend(host_routes::plan(view));
         rows.extend(marks::plan(view));
+        rows.extend(super::untracked::rows(view));
     }
     // A Geneve network gets them one step early, or its first probes of the underlay would be answered through the tunnel.
     if view.share.network.tunneling.step.is_some() && view.layer2().is_none() {

@@ -10,7 +10,7 @@ use model::network::Network;
 use model::problem::Problem;
 
 use super::{Facts, Memory, NotYet};
-use crate::snapshot::{Services, Snapshot};
+use crate::snapshot::{PodBypass, Services, Snapshot};
 
 /// Reason of a problem: a Service that networks of users may use has no address.
 const SERVICE_WITHOUT_ADDRESS: &str = "ServiceWithoutAddress";
@@ -24,6 +24,13 @@ impl Memory {
     #[must_use]
     pub fn with_load_balancers(mut self, load_balancers: bool) -> Self {
         self.load_balancers = load_balancers;
+        self
+    }
+
+    /// Sets `[gateway] pod-bypass`.
+    #[must_use]
+    pub fn with_pod_bypass(mut self, is_on: bool) -> Self {
+        self.pod_bypass = if is_on { PodBypass::On } else { PodBypass::Off };
         self
     }
 

@@ -9,7 +9,7 @@ use model::nb;
 use model::network::{MissingRoute, NoOverlay, Transport};
 use model::path::PodPath;
 
-use super::{NetworkView, SPLIT, nth_of_each, of_family};
+use super::{NetworkView, PodBypass, SPLIT, nth_of_each, of_family};
 
 impl NetworkView<'_> {
     /// The network's name.
@@ -84,6 +84,23 @@ impl NetworkView<'_> {
     #[must_use]
     pub fn gateway_join(&self) -> Vec<InterfaceAddr> {
         self.join_of(self.node.id)
+    }
+
+    /// Whether the network has a bypass router. A Geneve network gets it before its first probes of the underlay.
+    ///
+    /// User-defined networks have none: every ARP reply is copied to all patch ports, and Open vSwitch limits that work.
+    pub(crate) fn has_bypass(&self) -> bool {
+        self.node.pod_bypass == PodBypass::On
+            && self.node.mode == GatewayMode::Shared
+            && self.node.has_load_balancers()
+            && self.name().is_default()
+            && self.gateway_port().is_some()
+            && (!self.is_overlay() || self.share.network.tunneling.step.is_some())
+    }
+
+    /// The join addresses of the router that leads to remote pods. No node has the ID 0.
+    pub(crate) fn underlay_join(&self) -> Vec<InterfaceAddr> {
+        self.join_of(if self.has_bypass() { 0 } else { self.node.id })
     }
 
     /// Whether its pods reach each other over tunnels.

@@ -450,3 +450,36 @@ fn a_geneve_network_reports_its_mtu_and_hosts_ignore_that() {
         );
     }
 }
+
+#[test]
+fn the_bypass_router_needs_the_shared_gateway_and_our_load_balancers() {
+    for (mut views, exists) in [
+        (with_load_balancers(GatewayMode::Shared), true),
+        (with_load_balancers(GatewayMode::Local), false),
+        (views(GatewayMode::Shared, false), false),
+    ] {
+        let router = RowKey::root(Table::Router, model::bypass::ROUTER);
+        assert!(!rows(&planned(&views), "default").contains_key(&router));
+        views[0].node.pod_bypass = plan_node::PodBypass::On;
+        let plan = planned(&views);
+        assert_eq!(rows(&plan, "default").contains_key(&router), exists);
+        assert!(!rows(&plan, "cluster_udn_red").contains_key(&router));
+    }
+}
+
+#[test]
+fn the_host_tracks_pods_that_can_reach_its_ports_without_snat() {
+    for snat in [false, true] {
+        let mut views = with_load_balancers(GatewayMode::Local);
+        views[0].no_overlay(|options| options.outbound_snat = snat);
+        assert!(
+            !planned(&views)
+                .nft
+                .chains
+                .contains_key("noverlay-untracked")
+        );
+        views[0].node.pod_bypass = plan_node::PodBypass::On;
+        let chains = planned(&views).nft.chains;
+        assert_eq!(chains.contains_key("noverlay-untracked"), snat);
+    }
+}

@@ -55,6 +55,7 @@ impl Keys<'_> {
                 )?
                 .unwrap_or(BgpDefault::Ignore),
             allow_no_uplink: self.0.word(SECTION, "allow-no-uplink", BOOL)? == Some(true),
+            pod_bypass: self.0.word(SECTION, "pod-bypass", BOOL)? == Some(true),
         })
     }
 
@@ -138,4 +139,11 @@ pub(super) fn ignored_no_uplink(settings: &Settings) -> Option<String> {
         settings.gateway.mode == GatewayMode::Local && settings.ovn.topology == OvnTopology::Build;
     let warning = "[gateway] allow-no-uplink has no effect; it needs [gateway] mode = local and [ovn] topology = build";
     (settings.gateway.allow_no_uplink && !applies).then(|| warning.to_owned())
+}
+
+/// A warning if `pod-bypass` is set and has no effect.
+pub(super) fn ignored_bypass(settings: &Settings) -> Option<String> {
+    let applies = settings.pod_network.services;
+    let warning = "[gateway] pod-bypass has no effect; it needs [pod-network] services = true";
+    (settings.gateway.pod_bypass && !applies).then(|| warning.to_owned())
 }

@@ -131,6 +131,7 @@ fn a_route_outside_of_the_network_that_comes_and_goes_changes_nothing_that_is_wr
         selection: Default::default(),
         is_local_gateway: false,
         is_host_routed: false,
+        bypass: plan_node::PodBypass::Off,
     };
     let pods = || {
         vec![

@@ -1,0 +1,85 @@
+//! Exempts pod-to-pod traffic from conntrack on the management port and in the host, in local gateway mode.
+//!
+//! The pods' own ports still track it, for Services and policies.
+
+use model::address::Prefix;
+use model::gateway::GatewayMode;
+use model::nb::{self, RowKey, Rows, Table, Value, priority};
+use model::nft::{Chain, Hook, Ruleset};
+
+use super::nft::nft_family;
+use super::north::rows_builder::{RowsBuilder, text};
+use crate::snapshot::{NetworkView, PodBypass};
+
+const CHAIN: &str = "noverlay-untracked";
+
+/// The node's subnets, if nothing on the host translates their traffic with remote pods.
+///
+/// A third-party Service proxy might. Without outbound SNAT, a remote pod can reach a host port with its own address.
+fn subnets(view: NetworkView<'_>) -> impl Iterator<Item = Prefix> {
+    let is_exempt = view.node.pod_bypass == PodBypass::On
+        && view.node.mode == GatewayMode::Local
+        && view.node.has_load_balancers()
+        && view.name().is_default()
+        && view.no_overlay().is_some()
+        && view.outbound_snat();
+    let subnets = view.share.host_subnets.iter().copied();
+    subnets.filter(move |_| is_exempt)
+}
+
+fn cluster_subnets(view: NetworkView<'_>, own: Prefix) -> impl Iterator<Item = Prefix> {
+    let all = view.share.network.prefixes();
+    all.filter(move |subnet| subnet.family() == own.family())
+}
+
+pub(super) fn rows(view: NetworkView<'_>) -> Rows {
+    let mut rows = RowsBuilder::of(view);
+    let port = view.name().management_lsp(&view.node.name);
+    for own in subnets(view) {
+        let ip = own.family().ovn_protocol();
+        let all: Vec<String> = cluster_subnets(view, own).map(|s| s.to_string()).collect();
+        let all = all.join(", ");
+        for (direction, field, local, remote) in [
+            ("to-lport", "outport", "src", "dst"),
+            ("from-lport", "inport", "dst", "src"),
+        ] {
+            let matches = format!(
+                "{field} == \"{port}\" && {ip}.{local} == {own} && {ip}.{remote} == {{{all}}} && {ip}.{remote} != {own}"
+            );
+            let id = nb::acl_id(direction, priority::ACL, &matches);
+            rows.put(
+                RowKey::child(Table::Acl, view.switch(), id),
+                [
+                    ("direction", text(direction)),
+                    ("priority", Value::Number(priority::ACL)),
+                    ("match", text(matches)),
+                    ("action", text("allow-stateless")),
+                ],
+            );
+        }
+    }
+    rows.into_rows()
+}
+
+pub(super) fn ruleset(view: NetworkView<'_>) -> Ruleset {
+    let mut rules = Vec::new();
+    for (own, host) in subnets(view).filter_map(|own| Some((own, own.nth(2)?))) {
+        let ip = nft_family(own.family());
+        for all in cluster_subnets(view, own) {
+            rules.extend([
+                format!("{ip} saddr {own} {ip} daddr {all} {ip} daddr != {own} notrack accept"),
+                format!("{ip} daddr {own} {ip} daddr != {host} {ip} saddr {all} {ip} saddr != {own} notrack accept"),
+            ]);
+        }
+    }
+    let hook = Some(Hook {
+        kind: "filter",
+        hook: "prerouting",
+        priority: -300,
+    });
+    let chain = (!rules.is_empty()).then(|| (CHAIN.to_owned(), Chain { hook, rules }));
+    Ruleset {
+        chains: chain.into_iter().collect(),
+        ..Ruleset::default()
+    }
+}
