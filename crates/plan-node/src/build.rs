@@ -6,6 +6,7 @@ pub mod bridge;
 pub mod fallbacks;
 pub mod kernel;
 pub mod nft;
+mod nft_syntax;
 pub mod north;
 pub mod selection;
 pub mod south;

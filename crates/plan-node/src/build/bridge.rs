@@ -179,7 +179,7 @@ pub fn plan(snapshot: &Snapshot) -> FlowTable {
             let mut flows = full(&input);
             match bypass {
                 Some(patch) => flows.extend(bypass::flows(&input, patch)),
-                None if !complete => flows.extend(bypass::overwritten(&input)),
+                None if !complete => flows.extend(bypass::overwritten(snapshot, &input)),
                 None => {}
             }
             if let Some(node) = &snapshot.node {

@@ -22,6 +22,7 @@ use model::address::{Family, Prefix};
 use model::gateway::GatewayMode;
 use model::nft::{AddressSet, Chain, Hook, Ruleset};
 
+pub(crate) use super::nft_syntax::nft_family;
 use crate::snapshot::{NetworkView, NodeView, Reserved, Snapshot, of_family};
 
 const MASQUERADE: &str = "ovn-kube-local-gw-masq";
@@ -234,12 +235,4 @@ fn host_drop(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
         .chains
         .insert(HOST_DROP.to_owned(), Chain { hook, rules });
     ruleset
-}
-
-/// A family, as rules say it.
-pub(crate) fn nft_family(family: Family) -> &'static str {
-    match family {
-        Family::V4 => "ip",
-        Family::V6 => "ip6",
-    }
 }

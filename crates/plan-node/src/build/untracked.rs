@@ -7,7 +7,7 @@ use model::gateway::GatewayMode;
 use model::nb::{self, RowKey, Rows, Table, Value, priority};
 use model::nft::{Chain, Hook, Ruleset};
 
-use super::nft::nft_family;
+use super::nft_syntax::nft_family;
 use super::north::rows_builder::{RowsBuilder, text};
 use crate::snapshot::{NetworkView, PodBypass};
 

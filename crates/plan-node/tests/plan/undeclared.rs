@@ -199,7 +199,9 @@ fn an_agent_that_starts_without_the_api_server_takes_nothing_away() {
 fn an_incomplete_table_overwrites_the_flow_to_a_removed_bypass_router() {
     let mut now = facts();
     now.undeclared = waiting();
-    let FlowTable::Full { flows, .. } = plan_node::plan(&memory().snapshot(now)).flows else {
+    let FlowTable::Full { flows, .. } =
+        plan_node::plan(&memory().with_load_balancers(true).snapshot(now)).flows
+    else {
         panic!("the table has no pod flows");
     };
     let actions = |priority| {

@@ -5,7 +5,7 @@ use model::gateway::GatewayMode;
 use model::ovs::Flow;
 
 use super::{BridgeInput, output, words};
-use crate::snapshot::Snapshot;
+use crate::snapshot::{NodeView, Snapshot};
 
 pub(crate) fn patch(snapshot: &Snapshot) -> Option<u32> {
     let ports = &snapshot.machine.ports.as_ref()?.ports;
@@ -24,10 +24,15 @@ pub(super) fn flows(input: &BridgeInput, patch: u32) -> Vec<Flow> {
 }
 
 /// An incomplete table only adds flows, so it must redirect those of a removed bypass router.
-pub(super) fn overwritten(input: &BridgeInput) -> Vec<Flow> {
-    match input.mode {
-        GatewayMode::Shared => inbound(input, None),
-        GatewayMode::Local => Vec::new(),
+pub(super) fn overwritten(snapshot: &Snapshot, input: &BridgeInput) -> Vec<Flow> {
+    let has_services = snapshot
+        .node
+        .as_ref()
+        .is_some_and(NodeView::has_load_balancers);
+    if has_services && input.mode == GatewayMode::Shared {
+        inbound(input, None)
+    } else {
+        Vec::new()
     }
 }
 
