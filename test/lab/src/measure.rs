@@ -37,7 +37,7 @@ pub(crate) fn print(lab: &Lab, seconds: u64) -> Result<bool> {
             continue;
         };
         let sum = sums.entry(program(daemon)).or_default();
-        let kilobytes = resident(daemon).unwrap_or(0);
+        let kilobytes = resident(daemon, "VmRSS:").unwrap_or(0);
         sum.processes += 1;
         sum.kilobytes += kilobytes;
         sum.largest = sum.largest.max(kilobytes);
@@ -96,11 +96,9 @@ fn ticks(daemon: &Record) -> Option<u64> {
     Some(fields.next()?.parse::<u64>().ok()? + fields.next()?.parse::<u64>().ok()?)
 }
 
-pub(crate) fn resident(daemon: &Record) -> Option<u64> {
+pub(crate) fn resident(daemon: &Record, field: &str) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{}/status", daemon.pid)).ok()?;
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))?;
+    let line = status.lines().find_map(|line| line.strip_prefix(field))?;
     line.trim().trim_end_matches(" kB").parse().ok()
 }
 

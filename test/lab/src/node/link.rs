@@ -23,6 +23,11 @@ pub(crate) fn up_underlay(lab: &Lab) -> Result<()> {
     let ipv6 = lab.values.has(Family::V6);
     netns::add(&underlay, ipv6)?;
     netns::add(&outside, ipv6)?;
+    // With br_netfilter, the bridge would send "packet too big", which no switch does.
+    tool("sysctl")
+        .words("--ignore -qw net.bridge.bridge-nf-call-ip6tables=0")
+        .inside(&underlay)
+        .run()?;
     let api = addresses(lab, Values::API, BRIDGE);
     let mtu = lab.outward.underlay_mtu;
     // Else it is the lowest of its ports', and with each node that comes or goes nobody may find the API server for a while.

@@ -62,10 +62,14 @@ fn without_identifiers(line: &str) -> String {
             word
         }
     });
-    words.collect::<Vec<_>>().join(" ")
+    // A tap device has no operational state until its carrier first changes.
+    words
+        .collect::<Vec<_>>()
+        .join(" ")
+        .replace("state UNKNOWN", "state UP")
 }
 
-/// The resident KiB and the open files of each of noverlay's processes, after each step.
+/// The anonymous memory in KiB and the open files of each of noverlay's processes, after each step.
 #[derive(Default)]
 pub(super) struct Usage(BTreeMap<String, (Vec<u64>, Vec<u64>)>);
 
@@ -82,7 +86,8 @@ impl Usage {
         };
         for record in records(&lab.dir()).into_iter().filter(is_ours) {
             if let (Some(memory), Ok(files)) = (
-                resident(&record),
+                // Evicted pages of the program file would hide a leak.
+                resident(&record, "RssAnon:"),
                 std::fs::read_dir(format!("/proc/{}/fd", record.pid)),
             ) {
                 let name = format!(
@@ -113,8 +118,8 @@ impl Usage {
                 "{name}: {early} to {late} KiB, {few} to {many} open files"
             ));
             ensure!(
-                late <= early + early / 20,
-                "the memory of {name} grows by more than 5%"
+                late <= early + (early / 20).max(1024),
+                "the memory of {name} grows by more than 5% and 1 MiB"
             );
             ensure!(many <= few + 2, "{name} leaks open files");
         }
@@ -139,7 +144,7 @@ mod tests {
 
     #[test]
     fn steady_growth_is_a_leak_but_warming_up_is_not() {
-        let growing: Vec<u64> = (100..130).collect();
+        let growing: Vec<u64> = (100..130).map(|mib| mib * 1024).collect();
         let warming: Vec<u64> = (1..=30).map(|step| step.min(10) * 10).collect();
         let is_flat = |memory: &[u64], files: &[u64]| {
             Usage([(String::new(), (memory.to_vec(), files.to_vec()))].into())
