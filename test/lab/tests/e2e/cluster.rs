@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use crate::harness::{Standing, call, command};
+use crate::harness::{Standing, call, command, wait};
 
 /// What kubectl prints as JSON; null where it fails.
 pub(crate) fn kubectl(words: &[&str]) -> Value {
@@ -84,4 +84,13 @@ pub(crate) fn tenant(lab: &Standing, name: &str, cidr: &str) {
     });
     apply(lab, &namespace);
     apply(lab, &network);
+}
+
+/// Waits until the daemons have reported the last change, which is later than pods reach each other.
+pub(crate) fn wait_for_reports() {
+    let is_true = |kind| condition(kind).is_some_and(|(status, _)| status == "True");
+    let is_reported = wait(std::time::Duration::from_secs(60), || {
+        call(&["noverlay", "status"]).good && is_true("SessionsUp") && is_true("RoutesReady")
+    });
+    assert!(is_reported, "{:?}", condition("RoutesReady"));
 }

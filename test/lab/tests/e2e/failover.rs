@@ -242,6 +242,13 @@ fn no_transaction_translated(lab: &Standing, least: usize) {
         for column in ["exempted_ext_ips", "allowed_ext_ips"] {
             lab.exec(&node, &["ovn-nbctl", "clear", "nat", row, column]);
         }
+        // OVN 23.03 has no such column.
+        if lab
+            .exec(&node, &["ovn-nbctl", "list", "nat", row])
+            .contains("\nmatch ")
+        {
+            lab.exec(&node, &["ovn-nbctl", "set", "nat", row, "match=\"\""]);
+        }
     }
     let journal = Journal::of_file(&file(0), &pods);
     assert!(

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::cluster::sessions;
+use crate::cluster::{sessions, wait_for_reports};
 use crate::harness::{Standing, able, call, command, name, wait};
 use crate::records::Record;
 
@@ -145,6 +145,7 @@ fn a_killed_leader_is_followed_within_20_s_and_nothing_but_the_lease_is_written(
         return;
     }
     let lab = Standing::up(&[]);
+    wait_for_reports();
     let before = holder().expect("somebody leads");
     let killed = if before.contains("cm-b") {
         "cm-b"

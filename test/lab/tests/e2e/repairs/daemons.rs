@@ -14,6 +14,7 @@ use serde_json::Value;
 
 use super::proxy::Proxy;
 use super::{PINGS, REPAIR};
+use crate::cluster::wait_for_reports;
 use crate::harness::{Standing, wait};
 use crate::test_node::{TestNode, pods_ping, readyz};
 
@@ -99,6 +100,7 @@ pub(super) fn a_router_of_nobody(lab: &Standing) {
 
 /// A restarted agent that finds all as it should be sends no transaction at all.
 pub(super) fn restart_writes_nothing(lab: &Standing) {
+    wait_for_reports();
     let test_node = TestNode::of(lab, 0);
     let before = test_node.rows().unwrap();
     lab.daemon("stop", &test_node.node, "node-agent");
