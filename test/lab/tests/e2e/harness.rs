@@ -14,13 +14,14 @@ use serde_json::Value;
 use crate::records::Record;
 
 /// The commands that are called with `--json`.
-const REPORTING: [&str; 11] = [
+const REPORTING: [&str; 12] = [
     "cut-links",
     "up",
     "status",
     "prove",
     "failover",
     "faults",
+    "soak",
     "check-access",
     "check-imitation",
     "check-simulator",
