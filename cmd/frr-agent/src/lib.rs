@@ -201,12 +201,17 @@ fn spawn_tasks(daemon: &mut Daemon, shared: Shared, bootstrap_file: Option<PathB
     let sessions = SessionReconciler::new(&shared);
     daemon.spawn_source("heartbeat", heartbeat(&shared));
     let (frr, queues) = (shared.frr, shared.queues);
+    let routes = lost_routes::Monitor {
+        frr: frr.clone(),
+        reloads: shared.mgmtd.clone(),
+        owner: shared.beside,
+        gauge: shared.metrics.lost_routes.clone(),
+    };
+    daemon.spawn_source("zebra's routes", routes.run(pause_after));
     let followed = follow_daemons(frr.clone(), shared.metrics, queues.clone());
     daemon.spawn_source("FRR's daemons", followed);
     let followed = liveness::run(frr.clone(), shared.hung, queues.clone());
     daemon.spawn_source("FRR's responsiveness", followed);
-    let followed = lost_routes::run(frr.clone(), shared.mgmtd.clone(), pause_after);
-    daemon.spawn_source("zebra's routes", followed);
     let followed = follow_running(frr, shared.mgmtd, queues.configuration.clone());
     daemon.spawn_source("FRR's configuration", followed);
     let stopped = daemon.stopped();

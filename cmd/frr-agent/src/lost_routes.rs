@@ -3,13 +3,21 @@
 //! Linux reports no deletion for the IPv4 routes of a link that goes down. zebra installs them again only if bgpd changes them, which
 //! it does not after a short flap, or for a peer in graceful restart.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use frr_edge::Frr;
+use model::route::{MAIN_TABLE, TableId};
+use prometheus::IntGauge;
 use telemetry::Chain;
+use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
+use crate::beside::Beside;
 use crate::mgmtd;
+
+/// The largest number of comparisons between two repairs of a lasting difference.
+const LONGEST_BACKOFF: u32 = 64;
 
 /// Selects the comparisons that need a repair.
 #[derive(Default)]
@@ -25,40 +33,80 @@ impl Deficit {
         } else {
             self.repeats.saturating_add(1)
         };
-        self.repeats > 1 && self.repeats.is_power_of_two()
+        self.is_confirmed()
+            && (self.repeats.is_power_of_two() || self.repeats.is_multiple_of(LONGEST_BACKOFF))
+    }
+
+    const fn is_confirmed(&self) -> bool {
+        self.repeats > 1
     }
 }
 
-async fn missing(frr: &Frr) -> anyhow::Result<u64> {
-    let expected = frr.installed_routes().await?;
-    let found = tokio::task::spawn_blocking(netlink::dump::count_bgp_routes).await??;
-    Ok(expected.saturating_sub(found.try_into()?))
+/// The table of each VRF, by the name that FRR uses.
+async fn tables() -> anyhow::Result<BTreeMap<String, TableId>> {
+    let links = spawn_blocking(netlink::dump::links).await??.into_iter();
+    let vrfs = links.filter_map(|link| Some((link.name, link.vrf_table?)));
+    Ok(vrfs.chain([("default".to_owned(), MAIN_TABLE)]).collect())
 }
 
-/// `pause_after` gives the time until the next comparison, from the duration of the last one.
-pub(crate) async fn run(frr: Frr, reloads: mgmtd::Access, pause_after: fn(Duration) -> Duration) {
-    let (mut deficit, mut took) = (Deficit::default(), Duration::ZERO);
-    loop {
-        tokio::time::sleep(pause_after(took)).await;
-        let start = Instant::now();
-        // Other tasks report a daemon that does not answer.
-        let Ok(routes) = missing(&frr).await else {
-            continue;
-        };
-        took = if routes == 0 {
-            start.elapsed()
-        } else {
-            Duration::ZERO
-        };
-        if deficit.needs_repair(routes) {
-            tracing::warn!(
-                routes,
-                "the kernel lacks routes of zebra, reinstalling them"
-            );
-            let _no_reload = reloads.query().await;
-            if let Err(error) = frr.reinstall_routes().await {
-                tracing::warn!(error = %Chain(&error), "cannot reinstall routes");
+/// Compares zebra's routes with the kernel's.
+pub(crate) struct Monitor {
+    pub(crate) frr: Frr,
+    pub(crate) reloads: mgmtd::Access,
+    pub(crate) owner: Beside,
+    pub(crate) gauge: IntGauge,
+}
+
+impl Monitor {
+    /// `pause_after` gives the time until the next comparison, from the duration of the last one.
+    pub(crate) async fn run(self, pause_after: fn(Duration) -> Duration) {
+        let (mut deficits, mut took) = (BTreeMap::<String, Deficit>::new(), Duration::ZERO);
+        loop {
+            tokio::time::sleep(pause_after(took)).await;
+            let (start, mut total) = (Instant::now(), 0);
+            let tables = tables().await.unwrap_or_default();
+            deficits.retain(|vrf, _| tables.contains_key(vrf));
+            for (vrf, table) in tables {
+                // Other tasks report a daemon that does not answer.
+                let routes = self.missing(&vrf, table).await.unwrap_or(0);
+                let deficit = deficits.entry(vrf.clone()).or_default();
+                if deficit.needs_repair(routes) && !self.owner.frr_k8s() {
+                    self.repair(&vrf, routes).await;
+                }
+                total += if deficit.is_confirmed() { routes } else { 0 };
             }
+            self.gauge.set(total.try_into().unwrap_or(i64::MAX));
+            // A new difference is confirmed, and its first repair is checked, without delay.
+            let is_new = deficits.values().any(|one| matches!(one.repeats, 1 | 2));
+            took = if is_new {
+                Duration::ZERO
+            } else {
+                start.elapsed()
+            };
+        }
+    }
+
+    async fn missing(&self, vrf: &str, table: TableId) -> anyhow::Result<u64> {
+        let before = self.frr.installed_routes(vrf).await?;
+        let found = spawn_blocking(move || netlink::dump::count_ipv4_bgp_routes(table)).await??;
+        let found = u64::try_from(found)?;
+        if found >= before {
+            return Ok(0);
+        }
+        // Routes may have been withdrawn between the two counts.
+        let after = self.frr.installed_routes(vrf).await?;
+        Ok(before.min(after).saturating_sub(found))
+    }
+
+    async fn repair(&self, vrf: &str, routes: u64) {
+        tracing::warn!(
+            vrf,
+            routes,
+            "the kernel lacks routes of zebra, reinstalling them"
+        );
+        let _no_reload = self.reloads.query().await;
+        if let Err(error) = self.frr.reinstall_routes(vrf).await {
+            tracing::warn!(vrf, error = %Chain(&error), "cannot reinstall routes");
         }
     }
 }
@@ -73,5 +121,7 @@ mod tests {
         let repairs =
             [0, 3, 0, 1, 1, 1, 1, 1, 1, 0, 2, 2].map(|n| u8::from(deficit.needs_repair(n)));
         assert_eq!(repairs, [0, 0, 0, 0, 1, 0, 1, 0, 0, 0, 0, 1]);
+        let later = Vec::from_iter((3..=256).filter(|_| deficit.needs_repair(2)));
+        assert_eq!(later, [4, 8, 16, 32, 64, 128, 192, 256]);
     }
 }

@@ -21,6 +21,7 @@ pub(crate) struct Metrics {
     pub(crate) reloads: IntCounterVec,
     pub(crate) reload_seconds: Histogram,
     pub(crate) corrected: IntCounter,
+    pub(crate) lost_routes: IntGauge,
     last_good: IntGauge,
     behind_seconds: IntGauge,
     conflicts: IntGauge,
@@ -72,6 +73,10 @@ impl Metrics {
                     "noverlay_frr_drift_corrections_total",
                     "Times that FRR's running configuration drifted and was restored",
                 ),
+            )?,
+            lost_routes: gauge(
+                "noverlay_frr_lost_routes",
+                "IPv4 BGP routes that zebra lists as installed but the kernel lacks; 0 is healthy",
             )?,
             last_good: gauge(
                 "noverlay_frr_last_applied_timestamp_seconds",

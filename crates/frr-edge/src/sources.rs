@@ -37,11 +37,7 @@ impl Frr {
             .await
     }
 
-    pub(crate) async fn in_both_families(
-        &self,
-        router: &str,
-        commands: &[&str],
-    ) -> Result<(), ProgramError> {
+    async fn in_both_families(&self, router: &str, commands: &[&str]) -> Result<(), ProgramError> {
         let mut vtysh = self.vtysh();
         vtysh.args(["-d", "bgpd", "-c", "configure", "-c", router]);
         for family in ["address-family ipv4 unicast", "address-family ipv6 unicast"] {

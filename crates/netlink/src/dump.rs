@@ -198,13 +198,12 @@ pub fn routes(table: Option<TableId>, protocol: u8) -> Result<Vec<KernelRoute>, 
     Err(DumpError::Interrupted { what: "routes" })
 }
 
-/// The number of BGP routes in all tables. It needs no memory for them.
+/// The number of IPv4 BGP routes in a table. It needs no memory for them.
 ///
 /// # Errors
 /// As [`routes`].
-pub fn count_bgp_routes() -> Result<usize, DumpError> {
-    let count = |family| dump_routes(family, None, PROTOCOL_BGP, |_| Ok(Some(())));
-    Ok(count(AF_INET)?.len() + count(AF_INET6)?.len())
+pub fn count_ipv4_bgp_routes(table: TableId) -> Result<usize, DumpError> {
+    Ok(dump_routes(AF_INET, Some(table), PROTOCOL_BGP, |_| Ok(Some(())))?.len())
 }
 
 /// The BGP routes of a table, and its other routes whose destinations are inside `subnets`. One dump reads both.
