@@ -82,6 +82,15 @@ def build_directory() -> Path:
     return Path(os.environ.get("CARGO_TARGET_DIR") or cache / "target").resolve() / "test"
 
 
+def configure_cargo(source: Path, scratch: Path) -> None:
+    """Cargo reads the parent directory's configuration, so this covers every build in the copy."""
+    directory = source.parent / ".cargo"
+    directory.mkdir(exist_ok=True)
+    draft = scratch / "config.toml"
+    draft.write_text((source / "hack/testrun/profile.toml").read_text())
+    draft.replace(directory / "config.toml")
+
+
 def test_environment(build: Path) -> dict[str, str]:
     def tools(option: str) -> str:
         return subprocess.check_output([CHECKOUT / "hack/tools", option], text=True).strip()
@@ -195,6 +204,7 @@ def main() -> int:
         tempfile.TemporaryDirectory(prefix="run-", dir=build) as scratch,
     ):
         reports.mkdir(exist_ok=True)
+        configure_cargo(source, Path(scratch))
         runner = Runner(source, Path(scratch), reports, test_environment(build), started)
         try:
             run_tiers(runner, config, stages, shards)

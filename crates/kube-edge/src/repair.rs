@@ -44,11 +44,12 @@ pub(crate) fn values(text: &str) -> Cow<'_, str> {
         at += 1;
         match byte {
             b'"' => {
-                at = string_end(text, at);
+                let has_code_point;
+                (at, has_code_point) = string_end(text, at);
                 let string = text.get(start..at).unwrap_or_default();
                 let key = if is_free_text { "" } else { previous };
                 if depth < MAX_DEPTH
-                    && let Some(with) = replacement(key, string)
+                    && let Some(with) = replacement(key, string, has_code_point)
                 {
                     replace(start, at, with);
                 }
@@ -77,27 +78,34 @@ pub(crate) fn values(text: &str) -> Cow<'_, str> {
     Cow::Owned(out + text.get(copied..).unwrap_or_default())
 }
 
-/// The position after the closing quote.
-fn string_end(text: &str, mut at: usize) -> usize {
-    while let Some((before, _)) = text.get(at..).and_then(|rest| rest.split_once('"')) {
-        at += before.len() + 1;
-        let backslashes = before.bytes().rev().take_while(|byte| *byte == b'\\');
-        if backslashes.count().is_multiple_of(2) {
-            return at;
+/// The position after the closing quote, and whether the string has a `\u` escape. Most strings are too short for a search to pay.
+fn string_end(text: &str, mut at: usize) -> (usize, bool) {
+    let (bytes, mut has_code_point) = (text.as_bytes(), false);
+    while let Some(byte) = bytes.get(at) {
+        at += 1;
+        match byte {
+            b'"' => return (at, has_code_point),
+            b'\\' => {
+                has_code_point |= bytes.get(at) == Some(&b'u');
+                at += 1;
+            }
+            _ => {}
         }
     }
-    text.len()
+    (text.len(), has_code_point)
 }
 
-/// Both arguments include their quotes.
-fn replacement(key: &str, string: &str) -> Option<&'static str> {
-    if string.contains('\\') {
+/// The key and the string include their quotes.
+fn replacement(key: &str, string: &str, has_code_point: bool) -> Option<&'static str> {
+    if has_code_point {
         let is_invalid = serde_json::from_str::<String>(string).is_err();
         return is_invalid.then_some(r#""\ufffd""#);
     }
+    if !matches!(string.as_bytes(), [.., b'Z', b'"']) {
+        return None;
+    }
     let time = string.strip_prefix('"')?.strip_suffix('"')?;
-    let is_time = time.ends_with('Z')
-        && (key.starts_with("\"time") || key.contains("Time") || key.ends_with("At\""))
+    let is_time = (key.starts_with("\"time") || key.contains("Time") || key.ends_with("At\""))
         && time.contains(':')
         && time.bytes().all(|byte| b"0123456789-:.TZ".contains(&byte));
     let nearest = if time.starts_with('-') {

@@ -416,7 +416,12 @@ pub(crate) fn run() -> Result<bool> {
                 status::settle(&lab, wait);
                 status::print(&lab)?
             } else {
-                proof::prove(&mut lab, &proof::Wanted::default())?
+                // `prove` watches for a full minute.
+                let brief = proof::Wanted {
+                    quiet: 10,
+                    ..proof::Wanted::default()
+                };
+                proof::prove(&mut lab, &brief)?
             };
             if healthy && lab.outward.kubelets {
                 tell(&kubelets::suggestions(&lab));
