@@ -95,12 +95,14 @@ def create(lab: Lab, *services: Service) -> None:
     # The nodes see changes in order, so a Service that changes last shows that they are done.
     last = Service(19, [Endpoint(lab.pod)])
     port = 1000 + lab.checked
-    last.spec = {"ports": _ports(port=port)}
+    # Each node gets addresses that are routed to itself, or the other node could answer for it.
+    own = (last.balancer.addresses, last.external_ip.addresses)
+    last.spec = {"ports": _ports(port=port), "externalIPs": [*own[0], *own[1]]}
     lab.apply([document for service in services for document in service.documents()])
     lab.apply([service.status() for service in services], "--subresource=status")
     lab.apply(last.documents())
-    for host in (lab.host, lab.other_host):
-        for ip in last.external_ip.addresses:
+    for host, addresses in zip((lab.host, lab.other_host), own, strict=True):
+        for ip in addresses:
             ask = partial(host.ask, ip, port, timeout=SILENCE)
             lab.eventually(f"{host.name} programs the Services", ask, lab.pod.name)
     lab.wait_for_datapath()
