@@ -1,12 +1,15 @@
 //! Restores BGP routes that the kernel removed without zebra's knowledge.
 //!
 //! Linux reports no deletion for the IPv4 routes of a link that goes down. zebra installs them again only if bgpd changes them, which
-//! it does not after a short flap, or for a peer in graceful restart.
+//! it does not after a short flap, or for a peer in graceful restart. For the same reason, a route that zebra receives while the link
+//! is down can stay inactive.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use frr_edge::Frr;
+use model::address::Family;
+use model::kernel::LinkFact;
 use model::route::{MAIN_TABLE, TableId};
 use prometheus::IntGauge;
 use telemetry::Chain;
@@ -37,16 +40,36 @@ impl Deficit {
             && (self.repeats.is_power_of_two() || self.repeats.is_multiple_of(LONGEST_BACKOFF))
     }
 
+    fn end_backoff(&mut self) {
+        self.repeats = self.repeats.min(1);
+    }
+
     const fn is_confirmed(&self) -> bool {
         self.repeats > 1
     }
 }
 
 /// The table of each VRF, by the name that FRR uses.
-async fn tables() -> anyhow::Result<BTreeMap<String, TableId>> {
-    let links = spawn_blocking(netlink::dump::links).await??.into_iter();
-    let vrfs = links.filter_map(|link| Some((link.name, link.vrf_table?)));
-    Ok(vrfs.chain([("default".to_owned(), MAIN_TABLE)]).collect())
+fn tables(links: &[LinkFact]) -> BTreeMap<String, TableId> {
+    let vrf = |link: &LinkFact| Some((link.name.clone(), link.vrf_table?));
+    let main = ("default".to_owned(), MAIN_TABLE);
+    links.iter().filter_map(vrf).chain([main]).collect()
+}
+
+/// The indexes of the links that can reach an IPv4 next hop.
+fn usable(links: &[LinkFact]) -> Vec<u32> {
+    let is_usable = |link: &&LinkFact| {
+        link.up
+            && link
+                .addresses
+                .iter()
+                .any(|own| own.subnet().family() == Family::V4)
+    };
+    links
+        .iter()
+        .filter(is_usable)
+        .map(|link| link.index)
+        .collect()
 }
 
 /// Compares zebra's routes with the kernel's.
@@ -61,10 +84,18 @@ impl Monitor {
     /// `pause_after` gives the time until the next comparison, from the duration of the last one.
     pub(crate) async fn run(self, pause_after: fn(Duration) -> Duration) {
         let (mut deficits, mut took) = (BTreeMap::<String, Deficit>::new(), Duration::ZERO);
+        let mut were_usable = Vec::new();
         loop {
             tokio::time::sleep(pause_after(took)).await;
             let (start, mut total) = (Instant::now(), 0);
-            let tables = tables().await.unwrap_or_default();
+            let Ok(Ok(links)) = spawn_blocking(netlink::dump::links).await else {
+                continue;
+            };
+            let (tables, are_usable) = (tables(&links), usable(&links));
+            if are_usable != were_usable {
+                deficits.values_mut().for_each(Deficit::end_backoff);
+                were_usable = are_usable;
+            }
             deficits.retain(|vrf, _| tables.contains_key(vrf));
             for (vrf, table) in tables {
                 // Other tasks report a daemon that does not answer.
@@ -87,15 +118,16 @@ impl Monitor {
     }
 
     async fn missing(&self, vrf: &str, table: TableId) -> anyhow::Result<u64> {
+        let inactive = self.frr.inactive_routes(vrf).await?;
         let before = self.frr.installed_routes(vrf).await?;
         let found = spawn_blocking(move || netlink::dump::count_ipv4_bgp_routes(table)).await??;
         let found = u64::try_from(found)?;
         if found >= before {
-            return Ok(0);
+            return Ok(inactive);
         }
         // Routes may have been withdrawn between the two counts.
         let after = self.frr.installed_routes(vrf).await?;
-        Ok(before.min(after).saturating_sub(found))
+        Ok(inactive + before.min(after).saturating_sub(found))
     }
 
     async fn repair(&self, vrf: &str, routes: u64) {
@@ -123,5 +155,7 @@ mod tests {
         assert_eq!(repairs, [0, 0, 0, 0, 1, 0, 1, 0, 0, 0, 0, 1]);
         let later = Vec::from_iter((3..=256).filter(|_| deficit.needs_repair(2)));
         assert_eq!(later, [4, 8, 16, 32, 64, 128, 192, 256]);
+        deficit.end_backoff();
+        assert!(deficit.needs_repair(2));
     }
 }

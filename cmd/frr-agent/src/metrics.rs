@@ -76,7 +76,7 @@ impl Metrics {
             )?,
             lost_routes: gauge(
                 "noverlay_frr_lost_routes",
-                "IPv4 BGP routes that zebra lists as installed but the kernel lacks; 0 is healthy",
+                "IPv4 BGP routes that the kernel dropped or zebra left inactive; 0 is healthy",
             )?,
             last_good: gauge(
                 "noverlay_frr_last_applied_timestamp_seconds",

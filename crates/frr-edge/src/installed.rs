@@ -1,20 +1,41 @@
-//! Counts the IPv4 BGP routes that zebra has installed, and installs them again.
+//! Counts the IPv4 BGP routes that zebra has installed or left inactive, and installs them again.
 
+use model::Prefix;
 use serde_json::Value;
 
 use crate::show::ShowError;
 use crate::{Frr, program};
 
-/// Sums the BGP entries of a route summary.
-fn count(summary: &Value) -> u64 {
-    match summary {
-        Value::Array(entries) => entries.iter().map(count).sum(),
-        Value::Object(fields) => match fields.get("type").and_then(Value::as_str) {
-            Some("ebgp" | "ibgp") => fields.get("fib").and_then(Value::as_u64).unwrap_or(0),
-            _ => fields.values().map(count).sum(),
-        },
-        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 0,
-    }
+/// Sums a column of the BGP entries of a route summary.
+fn count(summary: &Value, column: &str) -> u64 {
+    let entries = summary.get("routes").and_then(Value::as_array);
+    let is_bgp = |entry: &&Value| {
+        matches!(
+            entry.get("type").and_then(Value::as_str),
+            Some("ebgp" | "ibgp")
+        )
+    };
+    let entries = entries.into_iter().flatten().filter(is_bgp);
+    entries
+        .filter_map(|entry| entry.get(column)?.as_u64())
+        .sum()
+}
+
+/// Whether a line of `show ip route` is an unselected BGP route with an inactive next hop. A route that covers its own next hop
+/// is inactive by design.
+fn is_inactive(line: &str) -> bool {
+    let words: Vec<_> = line
+        .split([' ', ','])
+        .filter(|word| !word.is_empty())
+        .collect();
+    let ["B", prefix, _, "via", hop, rest @ ..] = words.as_slice() else {
+        return false;
+    };
+    let (Ok(prefix), Ok(hop)) = (prefix.parse::<Prefix>(), hop.parse()) else {
+        return false;
+    };
+    let covers_hop = !prefix.network().is_unspecified() && prefix.contains(&Prefix::host(hop));
+    rest.contains(&"inactive") && !covers_hop
 }
 
 /// The `router bgp` line of a VRF, unless that instance has a table map.
@@ -39,10 +60,29 @@ impl Frr {
     /// # Errors
     /// If zebra does not answer or does not know the VRF.
     pub async fn installed_routes(&self, vrf: &str) -> Result<u64, ShowError> {
+        Ok(count(&self.route_summary(vrf).await?, "fib"))
+    }
+
+    /// The number of IPv4 routes that bgpd selected in a VRF, but whose next hop zebra could not resolve when it received them.
+    ///
+    /// # Errors
+    /// As [`Self::installed_routes`].
+    pub async fn inactive_routes(&self, vrf: &str) -> Result<u64, ShowError> {
+        let summary = self.route_summary(vrf).await?;
+        if count(&summary, "rib") == count(&summary, "fib") {
+            return Ok(0);
+        }
+        // The JSON form of a large table is much more expensive for zebra.
+        let command = format!("show ip route vrf {vrf} bgp");
+        let table = self.ask("zebra", &command).await?;
+        Ok(table.lines().map(is_inactive).map(u64::from).sum())
+    }
+
+    async fn route_summary(&self, vrf: &str) -> Result<Value, ShowError> {
         let command = format!("show ip route vrf {vrf} summary json");
         let text = self.ask("zebra", &command).await?;
         // zebra prints nothing for a VRF without a table.
-        Ok(serde_json::from_str(&text).as_ref().map_or(0, count))
+        Ok(serde_json::from_str(&text).unwrap_or_default())
     }
 
     /// Makes bgpd send a VRF's IPv4 routes to zebra, which replaces them in the kernel. Peers notice nothing.
@@ -78,8 +118,23 @@ mod tests {
     fn only_installed_bgp_routes_count() {
         let entry = |kind, fib| json!({"type": kind, "rib": 9, "fib": fib});
         let vrf = json!({"routes": [entry("kernel", 4), entry("ebgp", 1), entry("ibgp", 2)]});
-        assert_eq!(count(&vrf), 3);
-        assert_eq!(count(&json!({"default": vrf, "type": vrf})), 6);
+        assert_eq!((count(&vrf, "fib"), count(&vrf, "rib")), (3, 18));
+    }
+
+    #[test]
+    fn only_unexpectedly_inactive_routes_count() {
+        for (line, expected) in [
+            (
+                "B   10.1.0.0/24 [200/0] via 192.0.2.2 inactive, weight 1",
+                true,
+            ),
+            ("B   0.0.0.0/0 [20/0] via 192.0.2.2, eth0 inactive", true),
+            ("B   192.0.2.0/24 [20/0] via 192.0.2.2 inactive", false),
+            ("B   10.1.0.0/24 [200/0] via 192.0.2.2, eth0", false),
+            ("B>  10.1.0.0/24 [200/0] via 192.0.2.2 inactive", false),
+        ] {
+            assert_eq!(is_inactive(line), expected, "{line}");
+        }
     }
 
     #[test]

@@ -202,3 +202,25 @@ fn silently_lost_route(lab: &Standing) {
     );
     pods_ping(lab, PINGS);
 }
+
+/// bgpd keeps the route of a restarting peer unchanged, whatever happens to its link.
+#[test]
+fn a_route_returns_after_a_link_failure_during_graceful_restart() {
+    if !able() {
+        return;
+    }
+    let lab = Standing::up(&["--nodes", "2"]);
+    let (node, peer) = (TestNode::of(&lab, 0), lab.node(1));
+    let (before, limit) = (node.learned(), Duration::from_secs(75));
+    let shows = |command, text| wait(limit, || node.vtysh(&[command]).contains(text));
+    // The node-agent would set the link up again.
+    lab.daemon("stop", &lab.node(0), "node-agent");
+    lab.daemon("stop", &peer, "bgpd");
+    assert!(shows("show bgp ipv4 json", "\"stale\""));
+    node.run(&["ip", "link", "set", "br-ex", "down"]);
+    assert!(shows("show ip route bgp", "\nB  "), "no route is inactive");
+    assert_ne!(node.learned(), before);
+    node.run(&["ip", "link", "set", "br-ex", "up"]);
+    lab.daemon("start", &peer, "bgpd");
+    assert!(wait(limit, || node.learned() == before));
+}
