@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use frr_edge::Frr;
-use model::address::Family;
+use model::address::{InterfaceAddr, Prefix};
 use model::kernel::LinkFact;
 use model::route::{MAIN_TABLE, TableId};
 use prometheus::IntGauge;
@@ -26,11 +26,18 @@ const LONGEST_BACKOFF: u32 = 64;
 #[derive(Default)]
 struct Deficit {
     repeats: u32,
+    missing: u64,
+    connected: u64,
 }
 
 impl Deficit {
-    /// The two counts are not simultaneous, so a difference must repeat. Repairs that do not help become rarer.
-    fn needs_repair(&mut self, missing: u64) -> bool {
+    /// The two counts are not simultaneous, so a difference must repeat. Repairs that do not help become rarer, until more routes
+    /// are missing or another subnet is connected.
+    fn needs_repair(&mut self, missing: u64, connected: u64) -> bool {
+        if missing > self.missing || connected > self.connected {
+            self.repeats = self.repeats.min(1);
+        }
+        (self.missing, self.connected) = (missing, connected);
         self.repeats = if missing == 0 {
             0
         } else {
@@ -38,10 +45,6 @@ impl Deficit {
         };
         self.is_confirmed()
             && (self.repeats.is_power_of_two() || self.repeats.is_multiple_of(LONGEST_BACKOFF))
-    }
-
-    fn end_backoff(&mut self) {
-        self.repeats = self.repeats.min(1);
     }
 
     const fn is_confirmed(&self) -> bool {
@@ -56,22 +59,6 @@ fn tables(links: &[LinkFact]) -> BTreeMap<String, TableId> {
     links.iter().filter_map(vrf).chain([main]).collect()
 }
 
-/// The indexes of the links that can reach an IPv4 next hop.
-fn usable(links: &[LinkFact]) -> Vec<u32> {
-    let is_usable = |link: &&LinkFact| {
-        link.up
-            && link
-                .addresses
-                .iter()
-                .any(|own| own.subnet().family() == Family::V4)
-    };
-    links
-        .iter()
-        .filter(is_usable)
-        .map(|link| link.index)
-        .collect()
-}
-
 /// Compares zebra's routes with the kernel's.
 pub(crate) struct Monitor {
     pub(crate) frr: Frr,
@@ -84,28 +71,28 @@ impl Monitor {
     /// `pause_after` gives the time until the next comparison, from the duration of the last one.
     pub(crate) async fn run(self, pause_after: fn(Duration) -> Duration) {
         let (mut deficits, mut took) = (BTreeMap::<String, Deficit>::new(), Duration::ZERO);
-        let mut were_usable = Vec::new();
         loop {
             tokio::time::sleep(pause_after(took)).await;
-            let (start, mut total) = (Instant::now(), 0);
+            let start = Instant::now();
             let Ok(Ok(links)) = spawn_blocking(netlink::dump::links).await else {
                 continue;
             };
-            let (tables, are_usable) = (tables(&links), usable(&links));
-            if are_usable != were_usable {
-                deficits.values_mut().for_each(Deficit::end_backoff);
-                were_usable = are_usable;
-            }
+            let addresses = links.iter().flat_map(|link| &link.addresses);
+            let subnets: Vec<_> = addresses.map(InterfaceAddr::subnet).collect();
+            let tables = tables(&links);
             deficits.retain(|vrf, _| tables.contains_key(vrf));
             for (vrf, table) in tables {
                 // Other tasks report a daemon that does not answer.
-                let routes = self.missing(&vrf, table).await.unwrap_or(0);
+                let Ok((routes, connected)) = self.compare(&vrf, table, &subnets).await else {
+                    continue;
+                };
                 let deficit = deficits.entry(vrf.clone()).or_default();
-                if deficit.needs_repair(routes) && !self.owner.frr_k8s() {
+                if deficit.needs_repair(routes, connected) && !self.owner.frr_k8s() {
                     self.repair(&vrf, routes).await;
                 }
-                total += if deficit.is_confirmed() { routes } else { 0 };
             }
+            let confirmed = deficits.values().filter(|one| one.is_confirmed());
+            let total: u64 = confirmed.map(|one| one.missing).sum();
             self.gauge.set(total.try_into().unwrap_or(i64::MAX));
             // A new difference is confirmed, and its first repair is checked, without delay.
             let is_new = deficits.values().any(|one| matches!(one.repeats, 1 | 2));
@@ -117,17 +104,26 @@ impl Monitor {
         }
     }
 
-    async fn missing(&self, vrf: &str, table: TableId) -> anyhow::Result<u64> {
-        let inactive = self.frr.inactive_routes(vrf).await?;
-        let before = self.frr.installed_routes(vrf).await?;
+    /// The numbers of missing routes and of connected subnets.
+    async fn compare(
+        &self,
+        vrf: &str,
+        table: TableId,
+        subnets: &[Prefix],
+    ) -> anyhow::Result<(u64, u64)> {
+        let counts = self.frr.route_counts(vrf).await?;
         let found = spawn_blocking(move || netlink::dump::count_ipv4_bgp_routes(table)).await??;
-        let found = u64::try_from(found)?;
-        if found >= before {
-            return Ok(inactive);
+        let (found, mut missing) = (u64::try_from(found)?, 0);
+        if found < counts.installed {
+            // Routes may have been withdrawn between the two counts.
+            let after = self.frr.route_counts(vrf).await?;
+            missing = counts.installed.min(after.installed).saturating_sub(found);
         }
-        // Routes may have been withdrawn between the two counts.
-        let after = self.frr.installed_routes(vrf).await?;
-        Ok(inactive + before.min(after).saturating_sub(found))
+        if counts.received > counts.installed {
+            // A table that is too large to list must not hide dropped routes.
+            missing += self.frr.inactive_routes(vrf, subnets).await.unwrap_or(0);
+        }
+        Ok((missing, counts.connected))
     }
 
     async fn repair(&self, vrf: &str, routes: u64) {
@@ -151,11 +147,12 @@ mod tests {
     fn a_lasting_difference_is_repaired_with_backoff() {
         let mut deficit = Deficit::default();
         let repairs =
-            [0, 3, 0, 1, 1, 1, 1, 1, 1, 0, 2, 2].map(|n| u8::from(deficit.needs_repair(n)));
+            [0, 3, 0, 1, 1, 1, 1, 1, 1, 0, 2, 2].map(|n| u8::from(deficit.needs_repair(n, 1)));
         assert_eq!(repairs, [0, 0, 0, 0, 1, 0, 1, 0, 0, 0, 0, 1]);
-        let later = Vec::from_iter((3..=256).filter(|_| deficit.needs_repair(2)));
+        let later = Vec::from_iter((3..=256).filter(|_| deficit.needs_repair(2, 1)));
         assert_eq!(later, [4, 8, 16, 32, 64, 128, 192, 256]);
-        deficit.end_backoff();
-        assert!(deficit.needs_repair(2));
+        assert!(deficit.needs_repair(3, 1), "another route is missing");
+        assert!(deficit.needs_repair(3, 2), "a link has returned");
+        assert!(!deficit.needs_repair(3, 2));
     }
 }

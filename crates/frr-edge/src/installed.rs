@@ -6,24 +6,39 @@ use serde_json::Value;
 use crate::show::ShowError;
 use crate::{Frr, program};
 
-/// Sums a column of the BGP entries of a route summary.
-fn count(summary: &Value, column: &str) -> u64 {
-    let entries = summary.get("routes").and_then(Value::as_array);
-    let is_bgp = |entry: &&Value| {
-        matches!(
-            entry.get("type").and_then(Value::as_str),
-            Some("ebgp" | "ibgp")
-        )
-    };
-    let entries = entries.into_iter().flatten().filter(is_bgp);
-    entries
-        .filter_map(|entry| entry.get(column)?.as_u64())
-        .sum()
+/// The numbers of zebra's IPv4 routes in a VRF.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RouteCounts {
+    /// BGP routes that zebra has received.
+    pub received: u64,
+    /// BGP routes that the kernel has, according to zebra.
+    pub installed: u64,
+    /// Subnets of links that are up and have a carrier.
+    pub connected: u64,
 }
 
-/// Whether a line of `show ip route` is an unselected BGP route with an inactive next hop. A route that covers its own next hop
-/// is inactive by design.
-fn is_inactive(line: &str) -> bool {
+fn counts(summary: &Value) -> RouteCounts {
+    let sum = |kinds: &[&str], column: &str| {
+        let entries = summary.get("routes").and_then(Value::as_array);
+        let number = |entry: &Value| {
+            let kind = entry.get("type")?.as_str()?;
+            entry
+                .get(column)?
+                .as_u64()
+                .filter(|_| kinds.contains(&kind))
+        };
+        entries.into_iter().flatten().filter_map(number).sum()
+    };
+    RouteCounts {
+        received: sum(&["ebgp", "ibgp"], "rib"),
+        installed: sum(&["ebgp", "ibgp"], "fib"),
+        connected: sum(&["connected"], "rib"),
+    }
+}
+
+/// Whether a line of `show ip route` is an unselected BGP route with an inactive next hop. A route that is the best match for its own
+/// next hop is inactive by design.
+fn is_inactive(line: &str, subnets: &[Prefix]) -> bool {
     let words: Vec<_> = line
         .split([' ', ','])
         .filter(|word| !word.is_empty())
@@ -34,8 +49,9 @@ fn is_inactive(line: &str) -> bool {
     let (Ok(prefix), Ok(hop)) = (prefix.parse::<Prefix>(), hop.parse()) else {
         return false;
     };
-    let covers_hop = !prefix.network().is_unspecified() && prefix.contains(&Prefix::host(hop));
-    rest.contains(&"inactive") && !covers_hop
+    let hop = Prefix::host(hop);
+    let is_better = |subnet: &Prefix| subnet.contains(&hop) && !subnet.contains(&prefix);
+    rest.contains(&"inactive") && (!prefix.contains(&hop) || subnets.iter().any(is_better))
 }
 
 /// The `router bgp` line of a VRF, unless that instance has a table map.
@@ -55,34 +71,30 @@ fn router(running: &str, vrf: &str) -> Option<String> {
 }
 
 impl Frr {
-    /// The number of IPv4 BGP routes that the kernel has in a VRF, according to zebra.
+    /// Reads zebra's route summary of a VRF.
     ///
     /// # Errors
     /// If zebra does not answer or does not know the VRF.
-    pub async fn installed_routes(&self, vrf: &str) -> Result<u64, ShowError> {
-        Ok(count(&self.route_summary(vrf).await?, "fib"))
-    }
-
-    /// The number of IPv4 routes that bgpd selected in a VRF, but whose next hop zebra could not resolve when it received them.
-    ///
-    /// # Errors
-    /// As [`Self::installed_routes`].
-    pub async fn inactive_routes(&self, vrf: &str) -> Result<u64, ShowError> {
-        let summary = self.route_summary(vrf).await?;
-        if count(&summary, "rib") == count(&summary, "fib") {
-            return Ok(0);
-        }
-        // The JSON form of a large table is much more expensive for zebra.
-        let command = format!("show ip route vrf {vrf} bgp");
-        let table = self.ask("zebra", &command).await?;
-        Ok(table.lines().map(is_inactive).map(u64::from).sum())
-    }
-
-    async fn route_summary(&self, vrf: &str) -> Result<Value, ShowError> {
+    pub async fn route_counts(&self, vrf: &str) -> Result<RouteCounts, ShowError> {
         let command = format!("show ip route vrf {vrf} summary json");
         let text = self.ask("zebra", &command).await?;
         // zebra prints nothing for a VRF without a table.
-        Ok(serde_json::from_str(&text).unwrap_or_default())
+        Ok(counts(&serde_json::from_str(&text).unwrap_or_default()))
+    }
+
+    /// The number of IPv4 routes that bgpd selected in a VRF, but whose next hop zebra could not resolve when it received them.
+    /// `subnets` are those of the host's addresses.
+    ///
+    /// # Errors
+    /// As [`Self::route_counts`].
+    pub async fn inactive_routes(&self, vrf: &str, subnets: &[Prefix]) -> Result<u64, ShowError> {
+        // The JSON form of a large table is much more expensive for zebra.
+        let command = format!("show ip route vrf {vrf} bgp");
+        let table = self.ask("zebra", &command).await?;
+        Ok(table
+            .lines()
+            .map(|line| u64::from(is_inactive(line, subnets)))
+            .sum())
     }
 
     /// Makes bgpd send a VRF's IPv4 routes to zebra, which replaces them in the kernel. Peers notice nothing.
@@ -117,8 +129,12 @@ mod tests {
     #[test]
     fn only_installed_bgp_routes_count() {
         let entry = |kind, fib| json!({"type": kind, "rib": 9, "fib": fib});
-        let vrf = json!({"routes": [entry("kernel", 4), entry("ebgp", 1), entry("ibgp", 2)]});
-        assert_eq!((count(&vrf, "fib"), count(&vrf, "rib")), (3, 18));
+        let vrf = json!({"routes": [entry("connected", 4), entry("ebgp", 1), entry("ibgp", 2)]});
+        let found = counts(&vrf);
+        assert_eq!(
+            (found.installed, found.received, found.connected),
+            (3, 18, 9)
+        );
     }
 
     #[test]
@@ -129,11 +145,16 @@ mod tests {
                 true,
             ),
             ("B   0.0.0.0/0 [20/0] via 192.0.2.2, eth0 inactive", true),
+            ("B   192.0.0.0/8 [20/0] via 192.0.2.2 inactive", true),
             ("B   192.0.2.0/24 [20/0] via 192.0.2.2 inactive", false),
             ("B   10.1.0.0/24 [200/0] via 192.0.2.2, eth0", false),
             ("B>  10.1.0.0/24 [200/0] via 192.0.2.2 inactive", false),
         ] {
-            assert_eq!(is_inactive(line), expected, "{line}");
+            assert_eq!(
+                is_inactive(line, &["192.0.2.0/24".parse().unwrap()]),
+                expected,
+                "{line}"
+            );
         }
     }
 

@@ -24,6 +24,7 @@ pub mod vty;
 use std::path::PathBuf;
 use std::time::Duration;
 
+pub use installed::RouteCounts;
 pub use refusal::Refusal;
 pub use reload::{CheckError, ReloadError};
 pub use version::VersionError;
