@@ -105,6 +105,8 @@ impl Replay<'_> {
         for (table, uuid, before) in touched {
             let what = if by_us {
                 self.foreign(table, uuid, before.as_ref())
+            } else if words == "ovn-northd" && self.only_up_changed(table, uuid, before.as_ref()) {
+                None
             } else {
                 self.own(uuid, before.as_ref())
             };
@@ -155,6 +157,15 @@ impl Replay<'_> {
             .map(|c| c.as_str())
             .collect();
         (!other.is_empty()).then(|| other.join(", "))
+    }
+
+    /// ovn-northd maintains the column `up` of every port, whoever owns the port.
+    fn only_up_changed(&self, table: &str, uuid: &str, before: Option<&Row>) -> bool {
+        let rows = before.zip(self.rows.row(table, uuid));
+        rows.is_some_and(|(before, now)| {
+            let mut columns = before.keys().chain(now.keys());
+            columns.all(|column| column == "up" || before.get(column) == now.get(column))
+        })
     }
 
     /// What others do to a row of ours.

@@ -288,7 +288,7 @@ impl NorthReconciler {
             self.lists_stand = !in_force::changes_lists(&diff);
             written?;
             if self.feedback.is_some() {
-                self.note_target(owner, &diff);
+                self.note_target(owner, planned, &diff);
             }
         }
         self.stood.insert(owner.clone(), digest(&wanted));

@@ -32,6 +32,7 @@ const LOOK: Duration = Duration::from_millis(200);
 const ADDRESS: &str = "198.18.0.9/32";
 /// A route of BGP that comes and goes.
 const ROUTE: &str = "198.18.9.0/24";
+const NORTHD: &str = "ovn-northd";
 const MOMENTS: [&str; 4] = ["idle", "gateway sync", "BGP routes", "start"];
 
 /// All lines, those that need each other's rows whole on nodes of their own; `false` where something became of one of them that was
@@ -66,11 +67,20 @@ pub(crate) fn demonstrate(lab: &Lab) -> Result<bool> {
 fn on_node(lab: &Lab, node: &Node, group: Group) -> Result<(usize, usize)> {
     let scene = Scene::of(lab, node)?;
     let lines = group(&scene);
+    // ovn-northd 25.03.0 crashes if a discard route has the same prefix as another route.
+    let stops_northd = lines.iter().any(|line| line.put.contains("=discard"));
+    if stops_northd {
+        process::stop(lab, &node.name, NORTHD, Signal::SIGKILL)?;
+    }
     let told = under(lab, node, &lines);
     let address = format!("ip address del {ADDRESS} dev br-ex || true");
     run(lab, node, &address)?;
     for line in &lines {
         run(lab, node, &line.away).with_context(|| line.what.clone())?;
+    }
+    if stops_northd {
+        let record = process::record(lab, &node.name, NORTHD)?;
+        process::start(lab, record.start, record.restarts)?;
     }
     let wrong = told?;
     let difference = found::difference(lab, node)?;

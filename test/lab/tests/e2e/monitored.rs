@@ -102,6 +102,7 @@ impl<'a> Watch<'a> {
     fn common_faults(&mut self) {
         let node = self.lab.node(0);
         faults::of_the_node(self, &node);
+        faults::of_retention(self, &node);
         faults::of_the_datapath(self, &node);
         faults::of_files_and_objects(self, &node);
         faults::of_other_writers(self);

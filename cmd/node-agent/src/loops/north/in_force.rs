@@ -26,6 +26,13 @@ pub(super) fn changes_lists(diff: &RowDiff) -> bool {
     !tables(diff).is_disjoint(&[Table::PortGroup, Table::GroupAcl, Table::Nat].into())
 }
 
+/// The `nb_cfg` from which the ACLs and the policies that a process finds at its start are in effect.
+/// An earlier process left `Untracked` only after the ACLs were in effect.
+fn initial_targets(step: Option<&Step>, written: i64) -> (i64, i64) {
+    let has_acls = step.is_some_and(|step| *step > Step::Untracked);
+    (if has_acls { 0 } else { written }, written)
+}
+
 impl NorthReconciler {
     /// Tells how much of a network's rows is in force. Rows that were there count as in force with what was written by then; the access
     /// lists of a network that another process brought further were in force, whatever others have written since.
@@ -44,8 +51,7 @@ impl NorthReconciler {
         };
         let written = configured.written;
         let targets = self.targets.entry(owner.clone());
-        let of_lists = if *step > Step::Untracked { 0 } else { written };
-        let target = targets.or_insert((of_lists, written));
+        let target = targets.or_insert(initial_targets(Some(step), written));
         // A database that was made anew counts from the beginning.
         *target = (target.0.min(written), target.1.min(written));
         let (untracked, steering) = *target;
@@ -62,7 +68,7 @@ impl NorthReconciler {
     }
 
     /// Remembers from where on what was written is in force.
-    pub(super) fn note_target(&mut self, owner: &Owner, diff: &RowDiff) {
+    pub(super) fn note_target(&mut self, owner: &Owner, planned: &Planned, diff: &RowDiff) {
         let configured = self.north.with_replica(ovn::in_force::configured);
         let Some(Ok(Some(configured))) = configured else {
             // A write whose number is not known is in force with the next one.
@@ -70,10 +76,14 @@ impl NorthReconciler {
         };
         let tables = tables(diff);
         let written = configured.written;
+        let step = match owner {
+            Owner::Network(name) => planned.plan.steps.get(name),
+            Owner::Node => None,
+        };
         let target = self
             .targets
             .entry(owner.clone())
-            .or_insert((written, written));
+            .or_insert(initial_targets(step, written));
         if changes_lists(diff) {
             target.0 = written;
         }

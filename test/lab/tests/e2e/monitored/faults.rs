@@ -37,9 +37,10 @@ pub(super) fn of_the_node(watch: &mut Watch<'_>, node: &str) {
     );
     watch.fault(
         "the node's own bgpd is gone",
-        &["NoverlayRoutesRetained"],
+        &["NoverlayBgpSessionsDown"],
         &[
-            "NoverlayBgpSessionsDown",
+            // zebra 8.4 removes the routes from the kernel, while 10.3 keeps them.
+            "NoverlayRoutesRetained",
             "NoverlayNotReady",
             "NoverlayFrrOutOfSync",
             "NoverlayNodesUnreachable",
@@ -47,6 +48,25 @@ pub(super) fn of_the_node(watch: &mut Watch<'_>, node: &str) {
         ],
         || lab.daemon("end", node, "bgpd"),
         || lab.daemon("start", node, "bgpd"),
+    );
+}
+
+pub(super) fn of_retention(watch: &mut Watch<'_>, node: &str) {
+    let lab = watch.lab;
+    watch.fault(
+        "the kernel loses its routes while zebra hangs",
+        &["NoverlayRoutesRetained"],
+        &[
+            "NoverlayNotReady",
+            "NoverlayFrrOutOfSync",
+            "NoverlayNodesUnreachable",
+            "NoverlayRoutesMissing",
+        ],
+        || {
+            lab.daemon("freeze", node, "zebra");
+            lab.exec(node, &["ip", "route", "flush", "proto", "bgp"]);
+        },
+        || lab.daemon("thaw", node, "zebra"),
     );
 }
 
