@@ -229,19 +229,6 @@ pub(crate) fn a_node_goes_back_while_ovn_kubernetes_advertises(lab: &Standing) {
     what_it_may_announce_itself_is_waited_for_a_minute(&back);
 }
 
-/// They have a route of BGP to the node's pods, and what these answer takes the tunnel: no connection comes about, unless OVN-Kubernetes
-/// leads what it announces itself (the imitation announces nothing, and leads nothing of it).
-fn other_nodes_hosts_go_by_what_is_announced(back: &Back<'_>) {
-    let said = back.lab.prove(&["--only", "3"]);
-    assert!(!said.good, "{}", said.text);
-    let seen = said.text.lines().find_map(|line| line.split_once("seen:"));
-    let (_, seen) = seen.expect("what is seen");
-    let to = format!("-> pod on {} at ", back.node);
-    // Behind the paths is what the kernel has otherwise.
-    let mut paths = seen.split(';').filter(|path| path.contains(" -> "));
-    assert!(paths.all(|path| path.contains(&to)), "{seen}");
-}
-
 /// Where nobody takes pods out of our objects, since no cluster-manager runs, it may be OVN-Kubernetes' own that FRR announces.
 fn what_it_may_announce_itself_is_waited_for_a_minute(back: &Back<'_>) {
     let managers = |action: &str| {
@@ -260,8 +247,8 @@ fn what_it_may_announce_itself_is_waited_for_a_minute(back: &Back<'_>) {
     let is_back = wait(Duration::from_secs(70), || back.is_back());
     assert!(is_back, "it waits for ever");
     assert!(back.announces(), "somebody has withdrawn it");
-    back.lab.prove(&["--only", "1"]).assert_all_hold();
-    other_nodes_hosts_go_by_what_is_announced(back);
+    // The other hosts use the tunnel, although they have a BGP route to these pods.
+    back.lab.prove(&["--only", "1,3"]).assert_all_hold();
     managers("start");
     let withdrawn = wait(Duration::from_secs(60), || !back.announces());
     assert!(withdrawn, "nobody takes packets for what is announced");

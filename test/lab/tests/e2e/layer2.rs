@@ -26,10 +26,14 @@ fn pods_of_a_layer_2_network_reach_each_other_and_are_seen_outside_by_their_own_
     }
     rows_that_cannot_be_written_are_told(&lab);
     // What nobody outside knows is translated: the object that advertises it goes.
-    let limits = ["--bare", "--columns=allowed_ext_ips", "find", "NAT"];
     let of_it = ["logical_ip=10.160.0.0/16", "external_ip=169.254.0.11"];
-    let words = [&["ovn-nbctl"][..], &limits, &of_it].concat();
-    let is_limited = || !lab.exec("n1", &words).trim().is_empty();
+    let words = [&["ovn-nbctl", "find", "NAT"][..], &of_it].concat();
+    // The limit is in the column `match` if the schema has it.
+    let is_limit = |line: &str| {
+        line.contains("ip4.dst ==")
+            || (line.starts_with("allowed_ext_ips") && !line.ends_with("[]"))
+    };
+    let is_limited = || lab.exec("n1", &words).lines().any(is_limit);
     assert!(is_limited());
     let deleted = call(&["kubectl", "delete", "routeadvertisements", "blue"]);
     assert!(deleted.good, "{}", deleted.text);

@@ -70,11 +70,14 @@ fn pods_reach_each_other_over_tunnels_and_what_somebody_takes_of_them_comes_back
         });
         assert!(back, "after {hand:?}");
     }
+    // After OVN 23.03, ovn-northd would bind the port itself.
+    lab.daemon("freeze", &node, "ovn-northd");
     lab.daemon("freeze", &node, "node-agent");
     lab.exec(&node, &["ovn-sbctl", "lsp-unbind", "tstor-n2"]);
     assert!(!bound(), "it was unbound");
     lab.daemon("thaw", &node, "node-agent");
     assert!(wait(Duration::from_secs(20), || bound() && reached()));
+    lab.daemon("thaw", &node, "ovn-northd");
     lab.prove(&["--only", "1,2,3"]).assert_all_hold();
 }
 
