@@ -75,7 +75,7 @@ pub(crate) fn run(options: &Options) -> Result<()> {
 /// Runs the daemons until there is a reason to stop. They are dead when this returns.
 fn serve(options: &Options, locks: &Locks, termination: &mut Termination) -> Result<Stop> {
     let mut children = Children::default();
-    let record = startup::start(options, &mut children)?;
+    let record = startup::start(options, locks, &mut children)?;
     system::replace(
         &options.host.directories.role_file(),
         ACTIVE.as_bytes(),

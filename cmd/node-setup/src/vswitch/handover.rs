@@ -38,6 +38,11 @@ impl Locks {
         Ok(!free)
     }
 
+    /// A daemon that inherits this file keeps the lock held if it outlives a killed supervisor.
+    pub(crate) fn for_daemon(&self) -> Result<File> {
+        Ok(self.owner.try_clone()?)
+    }
+
     pub(crate) fn release(&self) -> Result<()> {
         Ok(self.owner.unlock()?)
     }

@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use nix::net::if_::if_nametoindex;
 
 use super::flows::{self, INTEGRATION_BRIDGE};
+use super::handover::Locks;
 use super::{Options, guard, maintenance};
 use crate::bridge::inspect;
 use crate::children::Children;
@@ -24,7 +25,7 @@ const VSCTL: &str = "ovs-vsctl --timeout=30";
 const DAEMON_OPTIONS: &str = "--pidfile --overwrite-pidfile -vconsole:info -vsyslog:off";
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) fn start(options: &Options, children: &mut Children) -> Result<Record> {
+pub(super) fn start(options: &Options, locks: &Locks, children: &mut Children) -> Result<Record> {
     let host = &options.host;
     if UnixStream::connect(host.directories.run_dir.join("db.sock")).is_ok() {
         return use_host_bridge(options);
@@ -37,7 +38,7 @@ pub(super) fn start(options: &Options, children: &mut Children) -> Result<Record
     if record.kind == Kind::NoUplink && multipath::is_needed(options.node_address()?)? {
         multipath::apply(&host.sysctl_dir)?;
     }
-    start_daemons(options, &record, children)?;
+    start_daemons(options, &record, locks, children)?;
     if let Some(directory) = options
         .guard_dir
         .as_ref()
@@ -122,13 +123,19 @@ fn use_host_bridge(options: &Options) -> Result<Record> {
     Ok(record)
 }
 
-fn start_daemons(options: &Options, record: &Record, children: &mut Children) -> Result<()> {
+fn start_daemons(
+    options: &Options,
+    record: &Record,
+    locks: &Locks,
+    children: &mut Children,
+) -> Result<()> {
     let directories = &options.host.directories;
     let socket = directories.run_dir.join("db.sock");
     database::prepare(&options.database, Path::new(SCHEMA))?;
     let mut server = directories.command(&format!("ovsdb-server {DAEMON_OPTIONS}"));
     children.start(
         server
+            .stdin(locks.for_daemon()?)
             .arg(&options.database)
             .arg(format!("--remote=punix:{}", socket.display())),
     )?;
@@ -141,7 +148,8 @@ fn start_daemons(options: &Options, record: &Record, children: &mut Children) ->
     }
     // The kernel keeps forwarding by its cached flows until the tables are back.
     vsctl(options, "set open . other_config:flow-restore-wait=true")?;
-    children.start(&mut directories.command(&format!("ovs-vswitchd {DAEMON_OPTIONS}")))?;
+    let mut switch = directories.command(&format!("ovs-vswitchd {DAEMON_OPTIONS}"));
+    children.start(switch.stdin(locks.for_daemon()?))?;
     let management = |bridge: &str| directories.run_dir.join(format!("{bridge}.mgmt"));
     wait_for_socket(&management(INTEGRATION_BRIDGE), children)?;
     if record.verified {

@@ -81,6 +81,10 @@ fn a_successor_gets_the_bridge_with_its_flows_and_the_last_pod_removes_it() {
         assert_eq!(state(), before);
         assert_bridged(node, &original);
 
+        // The daemons of a killed container exit after its first process. The standby must wait for them.
+        new.kill_supervisor();
+        let owner = std::fs::File::open(node.path("run/noverlay/owner.lock")).unwrap();
+        assert!(owner.try_lock().is_err(), "the daemons hold the lock");
         drop(new);
         assert!(
             old.becomes("active"),

@@ -194,6 +194,12 @@ impl Pod {
         self.child.wait().unwrap()
     }
 
+    /// Kills the supervisor, but not its daemons.
+    pub(crate) fn kill_supervisor(&mut self) {
+        self.child.kill().unwrap();
+        self.exit();
+    }
+
     pub(crate) fn terminate(&mut self) -> ExitStatus {
         kill(self.pid(), Signal::SIGTERM).unwrap();
         self.exit()

@@ -27,15 +27,15 @@ pub(super) fn changes_lists(diff: &RowDiff) -> bool {
 }
 
 /// The `nb_cfg` from which the ACLs and the policies that a process finds at its start are in effect.
-/// An earlier process left `Untracked` only after the ACLs were in effect.
+/// Only `Steering` shows that the ACLs were in effect. At an earlier step, a repair may be pending.
 fn initial_targets(step: Option<&Step>, written: i64) -> (i64, i64) {
-    let has_acls = step.is_some_and(|step| *step > Step::Untracked);
+    let has_acls = step == Some(&Step::Steering);
     (if has_acls { 0 } else { written }, written)
 }
 
 impl NorthReconciler {
     /// Tells how much of a network's rows is in force. Rows that were there count as in force with what was written by then; the access
-    /// lists of a network that another process brought further were in force, whatever others have written since.
+    /// lists of a network that another process left steering were in force, whatever others have written since.
     pub(super) fn tell_in_force(&mut self, owner: &Owner, planned: &Planned, stands: bool) {
         let (Some(feedback), Owner::Network(name)) = (&self.feedback, owner) else {
             return;
