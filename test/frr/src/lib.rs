@@ -20,8 +20,6 @@ const DAEMONS: [&str; 3] = ["zebra", "bgpd", "bfdd"];
 const TOOLS: [&str; 7] = [
     "chown", "ip", "python3", "setpriv", "sh", "unshare", "vtysh",
 ];
-/// A file that takes everything away; the reload tool refuses a wholly empty one.
-const NOTHING: &str = "hostname fn1\n";
 
 static STARTED: AtomicU32 = AtomicU32::new(0);
 
@@ -123,15 +121,6 @@ impl Frr {
             clean: done.status.success(),
             output,
         })
-    }
-
-    /// Takes all configuration away. False where FRR keeps something nevertheless, so that a new one is wanted.
-    ///
-    /// # Errors
-    /// As `load` and `running`.
-    pub fn empty(&self) -> io::Result<bool> {
-        self.load(NOTHING)?;
-        Ok(self.running()?.is_empty())
     }
 
     /// The lines of `show running-config`, without version, defaults, hostname, log and service lines and without

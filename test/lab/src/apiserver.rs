@@ -157,7 +157,7 @@ fn certificates(lab: &Lab) -> Result<()> {
     let key = "-newkey|ec|-pkeyopt|ec_paramgen_curve:prime256v1|-nodes";
     openssl("ecparam|-genkey|-name|prime256v1|-noout|-out|accounts.key")?;
     openssl(&format!(
-        "req|-x509|{key}|-keyout|ca.key|-out|ca.crt|-days|30|-subj|/CN=lab"
+        "req|-x509|{key}|-keyout|ca.key|-out|ca.crt|-days|30|-subj|/CN=lab|-addext|keyUsage=critical,keyCertSign"
     ))?;
     let api = lab.values.api_address();
     let service = services::address(lab, services::KUBERNETES, Family::of(api))?;

@@ -145,6 +145,14 @@ fn wanted(case: &Path) -> Option<Vec<String>> {
     Some(lines.map(str::to_owned).collect())
 }
 
+/// How the installed FRR prints a configuration recorded on 8.4. Later releases reorder sections and omit more defaults.
+fn as_shown_here(recorded: &[String]) -> Vec<String> {
+    let frr = Frr::start().unwrap();
+    let reload = frr.load(&(recorded.join("\n") + "\n")).unwrap();
+    assert!(reload.clean, "FRR rejects a recording: {}", reload.output);
+    frr.running().unwrap()
+}
+
 #[test]
 fn what_frr_k8s_refuses_is_refused_and_the_same_things_are_named() {
     let refused: Vec<String> = cases()
@@ -182,21 +190,18 @@ fn a_real_frr_runs_what_frr_k8s_makes_it_run() {
     }
     let mut failures = Vec::new();
     let mut compared = 0_u32;
-    let mut frr = Frr::start().unwrap();
     for case in cases().unwrap() {
         let Some(wanted) = wanted(&case) else {
             continue;
         };
         let text = rendered(&case).unwrap();
         // What one case leaves behind must not help or harm the next.
-        if !frr.empty().unwrap() {
-            frr = Frr::start().unwrap();
-        }
+        let frr = Frr::start().unwrap();
         let reload = frr.load(&text).unwrap();
         let running = frr.running().unwrap();
         compared += 1;
         let name = name_of(&case);
-        if running != wanted {
+        if running != wanted && running != as_shown_here(&wanted) {
             failures.push(format!(
                 "{name}: FRR runs\n{}\nbut should run\n{}\nfrr.conf\n{text}reload tool\n{}",
                 running.join("\n"),

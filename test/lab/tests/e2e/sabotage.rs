@@ -25,6 +25,10 @@ fn the_steady_state_check_detects_each_kind_of_write() {
     let lab = standing();
     quiet::self_neighbor(&lab);
     quiet::object_written_by_somebody(&lab);
+    // The next cases freeze agents, and a cluster-manager would report their expired heartbeats.
+    for manager in ["cm-a", "cm-b"] {
+        lab.daemon("end", "underlay", manager);
+    }
     quiet::written_below_the_api(&lab);
     quiet::reload_of_the_same(&lab);
     quiet::a_daemon_tells_of_a_panic(&lab);

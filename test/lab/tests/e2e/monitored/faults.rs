@@ -54,19 +54,28 @@ pub(super) fn of_the_node(watch: &mut Watch<'_>, node: &str) {
 pub(super) fn of_retention(watch: &mut Watch<'_>, node: &str) {
     let lab = watch.lab;
     watch.fault(
-        "the kernel loses its routes while zebra hangs",
+        "the kernel loses its routes while FRR is down",
         &["NoverlayRoutesRetained"],
         &[
+            "NoverlayBgpSessionsDown",
             "NoverlayNotReady",
             "NoverlayFrrOutOfSync",
             "NoverlayNodesUnreachable",
             "NoverlayRoutesMissing",
         ],
         || {
-            lab.daemon("freeze", node, "zebra");
-            lab.exec(node, &["ip", "route", "flush", "proto", "bgp"]);
+            lab.daemon("end", node, "bgpd");
+            lab.daemon("end", node, "zebra");
+            // `ip route flush` fails on routes that refer to a nexthop object.
+            let routes = lab.exec(node, &["ip", "-oneline", "route", "show", "proto", "bgp"]);
+            for prefix in routes.lines().filter_map(|line| line.split(' ').next()) {
+                lab.exec(node, &["ip", "route", "del", prefix, "proto", "bgp"]);
+            }
         },
-        || lab.daemon("thaw", node, "zebra"),
+        || {
+            lab.daemon("start", node, "zebra");
+            lab.daemon("start", node, "bgpd");
+        },
     );
 }
 

@@ -43,6 +43,10 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "cluster-manager",
         "update clusteruserdefinednetworks/finalizers.k8s.ovn.org",
     ),
+    (
+        "cluster-manager",
+        "update userdefinednetworks/finalizers.k8s.ovn.org",
+    ),
     // By earlier releases, which run with these roles during an upgrade.
     (
         "node-agent",
@@ -145,6 +149,9 @@ fn what_happens_seldom(lab: &Standing) {
             "namespaceSelector": {"matchLabels": {"tenant": "red"}},
             "network": {"topology": "Layer3", "layer3": {"role": "Primary", "subnets": [{"cidr": "10.150.0.0/16", "hostSubnet": 24}]},
                 "transport": "NoOverlay", "noOverlay": {"outboundSNAT": "Enabled", "routing": "Managed"}}}}),
+            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "shop", "labels": {"k8s.ovn.org/primary-user-defined-network": ""}}}),
+            json!({"apiVersion": "k8s.ovn.org/v1", "kind": "UserDefinedNetwork", "metadata": {"name": "net", "namespace": "shop"}, "spec": {
+            "topology": "Layer3", "layer3": {"role": "Primary", "subnets": [{"cidr": "10.170.0.0/16"}]}}}),
             json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "password", "namespace": FRR}, "type": "kubernetes.io/basic-auth", "stringData": {"password": "secret"}}),
             json!({"apiVersion": "frrk8s.metallb.io/v1beta1", "kind": "FRRConfiguration", "metadata": {"name": "outside", "namespace": FRR}, "spec": {"nodeSelector": selector,
             "bgp": {"routers": [{"asn": lab.record("/values/as_number").parse::<u32>().unwrap(), "neighbors": [
@@ -210,6 +217,7 @@ fn and_goes_again() {
     delete(&["node", "gone"]);
     delete(&["frrconfiguration", "outside", "-n", FRR]);
     delete(&["clusteruserdefinednetwork", "red"]);
+    delete(&["userdefinednetwork", "net", "-n", "shop"]);
     assert!(
         wait(Duration::from_secs(60), || !attached()),
         "red is attached still"
