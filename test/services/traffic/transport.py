@@ -107,12 +107,12 @@ def traffic(lab: Lab, change: str) -> Iterator[None]:
             lab.check(f"{change}: {client.name} to {ip}", seen, lab.pod.name)
 
 
-def configure(lab: Lab, key: str, value: str) -> None:
-    """Changes a key in the file of every daemon, or adds it to [no-overlay]."""
+def configure(lab: Lab, key: str, value: str, section: str = "no-overlay") -> None:
+    """Changes a key in the file of every daemon, or adds it to the section."""
     for file in lab.directory.glob("*/*/config/noverlay.conf"):
         text, count = re.subn(f"(?m)^{key} = .*", f"{key} = {value}", file.read_text())
         file.with_suffix(".new").write_text(
-            text if count else f"{text}[no-overlay]\n{key} = {value}\n"
+            text if count else f"{text}[{section}]\n{key} = {value}\n"
         )
         file.with_suffix(".new").replace(file)
 
@@ -122,9 +122,11 @@ def annotation(lab: Lab, key: str) -> str:
 
 
 def waits_for(lab: Lab, text: str) -> None:
-    lab.eventually(
-        f"the change waits for {text}", lambda: text in annotation(lab, "transport-change"), True
-    )
+    def obstacle() -> str:
+        found = annotation(lab, "transport-change") or "no change is under way"
+        return text if text in found else found
+
+    lab.eventually("what the change waits for", obstacle, text)
 
 
 def request(lab: Lab, routing: str | None) -> None:
@@ -291,6 +293,8 @@ def renumbers(lab: Lab, asn: int) -> None:
 
 
 def routing(lab: Lab) -> None:
+    # After bgpd restarts with a new AS number, the change waits until the old routes expire.
+    configure(lab, "stale-time", "20", "limits")
     with traffic(lab, "to unmanaged routing"):
         request(lab, "unmanaged")
         waits_for(lab, "no RouteAdvertisements")
@@ -309,6 +313,7 @@ def routing(lab: Lab) -> None:
         renumbers(lab, 64512)
         completes(lab, "managed")
         reports(lab, "Healthy")
+    configure(lab, "stale-time", "120", "limits")
 
 
 STEPS = {
