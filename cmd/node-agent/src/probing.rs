@@ -198,6 +198,8 @@ impl Task {
             if let Some(targets) = network.prepare(self.identifier).await {
                 self.prober
                     .set_targets(name, &targets, self.start.elapsed());
+                let expiring = targets::expiring(&network.plan, &network.routes);
+                self.prober.set_expiring(name, &expiring);
             }
             network.renew_neighbors(losing.contains(name)).await;
             network.announce_mac(self.identifier).await;

@@ -9,6 +9,7 @@ use model::address::Prefix;
 use model::hash;
 
 use crate::Importer;
+use crate::coverage::covers;
 use crate::decide::{self, Forwarder, Skipped};
 use crate::place::Retained;
 
@@ -76,6 +77,21 @@ impl<R: Copy + Ord> Importer<R> {
         let of = |prefix: &Prefix| Some((*prefix, self.places.get(prefix)?.retained.as_ref()?.0));
         let all = self.withdrawn.iter().filter_map(of);
         all.filter(|(_, why)| *why != Retained::Unexplained)
+    }
+
+    /// The destinations that still have rows although the kernel has lost them, whether or not they are retained.
+    pub fn withdrawn_destinations(&self) -> impl Iterator<Item = Prefix> + '_ {
+        self.withdrawn.iter().copied()
+    }
+
+    /// Whether the longest imported route to `subnet`, other than a default route, is among [`Self::withdrawn_destinations`].
+    #[must_use]
+    pub fn is_withdrawn(&self, subnet: &Prefix) -> bool {
+        !self.withdrawn.is_empty()
+            && covers(subnet, |prefix| {
+                let place = self.places.get(prefix)?;
+                (!place.rows.is_empty()).then_some(!place.wanted)
+            })
     }
 
     /// Of destinations whose loss is not explained yet: when the first and the last were lost.

@@ -645,6 +645,32 @@ fn where_the_kernel_has_another_route_it_is_followed_at_once() {
 }
 
 #[test]
+fn a_subnet_is_withdrawn_if_its_longest_route_is() {
+    let (subnet, aggregate) = (prefix("10.128.66.0/24"), prefix("10.128.64.0/20"));
+    let routes = |to: &[Prefix]| Vec::from_iter(to.iter().map(|to| route(*to, &[(2, BRIDGE)])));
+    for (before, after, expected) in [
+        (&[subnet][..], &[][..], true),
+        (&[aggregate], &[], true),
+        (&[subnet, aggregate], &[aggregate], true),
+        (&[subnet, aggregate], &[subnet], false),
+        (&[], &[], false),
+    ] {
+        let mut fixture = ready(100, usual(), Vec::new());
+        let owners = Subnets::from_iter([(subnet, NodeName::from("n7"))]);
+        fixture.importer.set_owners(owners);
+        fixture.importer.dump([nets(19), routes(before)].concat());
+        fixture.settle(1000);
+        assert!(!fixture.importer.is_withdrawn(&subnet));
+        fixture.peers = Some(BTreeMap::from([(peer(2), true), (peer(3), true)]));
+        fixture.importer.dump(routes(after));
+        let at_once = fixture.importer.is_withdrawn(&subnet);
+        fixture.settle(1000);
+        let seen = [at_once, fixture.importer.is_withdrawn(&subnet)];
+        assert_eq!(seen, [expected; 2], "{before:?} to {after:?}");
+    }
+}
+
+#[test]
 fn an_aggregate_of_nodes_that_are_there_is_retained_and_one_of_nobody_is_not() {
     for (owner, retained) in [("10.128.66.0/24", 20), ("10.128.99.0/24", 19)] {
         let mut all = nets(19);

@@ -57,6 +57,16 @@ impl Health {
         self.verdict
     }
 
+    /// Discards the replies so far. The target must answer for a whole hold before it works.
+    pub(crate) fn restart_hold(&mut self) {
+        if self.verdict == Verdict::Working {
+            (self.verdict, self.hold) = (Verdict::Held, FIRST_HOLD);
+        }
+        if self.verdict == Verdict::Held {
+            self.answering_since = None;
+        }
+    }
+
     /// Whether the last full-size probe was lost.
     pub(crate) fn is_losing(&self) -> bool {
         self.attempts > 0

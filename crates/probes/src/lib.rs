@@ -46,7 +46,7 @@ pub enum Verdict {
     Working,
     /// It has never answered. It must not be used, but is not reported yet, because the peer may still be learning its routes.
     Silent,
-    /// It answers again, but has failed repeatedly and must not be used yet.
+    /// It answers, but must not be used yet: it has failed repeatedly, or its route is about to expire.
     Held,
     /// It must not be used.
     Failed(Cause),
@@ -113,7 +113,7 @@ impl Cause {
                 "this host does not forward pod traffic; enable IP forwarding"
             }
             Self::DroppedOnHost => {
-                "probes enter this host but do not leave it; check its forward chains and ip rules"
+                "probes enter this host but do not leave it; check its routes, forward chains and ip rules"
             }
             Self::LargePacketsLost => {
                 "small probes are answered, but probes at the pod MTU are lost; check the underlay's MTU"

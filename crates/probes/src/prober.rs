@@ -86,9 +86,25 @@ enum Activity {
 struct Entry {
     health: Health,
     activity: Activity,
+    /// See [`Prober::set_expiring`].
+    is_expiring: bool,
 }
 
 impl Entry {
+    fn new(health: Health, activity: Activity) -> Self {
+        Self {
+            health,
+            activity,
+            is_expiring: false,
+        }
+    }
+
+    fn hold_if_expiring(&mut self) {
+        if self.is_expiring {
+            self.health.restart_hold();
+        }
+    }
+
     fn verdict(&self) -> Verdict {
         match self.activity {
             Activity::Blocked(cause) => Verdict::Failed(cause),
@@ -162,15 +178,9 @@ impl Prober {
     ) {
         let mut old = self.networks.remove(network).unwrap_or_default();
         let entry = |(target, blocked): (&Key, &Option<Cause>)| {
-            let new = |health| Entry {
-                health,
-                activity: Activity::Queued(Priority::New, now),
-            };
+            let new = |health| Entry::new(health, Activity::Queued(Priority::New, now));
             let entry = match (old.remove(target), *blocked) {
-                (_, Some(cause)) => Entry {
-                    health: Health::default(),
-                    activity: Activity::Blocked(cause),
-                },
+                (_, Some(cause)) => Entry::new(Health::default(), Activity::Blocked(cause)),
                 (Some(entry), None) if matches!(entry.activity, Activity::Blocked(_)) => {
                     new(Health::silent(now))
                 }
@@ -188,6 +198,16 @@ impl Prober {
         }
         if !entries.is_empty() {
             self.networks.insert(network.clone(), entries);
+        }
+        self.changed.insert(network.clone());
+    }
+
+    /// Names the subnets whose routes are about to expire. Their replies prove nothing about the time after that, so their paths
+    /// are [`Verdict::Held`] at best. Call it after [`Self::set_targets`] has added paths.
+    pub fn set_expiring(&mut self, network: &NetworkName, subnets: &BTreeSet<Prefix>) {
+        for ((subnet, kind), entry) in self.networks.get_mut(network).into_iter().flatten() {
+            entry.is_expiring = matches!(kind, Kind::Path(_)) && subnets.contains(subnet);
+            entry.hold_if_expiring();
         }
         self.changed.insert(network.clone());
     }
@@ -291,6 +311,7 @@ impl Prober {
             entry.activity == Activity::InFlight(probe.sequence),
         );
         apply(&mut entry.health, in_flight);
+        entry.hold_if_expiring();
         if entry.verdict() != before {
             self.changed.insert(probe.network.clone());
         }

@@ -6,10 +6,11 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache, partial
+from itertools import product
 
 from . import streams
 from .features import direct, expect, sees
-from .lab import Lab, Object
+from .lab import NODES, Lab, Object
 from .objects import Endpoint, Service, create
 from .sockets import LARGE, Peer
 
@@ -17,6 +18,7 @@ PODS = (("ip", "10.128.0.0/9"), ("ip6", "!= { fd00:30::/64, fe80::/10, ff00::/8,
 FILTER = [f"{ip} {end} {pods} drop" for ip, pods in PODS for end in ("saddr", "daddr")]
 # The inner frame follows 24 bytes of UDP and Geneve. These match TCP in IPv4 and IPv6.
 INNER_TCP = ("@th,288,16 0x0800 @th,376,8 6", "@th,288,16 0x86dd @th,352,8 6")
+NATIVE = [f"{ip} saddr {pods} {ip} daddr {pods} tcp dport {streams.PORT}" for ip, pods in PODS]
 DEFAULT = "get net-attach-def -n ovn-kubernetes default -o jsonpath={.metadata.annotations}"
 
 
@@ -31,12 +33,16 @@ def set_rules(lab: Lab, table: str, rules: list[str]) -> None:
 
 def wire(lab: Lab) -> set[str]:
     """How the streams cross the switch: "underlay", "tunnel" or both."""
-    native = [f"{ip} saddr {pods} {ip} daddr {pods} tcp dport {streams.PORT}" for ip, pods in PODS]
-    rules = [f'{rule} counter comment "underlay"' for rule in native]
+    rules = [f'{rule} counter comment "underlay"' for rule in NATIVE]
     rules += [f'udp dport 6081 {rule} counter comment "tunnel"' for rule in INNER_TCP]
     set_rules(lab, "wire", rules)
     counters = lab.on("underlay", "sleep 1; nft list table netdev wire")
     return set(re.findall(r'packets [1-9]\d* bytes \d+ comment "(\w+)"', counters))
+
+
+def counted(lab: Lab) -> list[str]:
+    """The counters of the table "filter" that have matched packets."""
+    return re.findall(r"packets [1-9]\d*", lab.on("underlay", "nft list table netdev filter"))
 
 
 def uses(lab: Lab, path: str) -> None:
@@ -193,6 +199,28 @@ def filtered(lab: Lab) -> None:
         uses(lab, "tunnel")
 
 
+def all_nodes_report(lab: Lab, field: str, value: int) -> None:
+    shown = f"get noderoutes -o jsonpath={{.items[*].status.networks[0].{field}}}"
+    lab.eventually(field, lambda: lab.kubectl(shown).split(), [str(value)] * len(NODES))
+
+
+def retained(lab: Lab) -> None:
+    """Follows `filtered` in shared gateway mode. Retained routes answer probes, but will expire."""
+    with traffic(lab, "the filter is removed while FRR is down"):
+        for node, daemon in product(NODES, ("bgpd", "zebra")):
+            lab.call("daemon", "end", node, daemon)
+        all_nodes_report(lab, "retained", 2)
+        set_rules(lab, "filter", [f"{rule} counter" for rule in NATIVE])
+        all_nodes_report(lab, "paths.failed", 0)
+        uses(lab, "tunnel")
+        lab.check("TCP on the retained routes", counted(lab), [])
+        for node, daemon in product(NODES, ("zebra", "bgpd")):
+            lab.call("daemon", "start", node, daemon)
+        uses(lab, "underlay")
+        set_rules(lab, "filter", FILTER)
+        uses(lab, "tunnel")
+
+
 def repaired(lab: Lab) -> None:
     """Follows `filtered`, and turns the fallback off."""
     with traffic(lab, "the fallback is turned off too early"):
@@ -224,19 +252,21 @@ def drain(lab: Lab) -> None:
 
 def to_geneve(lab: Lab) -> None:
     with traffic(lab, "to Geneve"):
-        counted = [f"udp dport 6081 {tcp} counter" for tcp in INNER_TCP]
-        set_rules(lab, "filter", [*counted, "udp dport 6081 drop"])
+        counters = [f"udp dport 6081 {tcp} counter" for tcp in INNER_TCP]
+        set_rules(lab, "filter", [*counters, "udp dport 6081 drop"])
         request(lab, None)
         waits_for(lab, "UDP port 6081")
         uses(lab, "underlay")
         for manager in ("cm-a", "cm-b"):
             for verb in ("end", "start"):
                 lab.call("daemon", verb, "underlay", manager)
-        lost = re.findall(r"packets [1-9]\d*", lab.on("underlay", "nft list table netdev filter"))
-        lab.check("TCP in the blocked tunnel", lost, [])
+        lab.check("TCP in the blocked tunnel", counted(lab), [])
         set_rules(lab, "filter", [])
         completes(lab, "geneve")
         lab.eventually("BGP routes", partial(lab.on, "n1", "ip route show proto bgp"), "")
+        # frr-agent reports the result when its reload ends. The next change would wait for that.
+        states = "get frrnodestates -o jsonpath={..runningConfig}"
+        lab.eventually("BGP routers", lambda: lab.kubectl(states).count("router bgp"), 0)
 
 
 def to_no_overlay(lab: Lab) -> None:
@@ -301,8 +331,12 @@ def routing(lab: Lab) -> None:
         reports(lab, "TransportChanging")
         # The first attempt names a router that does not exist.
         lab.apply(_own_routing(["172.30.0.99"]))
+        uses(lab, "tunnel")
+        set_rules(lab, "filter", [f"{rule} counter" for rule in NATIVE])
         renumbers(lab, 64600)
         waits_for(lab, "does not answer through the underlay")
+        lab.check("TCP on the retained routes", counted(lab), [])
+        set_rules(lab, "filter", [])
         lab.apply(_own_routing([*lab.host.addresses, *lab.other_host.addresses]))
         completes(lab, "unmanaged")
     with traffic(lab, "to managed routing"):
@@ -317,5 +351,6 @@ def routing(lab: Lab) -> None:
 
 
 STEPS = {
-    step.__name__: step for step in (filtered, repaired, drain, to_geneve, to_no_overlay, routing)
+    step.__name__: step
+    for step in (filtered, retained, repaired, drain, to_geneve, to_no_overlay, routing)
 }

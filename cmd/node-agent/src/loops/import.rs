@@ -322,7 +322,7 @@ impl NetworkImport {
         let steered = self.import.steered();
         let shown = Shown::of(importer, steered, inputs);
         let at = match &self.shown {
-            Some((last, _)) if *last == shown => return None,
+            Some((last, _)) if last.holds_for(&shown) => return None,
             // `enqueue_again` brings the pass that says it.
             Some((_, at)) if at.elapsed() < REPORT => return None,
             Some(_) | None => Instant::now(),
@@ -344,8 +344,8 @@ impl NetworkImport {
         // A pass that failed is tried again with a growing delay, and has nothing to report.
         let shown = self.shown.as_ref().filter(|_| has_looked);
         let report = shown.and_then(|(last, at)| {
-            let unsaid =
-                inputs.is_some_and(|(_, inputs)| *last != Shown::of(importer, steered, inputs));
+            let unsaid = inputs
+                .is_some_and(|(_, inputs)| !last.holds_for(&Shown::of(importer, steered, inputs)));
             unsaid.then(|| REPORT.saturating_sub(at.elapsed()))
         });
         if let Some(wait) = self.import.again().into_iter().chain(report).min() {

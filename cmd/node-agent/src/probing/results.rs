@@ -15,6 +15,7 @@ use probes::summary::{Failure, Summary};
 use probes::{Cause, Kind, Verdict, Verdicts};
 
 use super::network::Network;
+use crate::loops::import::report::PeerRoutes;
 
 const LOGGED: usize = 10;
 
@@ -48,7 +49,7 @@ impl Results {
 pub(crate) struct NetworkResults {
     pub(crate) verdicts: Arc<Verdicts>,
     pub(crate) summary: Arc<Summary>,
-    /// What else is known about the first failure: the overriding route, the sysctls, or why probes cannot be sent.
+    /// What else is known about the first failure: the overriding or missing route, the sysctls, or why probes cannot be sent.
     pub(crate) detail: Option<String>,
     pub(crate) reach: Reach,
     /// For each subnet without another path, the prefixes that non-BGP routes divert.
@@ -85,7 +86,9 @@ impl NetworkResults {
                 Some(format!("{} must be 1", sysctls.join(", ")))
             } else {
                 let obstacle = network.obstacle((first.subnet, Kind::Path(first.path)));
-                obstacle.map(str::to_owned)
+                obstacle
+                    .map(str::to_owned)
+                    .or_else(|| missing_route(first, &network.routes))
             }
         });
         let all = verdicts
@@ -174,6 +177,13 @@ impl NetworkResults {
     }
 }
 
+/// Only networks with a fallback probe a subnet that has no BGP route. If small probes are answered, another route serves it.
+fn missing_route(failure: &Failure, routes: &PeerRoutes) -> Option<String> {
+    let (is_routed, _) = routes.state(&failure.subnet, failure.path);
+    (!is_routed && failure.cause != Cause::LargePacketsLost)
+        .then(|| format!("{} has no BGP route", failure.subnet))
+}
+
 /// Attributes lost probes to the disabled forwarding sysctls of their IP family.
 fn blame_forwarding(failures: &mut [Failure], sysctls: &[String]) {
     for failure in failures.iter_mut() {
@@ -191,6 +201,22 @@ fn blame_forwarding(failures: &mut [Failure], sysctls: &[String]) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_missing_route_explains_only_a_total_loss() {
+        let detail = |cause| {
+            let failure = Failure {
+                cause,
+                node: NodeName::from("n2"),
+                subnet: "10.128.2.0/24".parse().unwrap(),
+                path: PodPath::Host,
+            };
+            missing_route(&failure, &PeerRoutes::default())
+        };
+        let expected = "10.128.2.0/24 has no BGP route";
+        assert_eq!(detail(Cause::DroppedOnHost).as_deref(), Some(expected));
+        assert_eq!(detail(Cause::LargePacketsLost), None);
+    }
 
     #[test]
     fn disabled_forwarding_explains_only_the_losses_of_its_family() {

@@ -64,6 +64,14 @@ pub(super) fn all<'a>(
     paths.chain(subnets.map(|subnet| ((*subnet, Kind::Pods), None)))
 }
 
+/// The tunneled subnets that have only a retained route. Traffic that moved to it would be lost when it expires. Traffic that
+/// already uses it stays, because FRR usually returns in time.
+pub(super) fn expiring(plan: &NetworkProbes, routes: &PeerRoutes) -> BTreeSet<Prefix> {
+    let tunneled = plan.fallback.iter().map(|fallback| &fallback.tunneled);
+    let expiring = tunneled.flat_map(|subnets| subnets.intersection(&routes.withdrawn));
+    expiring.copied().collect()
+}
+
 /// The tunnels to subnets whose paths all work. The reply takes such a path, so only the tunnel can lose the probe.
 pub(super) fn tunnels<'a>(
     plan: &'a NetworkProbes,
@@ -136,6 +144,21 @@ mod tests {
         let found = unverified(&plan, &routes, &Verdicts::new(), false, &[].into());
         let targets: Vec<_> = all(&plan, &routes, &found).collect();
         assert_eq!(targets, [((subnet(), Kind::Pods), None)]);
+    }
+
+    #[test]
+    fn a_retained_route_keeps_its_traffic_but_gains_none() {
+        let (mut plan, mut routes) = (plan(Routing::Single(PodPath::Host)), PeerRoutes::default());
+        for (is_tunneled, is_retained) in [(true, true), (true, false), (false, true)] {
+            plan.fallback = Some(plan_node::probing::Fallback {
+                mtu: 1400,
+                tunneled: is_tunneled.then(subnet).into_iter().collect(),
+                transit: [].into(),
+            });
+            routes.withdrawn = is_retained.then(subnet).into_iter().collect();
+            let is_expiring = expiring(&plan, &routes).contains(&subnet());
+            assert_eq!(is_expiring, is_tunneled && is_retained);
+        }
     }
 
     #[test]

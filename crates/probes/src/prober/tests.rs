@@ -342,3 +342,34 @@ fn a_working_tunnel_is_probed_every_tenth_round() {
     simulation.run(seconds(2.0), &healthy);
     assert_eq!(simulation.prober.failed_tunnels(&network).count(), 0);
 }
+
+/// A path that answered by an expiring route, at the moment when that route is removed or replaced.
+fn after_an_expiring_route() -> Simulation {
+    let (mut simulation, network) = (Simulation::new(1, 2), NetworkName::from("n0"));
+    simulation.run(seconds(1.0), &healthy);
+    let expiring = [target(0).0].into();
+    simulation.prober.set_expiring(&network, &expiring);
+    assert_eq!(simulation.verdict(target(0)), Verdict::Held);
+    simulation.run(seconds(100.0), &healthy);
+    assert_eq!(simulation.verdict(target(0)), Verdict::Held);
+    assert_eq!(simulation.verdict(target(1)), Verdict::Working);
+    simulation.prober.set_expiring(&network, &BTreeSet::new());
+    simulation
+}
+
+#[test]
+fn a_path_works_a_second_after_its_expiring_route_is_replaced() {
+    let took = after_an_expiring_route().until(target(0), Verdict::Working, &healthy);
+    assert!((seconds(1.0)..=seconds(1.6)).contains(&took), "{took:?}");
+}
+
+#[test]
+fn a_path_never_works_if_its_route_expires() {
+    let mut simulation = after_an_expiring_route();
+    // OVN still has the route's flows for a moment.
+    simulation.run(seconds(0.6), &healthy);
+    while simulation.verdict(target(0)) == Verdict::Held && simulation.now < seconds(200.0) {
+        simulation.step(&filtered);
+    }
+    assert_eq!(simulation.verdict(target(0)), NO_REPLY);
+}

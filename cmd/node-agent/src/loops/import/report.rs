@@ -24,6 +24,7 @@ pub(crate) struct Shown {
     kernel_revision: Option<u64>,
     /// By reason: what FRR's restart retained may be retained as a mass withdrawal a moment later.
     retained: BTreeMap<Retained, usize>,
+    withdrawn: Vec<Prefix>,
     eligible: usize,
     skipped: BTreeMap<&'static str, Skipped>,
     steered: Option<Arc<BTreeSet<Prefix>>>,
@@ -31,9 +32,12 @@ pub(crate) struct Shown {
     inputs: Arc<Inputs>,
 }
 
-impl PartialEq for Shown {
-    fn eq(&self, other: &Self) -> bool {
-        self.digest == other.digest
+impl Shown {
+    /// Whether a report made from `self` still holds. A new withdrawal alone is not reported, because it usually ends within
+    /// milliseconds, and its report would delay the next one.
+    pub(crate) fn holds_for(&self, other: &Self) -> bool {
+        (self.withdrawn.is_empty() || self.withdrawn == other.withdrawn)
+            && self.digest == other.digest
             && self.kernel_revision == other.kernel_revision
             && self.retained == other.retained
             && self.eligible == other.eligible
@@ -42,9 +46,7 @@ impl PartialEq for Shown {
             && self.foreign == other.foreign
             && Arc::ptr_eq(&self.inputs, &other.inputs)
     }
-}
 
-impl Shown {
     /// `steered`: of an import that fills sets, what they hold.
     pub(crate) fn of(
         importer: &Importer<Uuid>,
@@ -59,6 +61,7 @@ impl Shown {
             digest: importer.digest(),
             kernel_revision: importer.kernel_revision(),
             retained,
+            withdrawn: importer.withdrawn_destinations().collect(),
             eligible: importer.eligible(),
             skipped: importer.skipped(),
             steered: steered.cloned(),
@@ -95,6 +98,8 @@ pub(crate) struct PeerRoutes {
     pub(crate) overridden: BTreeMap<Prefix, Override>,
     /// Adopt mode: the subnets that the address sets hold.
     pub(crate) steered: BTreeSet<Prefix>,
+    /// Build mode: the subnets that OVN reaches by a route that the kernel has lost.
+    pub(crate) withdrawn: BTreeSet<Prefix>,
 }
 
 /// A non-BGP route that diverts traffic to or from a subnet.
@@ -150,6 +155,9 @@ impl PeerRoutes {
             }
             if importer.is_learned(subnet, above) {
                 routes.learned.insert(*subnet);
+            }
+            if importer.is_withdrawn(subnet) {
+                routes.withdrawn.insert(*subnet);
             }
             let route = importer.overriding_route(subnet, cluster);
             let route = route.map(|route| Override::new(route, importer, *subnet));

@@ -180,3 +180,31 @@ fn a_missing_route_is_reported_as_text_and_as_fields() {
         serde_json::json!([{"node": "n2", "subnet": "10.128.2.0/23", "inKernel": true, "inOvn": false}])
     );
 }
+
+#[test]
+fn a_report_that_names_a_withdrawn_route_ends_when_the_route_returns() {
+    let inputs = Arc::new(Inputs {
+        table: Some(MAIN_TABLE),
+        scope: mk_scope(),
+        learns: true,
+        owners: Subnets::from_iter([(prefix("10.128.2.0/23"), NodeName::from("n2"))]),
+        release: None,
+        sets: None,
+        selection: plan_node::adopt::selection::Selection::default(),
+        is_local_gateway: false,
+        is_host_routed: false,
+        bypass: plan_node::PodBypass::Off,
+    });
+    let routes = || vec![route("10.128.2.0/23", RouteKind::Unicast)];
+    let mut importer = importer(routes(), &[imported("10.128.2.0/23")]);
+    importer.dump(Vec::new());
+    assert_eq!(PeerRoutes::of(&importer, None, &inputs).withdrawn.len(), 1);
+    let withdrawn = Shown::of(&importer, None, &inputs);
+    importer.dump(routes());
+    assert!(
+        PeerRoutes::of(&importer, None, &inputs)
+            .withdrawn
+            .is_empty()
+    );
+    assert!(!withdrawn.holds_for(&Shown::of(&importer, None, &inputs)));
+}
