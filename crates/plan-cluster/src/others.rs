@@ -18,7 +18,7 @@ use crate::{fabric, generated};
 /// Reason of the problem: two programs would answer the same RouteAdvertisements.
 pub const ADVERTISED: &str = "AdvertisedByOvnKubernetes";
 
-/// The NetworkAttachmentDefinition that shows that OVN-Kubernetes serves RouteAdvertisements itself; see [`served`].
+/// The NetworkAttachmentDefinition that shows that OVN-Kubernetes serves RouteAdvertisements itself; see `served`.
 #[must_use]
 pub fn advertises(world: &World, default: &ObjectKey) -> Option<(ObjectKey, Problem)> {
     let (key, names) = served(world, default).into_iter().next()?;

@@ -266,7 +266,7 @@ def to_geneve(lab: Lab) -> None:
         lab.eventually("BGP routes", partial(lab.on, "n1", "ip route show proto bgp"), "")
         # frr-agent reports the result when its reload ends. The next change would wait for that.
         states = "get frrnodestates -o jsonpath={..runningConfig}"
-        lab.eventually("BGP routers", lambda: lab.kubectl(states).count("router bgp"), 0)
+        lab.eventually("BGP neighbors", lambda: lab.kubectl(states).count(" neighbor "), 0)
 
 
 def to_no_overlay(lab: Lab) -> None:

@@ -48,7 +48,7 @@ pub(crate) struct Options {
     /// A kubeconfig with the API server's address.
     #[arg(long)]
     pub(crate) kubeconfig: PathBuf,
-    /// The external bridge. It must equal [gateway] interface.
+    /// The external bridge. It must equal `[gateway] interface`.
     #[arg(long, default_value = "br-ex")]
     pub(crate) bridge: String,
     /// The datapath. Default: kernel if the openvswitch module loads, otherwise userspace.
