@@ -33,7 +33,7 @@ impl Frr {
         ProgramError::Failed {
             program: "bgpd".to_owned(),
             words: format!(
-                "it has imported routes between VRFs, so it cannot change from AS {old} to {new} while running; restart FRR on this node (the overlays cni and cni-routed do that automatically)"
+                "it has imported routes between VRFs, so it cannot change from AS {old} to {new} while running; restart FRR on this node, including zebra (the overlays cni and cni-routed do that automatically)"
             ),
         }
     }

@@ -6,7 +6,6 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cache, partial
-from itertools import product
 
 from . import streams
 from .features import direct, expect, sees
@@ -19,6 +18,7 @@ FILTER = [f"{ip} {end} {pods} drop" for ip, pods in PODS for end in ("saddr", "d
 # The inner frame follows 24 bytes of UDP and Geneve. These match TCP in IPv4 and IPv6.
 INNER_TCP = ("@th,288,16 0x0800 @th,376,8 6", "@th,288,16 0x86dd @th,352,8 6")
 NATIVE = [f"{ip} saddr {pods} {ip} daddr {pods} tcp dport {streams.PORT}" for ip, pods in PODS]
+FRR = ("zebra", "bgpd", "bfdd")
 DEFAULT = "get net-attach-def -n ovn-kubernetes default -o jsonpath={.metadata.annotations}"
 
 
@@ -199,6 +199,17 @@ def filtered(lab: Lab) -> None:
         uses(lab, "tunnel")
 
 
+def stop_frr(lab: Lab, node: str) -> None:
+    """zebra removes its routes from the kernel."""
+    for daemon in reversed(FRR):
+        lab.call("daemon", "end", node, daemon)
+
+
+def start_frr(lab: Lab, node: str) -> None:
+    for daemon in FRR:
+        lab.call("daemon", "start", node, daemon)
+
+
 def all_nodes_report(lab: Lab, field: str, value: int) -> None:
     shown = f"get noderoutes -o jsonpath={{.items[*].status.networks[0].{field}}}"
     lab.eventually(field, lambda: lab.kubectl(shown).split(), [str(value)] * len(NODES))
@@ -207,15 +218,15 @@ def all_nodes_report(lab: Lab, field: str, value: int) -> None:
 def retained(lab: Lab) -> None:
     """Follows `filtered` in shared gateway mode. Retained routes answer probes, but will expire."""
     with traffic(lab, "the filter is removed while FRR is down"):
-        for node, daemon in product(NODES, ("bgpd", "zebra")):
-            lab.call("daemon", "end", node, daemon)
+        for node in NODES:
+            stop_frr(lab, node)
         all_nodes_report(lab, "retained", 2)
         set_rules(lab, "filter", [f"{rule} counter" for rule in NATIVE])
         all_nodes_report(lab, "paths.failed", 0)
         uses(lab, "tunnel")
         lab.check("TCP on the retained routes", counted(lab), [])
-        for node, daemon in product(NODES, ("zebra", "bgpd")):
-            lab.call("daemon", "start", node, daemon)
+        for node in NODES:
+            start_frr(lab, node)
         uses(lab, "underlay")
         set_rules(lab, "filter", FILTER)
         uses(lab, "tunnel")
@@ -307,13 +318,13 @@ def _own_routing(addresses: list[str]) -> list[Object]:
 
 
 def renumbers(lab: Lab, asn: int) -> None:
-    """Restarts bgpd if frr-agent asks for that, as an administrator would."""
+    """Restarts FRR if frr-agent asks for that, as an administrator would."""
 
     def has_asn(node: str) -> bool:
         sockets = lab.directory / node / "frr"
         if (sockets / "restart-requested").exists():
-            for verb in ("end", "start"):
-                lab.call("daemon", verb, node, "bgpd")
+            stop_frr(lab, node)
+            start_frr(lab, node)
             (sockets / "restart-requested").unlink()
         shown = lab.on(node, f"vtysh --vty_socket {sockets} -d bgpd -c 'show running-config'")
         return f"router bgp {asn}\n" in shown
@@ -323,7 +334,7 @@ def renumbers(lab: Lab, asn: int) -> None:
 
 
 def routing(lab: Lab) -> None:
-    # After bgpd restarts with a new AS number, the change waits until the old routes expire.
+    # After FRR restarts with a new AS number, the change waits until the old routes expire.
     configure(lab, "stale-time", "20", "limits")
     with traffic(lab, "to unmanaged routing"):
         request(lab, "unmanaged")

@@ -21,18 +21,26 @@ pub(super) const CONFIGURATION: &str = "/etc/frr/frr.conf";
 /// Well below the 120 s for which peers keep the routes.
 pub(super) const AGENT_TIMEOUT: Duration = Duration::from_secs(15);
 const RUN_DIRECTORY: &str = "/var/run/frr";
-/// frr-agent creates this file if the running bgpd cannot apply a change.
+/// frr-agent creates this file if the running bgpd cannot change its AS number.
 const RESTART_REQUEST: &str = "/var/run/frr/restart-requested";
 
 /// In start order. bfdd is killed first, so that it cannot report the end of bgpd.
 const DAEMONS: [(&str, &str); 5] = [
     ("mgmtd", ""),
-    // Keeps the previous zebra's kernel routes for as long as peers keep theirs.
-    ("zebra", "--graceful_restart 120 --nl-bufsize 90000000"),
+    ("zebra", "--nl-bufsize 90000000"),
     ("staticd", ""),
     ("bgpd", ""),
     ("bfdd", ""),
 ];
+
+/// What zebra does with the kernel routes of its predecessor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum OldRoutes {
+    /// For as long as peers keep theirs.
+    Keep,
+    /// After a change of the AS number. They would answer probes, and make a change of routing pass without any working session.
+    Remove,
+}
 
 pub(super) fn locks() -> Result<Locks> {
     Locks::open(Path::new(RUN_DIRECTORY))
@@ -52,8 +60,12 @@ pub(super) struct Daemons {
 impl Daemons {
     /// They get the saved configuration unless frr-agent configures them within `agent_timeout`.
     pub(super) fn start(agent_timeout: Duration) -> Result<Self> {
+        Self::start_with(agent_timeout, OldRoutes::Keep)
+    }
+
+    fn start_with(agent_timeout: Duration, old_routes: OldRoutes) -> Result<Self> {
         let mut children = Children::default();
-        start(&mut children)?;
+        start(&mut children, old_routes)?;
         drop(std::fs::remove_file(RESTART_REQUEST));
         let load_at = Some(system::now() + agent_timeout);
         Ok(Self { children, load_at })
@@ -64,7 +76,7 @@ impl Daemons {
         if std::fs::remove_file(RESTART_REQUEST).is_ok() {
             log("frr-agent requested a restart of FRR");
             self.children = Children::default();
-            *self = Self::start(AGENT_TIMEOUT)?;
+            *self = Self::start_with(AGENT_TIMEOUT, OldRoutes::Remove)?;
         }
         if self.load_at.take_if(|at| *at <= system::now()).is_some() {
             // vtysh can block on a daemon, which must not stop the supervision.
@@ -91,7 +103,7 @@ fn load_saved_configuration() -> Result<()> {
     Ok(())
 }
 
-fn start(children: &mut Children) -> Result<()> {
+fn start(children: &mut Children, old_routes: OldRoutes) -> Result<()> {
     for (name, arguments) in DAEMONS {
         // FRR 8 has no mgmtd.
         if name == "mgmtd" && !Path::new(PROGRAMS).join(name).exists() {
@@ -99,6 +111,9 @@ fn start(children: &mut Children) -> Result<()> {
         }
         let common = "--user root --group root --vty_port 0 --log stdout --log-level informational";
         let mut daemon = command(&format!("{PROGRAMS}/{name} {common} {arguments}"));
+        if name == "zebra" && old_routes == OldRoutes::Keep {
+            daemon.args(["--graceful_restart", "120"]);
+        }
         if name == "bgpd" && Path::new(BGPD_PRELOAD).exists() {
             daemon.env("LD_PRELOAD", BGPD_PRELOAD);
         }

@@ -49,11 +49,24 @@ fn restart_pod(name: &str, node: &str) {
     assert!(replaced, "{name} on {node} is not ready");
 }
 
-/// As frr-agent does for a change that a running bgpd cannot apply.
-fn request_frr_restart() {
+/// As frr-agent does for a new AS number. The old routes must not last for the 120 s of a graceful restart.
+fn request_frr_restart(lab: &Standing) {
+    let (nodes, old) = ([0, 1, 2].map(|index| lab.node(index)), "198.51.100.0/24");
+    for node in &nodes {
+        shell(
+            lab,
+            node,
+            &format!("ip route add {old} dev br-ex proto bgp metric 20"),
+        );
+    }
     kubectl("exec daemonset/frr-agent -- python3 -c open('/var/run/frr/restart-requested','x')");
     let logs = "logs --selector=app.kubernetes.io/name=frr --tail=-1";
     assert!(wait(LIMIT, || kubectl(logs).contains("requested a restart")));
+    let is_removed = |node: &String| !shell(lab, node, "ip route show proto bgp").contains(old);
+    assert!(wait(LIMIT / 3, || nodes.iter().any(is_removed)));
+    for node in &nodes {
+        shell(lab, node, &format!("ip route flush {old}"));
+    }
 }
 
 const HOST_PORT_POD: &str = "{apiVersion: v1, kind: Pod, metadata: {name: host-port, labels: {app: host-port}}, spec: {
@@ -102,7 +115,7 @@ fn the_overlay_installs_restarts_and_uninstalls_the_pod_network() {
         restart_pod(name, &node);
         assert_traffic(&lab);
     }
-    request_frr_restart();
+    request_frr_restart(&lab);
     kubectl("rollout restart daemonset/openvswitch");
     kubectl("rollout status daemonset/openvswitch --timeout=300s");
     // A rollout is complete while old pods are still terminating.
