@@ -42,6 +42,16 @@ enum OldRoutes {
     Remove,
 }
 
+impl OldRoutes {
+    /// zebra 10.3 ignores the time without the equals sign, and does not remove the routes without the option.
+    fn option(self) -> &'static str {
+        match self {
+            Self::Keep => "--graceful_restart=120",
+            Self::Remove => "--graceful_restart=1",
+        }
+    }
+}
+
 pub(super) fn locks() -> Result<Locks> {
     Locks::open(Path::new(RUN_DIRECTORY))
 }
@@ -111,8 +121,8 @@ fn start(children: &mut Children, old_routes: OldRoutes) -> Result<()> {
         }
         let common = "--user root --group root --vty_port 0 --log stdout --log-level informational";
         let mut daemon = command(&format!("{PROGRAMS}/{name} {common} {arguments}"));
-        if name == "zebra" && old_routes == OldRoutes::Keep {
-            daemon.args(["--graceful_restart", "120"]);
+        if name == "zebra" {
+            daemon.arg(old_routes.option());
         }
         if name == "bgpd" && Path::new(BGPD_PRELOAD).exists() {
             daemon.env("LD_PRELOAD", BGPD_PRELOAD);
