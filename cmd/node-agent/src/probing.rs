@@ -3,6 +3,7 @@
 //! Invariant: sockets are drained before a probe is counted as lost, so a stalled agent does not report its own delay.
 //! Not here: scheduling and verdicts (`probes`), and which path is used (`plan_node::adopt::selection`).
 
+mod confirmation;
 mod network;
 mod results;
 mod socket;
@@ -14,14 +15,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use daemon::{Configuration, Daemon};
-use model::NetworkName;
 use model::path::PodPath;
+use model::{NetworkName, Prefix};
 use probes::frame::Echo;
 use probes::{Kind, Prober, Sent, Sighting};
 use settings::OvnTopology;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use self::confirmation::{Confirmed, Requests};
 use self::network::Network;
 pub(crate) use self::results::{NetworkResults, Results};
 use self::socket::PacketSocket;
@@ -51,10 +53,16 @@ pub(crate) fn start(
 ) -> Result<ProbeMetrics, prometheus::Error> {
     let metrics = ProbeMetrics::new(&daemon.registry)?;
     let is_adopt = sources.settings.ovn.topology == OvnTopology::Adopt;
+    let (requests, requested) = watch::channel(Requests::new());
+    let (answers, confirmed) = watch::channel(Confirmed::default());
+    let confirmations = confirmation::run(sources.frr(), requested, answers);
+    daemon.spawn_source("route confirmations", confirmations);
     let context = Context {
         configuration: sources.configuration.clone(),
         planned,
         reports,
+        requests,
+        confirmed,
         health: sources.health.subscribe(),
         results: sources.probes.clone(),
         metrics: metrics.clone(),
@@ -71,6 +79,8 @@ struct Context {
     configuration: Configuration,
     planned: watch::Receiver<Option<Arc<Planned>>>,
     reports: watch::Receiver<Reports>,
+    requests: watch::Sender<Requests>,
+    confirmed: watch::Receiver<Confirmed>,
     health: watch::Receiver<Health>,
     results: watch::Sender<Results>,
     metrics: ProbeMetrics,
@@ -118,10 +128,18 @@ async fn run(context: Context) {
         tokio::select! {
             Ok(()) = task.context.planned.changed() => task.read_inputs(),
             Ok(()) = task.context.reports.changed() => task.read_inputs(),
+            Ok(()) = task.context.confirmed.changed() => task.read_confirmations(),
             Ok(()) = task.context.health.changed() => task.read_health(),
             () = tokio::time::sleep_until(wake) => {}
         }
     }
+}
+
+fn hold_expiring(prober: &mut Prober, name: &NetworkName, network: &mut Network, by: &Confirmed) {
+    let is_confirmed = |route: &Prefix| by.contains(name, route);
+    let expiring = targets::expiring(&network.plan, &network.routes, is_confirmed);
+    prober.set_expiring(name, &targets::held(&network.plan, &expiring));
+    network.expiring = Arc::new(expiring);
 }
 
 impl Task {
@@ -152,6 +170,18 @@ impl Task {
             network.update(probes, routes, !plan.without_tunnel.contains(name));
         }
         self.prober.set_damping(self.has_fallback());
+        let requests = self.networks.iter().filter_map(|(name, network)| {
+            let request = targets::to_confirm(&network.plan, &network.routes)?;
+            Some((name.clone(), request))
+        });
+        self.context.requests.send_replace(requests.collect());
+    }
+
+    fn read_confirmations(&mut self) {
+        let confirmed = self.context.confirmed.borrow_and_update();
+        for (name, network) in &mut self.networks {
+            hold_expiring(&mut self.prober, name, network, &confirmed);
+        }
     }
 
     fn has_fallback(&self) -> bool {
@@ -198,8 +228,8 @@ impl Task {
             if let Some(targets) = network.prepare(self.identifier).await {
                 self.prober
                     .set_targets(name, &targets, self.start.elapsed());
-                let expiring = targets::expiring(&network.plan, &network.routes);
-                self.prober.set_expiring(name, &expiring);
+                let confirmed = self.context.confirmed.borrow();
+                hold_expiring(&mut self.prober, name, network, &confirmed);
             }
             network.renew_neighbors(losing.contains(name)).await;
             network.announce_mac(self.identifier).await;

@@ -76,6 +76,12 @@ struct Path {
     /// The VRF that it was taken in from.
     #[serde(default, rename = "nhVrfName")]
     from: Option<String>,
+    /// Its next hop is reachable.
+    #[serde(default)]
+    valid: bool,
+    /// Its session has ended, and it is kept for a graceful restart.
+    #[serde(default)]
+    stale: bool,
 }
 
 #[derive(Deserialize)]
@@ -137,10 +143,24 @@ impl Frr {
 
     /// The VRFs from which a VRF has a prefix that is not a neighbor's there; itself where it originates it.
     async fn sources(&self, vrf: &str, prefix: &Prefix) -> Result<BTreeSet<String>, ShowError> {
+        let text = self.show_route(vrf, prefix).await?;
+        read_sources(vrf, &text).map_err(ShowError::Json)
+    }
+
+    /// Whether bgpd has a valid path from a live session for exactly this prefix. `None` is the default VRF.
+    ///
+    /// # Errors
+    /// If bgpd does not answer, has no router for the VRF, or answers in an unknown format.
+    pub async fn has_route(&self, vrf: Option<&str>, prefix: &Prefix) -> Result<bool, ShowError> {
+        let text = self.show_route(vrf.unwrap_or(DEFAULT_VRF), prefix).await?;
+        let paths = read_paths(&text).map_err(ShowError::Json)?;
+        Ok(paths.iter().any(|path| path.valid && !path.stale))
+    }
+
+    async fn show_route(&self, vrf: &str, prefix: &Prefix) -> Result<String, VtyError> {
         let version = prefix.family().version();
         let command = format!("show bgp vrf {vrf} ip{version} unicast {prefix} json");
-        let text = self.ask("bgpd", &command).await?;
-        read_sources(vrf, &text).map_err(ShowError::Json)
+        self.ask("bgpd", &command).await
     }
 
     /// Every BGP session, sorted.
@@ -231,13 +251,16 @@ fn has_no_router(error: &ShowError) -> bool {
 /// The VRFs from which those paths of `show bgp vrf VRF ipv4 unicast PREFIX json` come that are no neighbor's; a prefix that has none is
 /// nowhere in the answer.
 fn read_sources(vrf: &str, text: &str) -> Result<BTreeSet<String>, serde_json::Error> {
-    if !text.trim_start().starts_with('{') {
-        return Ok(BTreeSet::new());
-    }
-    let shown: Shown = serde_json::from_str(text)?;
-    let sourced = shown.paths.into_iter().filter(|path| path.sourced);
+    let sourced = read_paths(text)?.into_iter().filter(|path| path.sourced);
     let from = sourced.map(|path| path.from.unwrap_or_else(|| vrf.to_owned()));
     Ok(from.collect())
+}
+
+fn read_paths(text: &str) -> Result<Vec<Path>, serde_json::Error> {
+    if !text.trim_start().starts_with('{') {
+        return Ok(Vec::new());
+    }
+    serde_json::from_str(text).map(|shown: Shown| shown.paths)
 }
 
 /// What `show bgp vrf all neighbors json` of bgpd says: every BGP session, sorted.

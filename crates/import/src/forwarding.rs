@@ -23,6 +23,15 @@ impl<R: Copy + Ord> Importer<R> {
         })
     }
 
+    /// The destination of the kernel's longest BGP route that covers `subnet`.
+    #[must_use]
+    pub fn covering_route(&self, subnet: &Prefix) -> Option<Prefix> {
+        let lengths = (0..=subnet.bits()).rev();
+        lengths
+            .filter_map(|length| Prefix::new(subnet.network(), length).ok())
+            .find(|prefix| self.in_kernel(prefix).is_some())
+    }
+
     /// Whether the kernel forwards all of `subnet` by learned routes that are imported (decided, and within the limit), of those that
     /// are longer than `above` bits: the longest that covers it counts, also where it is one that drops or cannot be used, and so
     /// does every one for a part of it.

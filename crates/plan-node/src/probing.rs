@@ -59,6 +59,8 @@ pub struct Fallback {
     pub tunneled: BTreeSet<Prefix>,
     /// The transit address of each subnet's node. Tunnel probes go there, because no other path can answer for it.
     pub transit: BTreeMap<Prefix, std::net::IpAddr>,
+    /// The VRF that has the routes of the underlay. `None` is the default VRF.
+    pub vrf: Option<String>,
 }
 
 fn transit_addresses(view: NetworkView<'_>) -> BTreeMap<Prefix, std::net::IpAddr> {
@@ -162,6 +164,7 @@ impl NetworkProbes {
                     mtu: u16::try_from(view.tunnel_mtu()).unwrap_or(u16::MAX),
                     tunneled: view.tunneled().collect(),
                     transit: transit_addresses(view),
+                    vrf: view.share.vrf.as_ref().map(|vrf| vrf.device.clone()),
                 },
             ),
         })

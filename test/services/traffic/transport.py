@@ -199,14 +199,14 @@ def filtered(lab: Lab) -> None:
         uses(lab, "tunnel")
 
 
-def stop_frr(lab: Lab, node: str) -> None:
-    """zebra removes its routes from the kernel."""
-    for daemon in reversed(FRR):
+def stop_frr(lab: Lab, node: str, daemons: tuple[str, ...] = FRR) -> None:
+    """If zebra stops, it removes its routes from the kernel."""
+    for daemon in reversed(daemons):
         lab.call("daemon", "end", node, daemon)
 
 
-def start_frr(lab: Lab, node: str) -> None:
-    for daemon in FRR:
+def start_frr(lab: Lab, node: str, daemons: tuple[str, ...] = FRR) -> None:
+    for daemon in daemons:
         lab.call("daemon", "start", node, daemon)
 
 
@@ -227,6 +227,33 @@ def retained(lab: Lab) -> None:
         lab.check("TCP on the retained routes", counted(lab), [])
         for node in NODES:
             start_frr(lab, node)
+        uses(lab, "underlay")
+        set_rules(lab, "filter", FILTER)
+        uses(lab, "tunnel")
+
+
+def stale(lab: Lab) -> None:
+    """Follows `filtered`. zebra keeps the routes of a bgpd that has ended."""
+    with traffic(lab, "the filter is removed while bgpd is down"):
+        for node in NODES:
+            lab.call("daemon", "stop", node, "bgpd")
+        set_rules(lab, "filter", [f"{rule} counter" for rule in NATIVE])
+        all_nodes_report(lab, "paths.failed", 0)
+        configure(lab, "fallback", "none")
+        waits_for(lab, "does not have its route")
+        uses(lab, "tunnel")
+        lab.check("TCP on the stale routes", counted(lab), [])
+        all_nodes_report(lab, "inKernel", 2)
+    with traffic(lab, "the tunnel fails while bgpd is down"):
+        set_rules(lab, "filter", ["udp dport 6081 drop"])
+        uses(lab, "underlay")
+        set_rules(lab, "filter", [])
+        # A change ends 10 s after all nodes have confirmed it.
+        time.sleep(15)
+        waits_for(lab, "does not have its route")
+        configure(lab, "fallback", "geneve")
+        for node in NODES:
+            lab.call("daemon", "start", node, "bgpd")
         uses(lab, "underlay")
         set_rules(lab, "filter", FILTER)
         uses(lab, "tunnel")
@@ -317,14 +344,14 @@ def _own_routing(addresses: list[str]) -> list[Object]:
     ]
 
 
-def renumbers(lab: Lab, asn: int) -> None:
-    """Restarts FRR if frr-agent asks for that, as an administrator would."""
+def renumbers(lab: Lab, asn: int, daemons: tuple[str, ...]) -> None:
+    """Restarts these daemons if frr-agent asks for a restart, as an administrator would."""
 
     def has_asn(node: str) -> bool:
         sockets = lab.directory / node / "frr"
         if (sockets / "restart-requested").exists():
-            stop_frr(lab, node)
-            start_frr(lab, node)
+            stop_frr(lab, node, daemons)
+            start_frr(lab, node, daemons)
             (sockets / "restart-requested").unlink()
         shown = lab.on(node, f"vtysh --vty_socket {sockets} -d bgpd -c 'show running-config'")
         return f"router bgp {asn}\n" in shown
@@ -344,8 +371,9 @@ def routing(lab: Lab) -> None:
         lab.apply(_own_routing(["172.30.0.99"]))
         uses(lab, "tunnel")
         set_rules(lab, "filter", [f"{rule} counter" for rule in NATIVE])
-        renumbers(lab, 64600)
-        waits_for(lab, "does not answer through the underlay")
+        # If bgpd restarts, zebra keeps the old routes, and they still answer probes.
+        renumbers(lab, 64600, ("bgpd",))
+        waits_for(lab, "through the underlay")
         lab.check("TCP on the retained routes", counted(lab), [])
         set_rules(lab, "filter", [])
         lab.apply(_own_routing([*lab.host.addresses, *lab.other_host.addresses]))
@@ -355,7 +383,7 @@ def routing(lab: Lab) -> None:
         waits_for(lab, "delete RouteAdvertisements own")
         uses(lab, "tunnel")
         lab.kubectl("delete -n frr-k8s-system routeadvertisements/own frrconfiguration/own")
-        renumbers(lab, 64512)
+        renumbers(lab, 64512, FRR)
         completes(lab, "managed")
         reports(lab, "Healthy")
     configure(lab, "stale-time", "120", "limits")
@@ -363,5 +391,5 @@ def routing(lab: Lab) -> None:
 
 STEPS = {
     step.__name__: step
-    for step in (filtered, retained, repaired, drain, to_geneve, to_no_overlay, routing)
+    for step in (filtered, retained, stale, repaired, drain, to_geneve, to_no_overlay, routing)
 }

@@ -312,7 +312,11 @@ impl NorthReconciler {
         let (create, update, delete) = counts;
         let stood = self.stood.get(owner) == Some(&digest(wanted));
         let owner = owner.to_string();
-        if stood {
+        let is_duplicate = |(_, key): &(ovsdb::Uuid, nb::RowKey)| wanted.contains_key(key);
+        // The import also writes discard routes, so both loops can create the same one.
+        if stood && create + update == 0 && diff.delete.iter().all(is_duplicate) {
+            tracing::info!(owner, delete, "removing duplicate topology rows");
+        } else if stood {
             tracing::warn!(
                 owner,
                 create,

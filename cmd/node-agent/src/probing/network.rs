@@ -32,6 +32,8 @@ const OLD_KERNEL: &str =
 pub(super) struct Network {
     pub(super) plan: Arc<NetworkProbes>,
     pub(super) routes: Arc<PeerRoutes>,
+    /// See [`targets::expiring`].
+    pub(super) expiring: Arc<BTreeSet<Prefix>>,
     /// The subnets that are probed along the pods' route.
     unverified: BTreeSet<Prefix>,
     has_tunnel: bool,
@@ -51,6 +53,7 @@ impl Network {
         Self {
             plan,
             routes,
+            expiring: Arc::default(),
             unverified: BTreeSet::new(),
             has_tunnel: false,
             socket: Err(String::new()),

@@ -58,6 +58,8 @@ pub(crate) struct NetworkResults {
     pub(crate) failed_tunnels: Arc<BTreeSet<(NodeName, Prefix)>>,
     /// Build mode: the verdicts of the fallback tunnels.
     pub(crate) tunnels: Arc<BTreeMap<Prefix, Verdict>>,
+    /// Build mode with a fallback: the subnets whose route only OVN or zebra retains.
+    pub(crate) expiring: Arc<BTreeSet<Prefix>>,
     /// The nodes for which any kind of probe fails, each with whether only large packets are lost.
     pub(crate) failing: Arc<BTreeSet<(NodeName, bool)>>,
 }
@@ -115,6 +117,7 @@ impl NetworkResults {
             summary: Arc::new(summary),
             detail,
             tunnels: Arc::default(),
+            expiring: Arc::clone(&network.expiring),
             reach: Reach::of(pods, &plan.owners),
         }
     }

@@ -11,6 +11,7 @@ use plan_node::probing::{NetworkProbes, Routing};
 use probes::reach::needs_probe;
 use probes::{Cause, Key, Kind, Verdicts};
 
+use super::confirmation::Request;
 use crate::loops::import::report::PeerRoutes;
 
 /// The subnets that need a probe along the pods' route. `probed` is the last answer.
@@ -64,12 +65,36 @@ pub(super) fn all<'a>(
     paths.chain(subnets.map(|subnet| ((*subnet, Kind::Pods), None)))
 }
 
-/// The tunneled subnets that have only a retained route. Traffic that moved to it would be lost when it expires. Traffic that
-/// already uses it stays, because FRR usually returns in time.
-pub(super) fn expiring(plan: &NetworkProbes, routes: &PeerRoutes) -> BTreeSet<Prefix> {
+/// The subnets whose route only OVN or zebra retains, if the network has a fallback.
+pub(super) fn expiring(
+    plan: &NetworkProbes,
+    routes: &PeerRoutes,
+    is_confirmed: impl Fn(&Prefix) -> bool,
+) -> BTreeSet<Prefix> {
+    let is_expiring = |subnet: &&Prefix| {
+        let destination = routes.destinations.get(subnet);
+        routes.withdrawn.contains(subnet) || destination.is_some_and(|to| !is_confirmed(to))
+    };
+    let subnets = plan.owners.keys().filter(|_| plan.fallback.is_some());
+    subnets.filter(is_expiring).copied().collect()
+}
+
+/// Those of the `expiring` subnets that stay on the tunnel. Traffic that moved to such a route would be lost when it expires.
+/// Traffic that already uses it stays, because FRR usually returns in time.
+pub(super) fn held(plan: &NetworkProbes, expiring: &BTreeSet<Prefix>) -> BTreeSet<Prefix> {
     let tunneled = plan.fallback.iter().map(|fallback| &fallback.tunneled);
-    let expiring = tunneled.flat_map(|subnets| subnets.intersection(&routes.withdrawn));
-    expiring.copied().collect()
+    let held = tunneled.flat_map(|subnets| subnets.intersection(expiring));
+    held.copied().collect()
+}
+
+/// The routes that bgpd must confirm for [`expiring`], if there are any.
+pub(super) fn to_confirm(plan: &NetworkProbes, routes: &PeerRoutes) -> Option<Request> {
+    let fallback = plan.fallback.as_ref()?;
+    let routes: BTreeSet<Prefix> = routes.destinations.values().copied().collect();
+    (!routes.is_empty()).then(|| Request {
+        vrf: fallback.vrf.clone(),
+        routes,
+    })
 }
 
 /// The tunnels to subnets whose paths all work. The reply takes such a path, so only the tunnel can lose the probe.
@@ -154,10 +179,23 @@ mod tests {
                 mtu: 1400,
                 tunneled: is_tunneled.then(subnet).into_iter().collect(),
                 transit: [].into(),
+                vrf: None,
             });
+            routes.destinations.clear();
             routes.withdrawn = is_retained.then(subnet).into_iter().collect();
-            let is_expiring = expiring(&plan, &routes).contains(&subnet());
-            assert_eq!(is_expiring, is_tunneled && is_retained);
+            let by_ovn = expiring(&plan, &routes, |_| false);
+            let aggregate: Prefix = "10.128.0.0/20".parse().unwrap();
+            routes.withdrawn.clear();
+            routes.destinations.insert(subnet(), aggregate);
+            let is_confirmed = |to: &Prefix| *to == aggregate && !is_retained;
+            let by_zebra = expiring(&plan, &routes, is_confirmed);
+            for expiring in [by_ovn, by_zebra] {
+                assert_eq!(expiring.contains(&subnet()), is_retained);
+                let is_held = held(&plan, &expiring).contains(&subnet());
+                assert_eq!(is_held, is_tunneled && is_retained);
+            }
+            let requested = to_confirm(&plan, &routes).map(|request| request.routes);
+            assert_eq!(requested, Some([aggregate].into()));
         }
     }
 

@@ -38,10 +38,12 @@ impl World {
     fn evidence(&self) -> Evidence {
         let mut evidence = Evidence::default();
         for (name, results) in &self.probes.borrow().networks {
-            let (underlay, tunnels) = (results.verdicts.clone(), results.tunnels.clone());
-            evidence
-                .results
-                .insert(name.clone(), Results { underlay, tunnels });
+            let results = Results {
+                underlay: results.verdicts.clone(),
+                tunnels: results.tunnels.clone(),
+                expiring: results.expiring.clone(),
+            };
+            evidence.results.insert(name.clone(), results);
         }
         self.nodes.with(|nodes| {
             for node in nodes.values().map(|entry| &entry.value.node) {

@@ -28,6 +28,8 @@ pub struct Results {
     pub underlay: Arc<Verdicts>,
     /// Those of the tunnels.
     pub tunnels: Arc<BTreeMap<Prefix, Verdict>>,
+    /// The subnets whose route only OVN or zebra retains. They may answer now, but still need the tunnels.
+    pub expiring: Arc<BTreeSet<Prefix>>,
 }
 
 /// What the choice depends on, besides the snapshot.
@@ -131,12 +133,17 @@ fn choose(
         );
         let is_routed = is_routed || is_impaired && (was_routed || tunnel == Some(false));
         routed.extend(is_routed.then_some(*subnet));
+        let is_answering = matches!(verdict, Some(Verdict::Working | Verdict::Held));
         let (is_done, why) = match role {
             Role::Preferred => (
                 tunnel == Some(true),
                 "does not answer through the tunnel (UDP port 6081)",
             ),
             Role::Standby if is_drained => (false, "is reached through the tunnel during a drain"),
+            Role::Standby if is_answering && results.expiring.contains(subnet) => (
+                false,
+                "answers through the underlay, but bgpd (`[frr] vty-socket`) does not have its route",
+            ),
             Role::Standby => (
                 underlay == Some(true),
                 "does not answer through the underlay",

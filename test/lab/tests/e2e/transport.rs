@@ -13,7 +13,7 @@ fn passes(lab: &str, traffic: &str) {
 fn connections_survive_with_the_shared_gateway() {
     passes(
         "--fallback",
-        "--every 7 --only filtered table policy_ports retained repaired drain to_geneve to_no_overlay routing",
+        "--every 7 --only filtered table policy_ports retained stale repaired drain to_geneve to_no_overlay routing",
     );
 }
 

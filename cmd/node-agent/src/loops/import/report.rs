@@ -100,6 +100,8 @@ pub(crate) struct PeerRoutes {
     pub(crate) steered: BTreeSet<Prefix>,
     /// Build mode: the subnets that OVN reaches by a route that the kernel has lost.
     pub(crate) withdrawn: BTreeSet<Prefix>,
+    /// Build mode: the destination of each subnet's BGP route in the kernel.
+    pub(crate) destinations: BTreeMap<Prefix, Prefix>,
 }
 
 /// A non-BGP route that diverts traffic to or from a subnet.
@@ -158,6 +160,11 @@ impl PeerRoutes {
             }
             if importer.is_withdrawn(subnet) {
                 routes.withdrawn.insert(*subnet);
+            }
+            if inputs.sets.is_none()
+                && let Some(destination) = importer.covering_route(subnet)
+            {
+                routes.destinations.insert(*subnet, destination);
             }
             let route = importer.overriding_route(subnet, cluster);
             let route = route.map(|route| Override::new(route, importer, *subnet));

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::cluster::sessions;
 use crate::harness::{Standing, wait};
+use crate::test_node::TestNode;
 
 /// How soon a bgpd that was restarted meanwhile has its configuration and its sessions.
 const BACK: Duration = Duration::from_secs(40);
@@ -17,13 +18,17 @@ pub(super) fn api_server(lab: &Standing) {
         let pace = ["-i", "0.1", "-W", "1", &target];
         [&["ping", "-n", "-q", "-c", count], &pace[..]].concat()
     };
+    let ends = [0, 1].map(|number| TestNode::of(lab, number));
+    let routes = || ends.each_ref().map(|end| (end.learned(), end.imported()));
     let all_the_time = lab.start(&pod, &ping("150"));
     std::thread::sleep(Duration::from_secs(2));
     lab.daemon("freeze", "underlay", "kube-apiserver");
     let frozen = all_the_time.wait_with_output().unwrap();
+    let before = routes();
     lab.daemon("stop", &node, "bgpd");
     lab.daemon("start", &node, "bgpd");
-    let up = wait(BACK, || sessions(lab, &node) == 2);
+    // After a connection collision, routes return a second later than their session.
+    let up = wait(BACK, || sessions(lab, &node) == 2 && routes() == before);
     let healthy: Vec<(u16, bool)> = [9101, 9102]
         .map(|port| {
             let ask = format!(
@@ -40,7 +45,11 @@ pub(super) fn api_server(lab: &Standing) {
         frozen.contains("150 received, 0% packet loss"),
         "while the API server froze: {frozen}"
     );
-    assert!(up, "{} of 2 sessions after {BACK:?}", sessions(lab, &node));
+    let (count, after) = (sessions(lab, &node), routes());
+    assert!(
+        up,
+        "{count} of 2 sessions after {BACK:?}; routes: {after:?}"
+    );
     assert!(
         healthy.iter().all(|(_, good)| *good),
         "/healthz by port: {healthy:?}"

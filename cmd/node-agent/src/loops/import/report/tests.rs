@@ -208,3 +208,15 @@ fn a_report_that_names_a_withdrawn_route_ends_when_the_route_returns() {
     );
     assert!(!withdrawn.holds_for(&Shown::of(&importer, None, &inputs)));
 }
+
+#[test]
+fn the_covering_route_is_the_longest_one_in_the_kernel() {
+    let subnet = prefix("10.128.2.0/23");
+    let all = ["10.128.2.0/23", "10.128.0.0/20", "0.0.0.0/0"];
+    for first in 0..=all.len() {
+        let routes = all[first..].iter().chain(&["10.128.4.0/23"]);
+        let routes = routes.map(|to| route(to, RouteKind::Unicast)).collect();
+        let found = importer(routes, &[imported(all[0])]).covering_route(&subnet);
+        assert_eq!(found, all.get(first).map(|to| prefix(to)));
+    }
+}
