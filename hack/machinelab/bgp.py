@@ -124,7 +124,15 @@ def service_replaces_pods(node: Machine) -> None:
         host.require([r["dst"] for r in routes] == [node.address], f"the router has {routes}")
         checks.hosts_work([node])
 
-    node.shell("kubeadm reset --force")
+    # kubeadm stops the pods in any order. If OVN is first, CNI DEL must still meet kubeadm's timeout.
+    northbound = 'labels."io.kubernetes.container.name"==northbound'
+    node.shell(
+        "systemctl stop kubelet; ctr -n k8s.io tasks ls -q >tasks; "
+        f"ctr -n k8s.io containers ls -q '{northbound}' | grep -Fxf tasks"
+        " | xargs -n1 ctr -n k8s.io tasks kill -s KILL"
+    )
+    output = node.shell("kubeadm reset --force 2>&1")
+    host.require("Failed to remove containers" not in output, f"kubeadm reset printed {output}")
     host.until("the host's FRR", advertises_only_its_address)
     host.say(f"ok: without pods, {node.name} is reachable and advertises no pod subnet")
 

@@ -13,6 +13,8 @@ use crate::{check, host_clients, output};
 /// Longer than the node-agent's own timeouts, whose errors name the cause, and shorter than the kubelet's two minutes.
 const ADD_TIMEOUT: Duration = Duration::from_secs(90);
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// `kubeadm reset` kills a DEL after two seconds, and then leaves the sandbox and its veth pair on the host.
+const DEL_TIMEOUT: Duration = Duration::from_secs(1);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs a call, and returns what to print.
@@ -67,12 +69,13 @@ fn add(call: &Call, sandbox: &Sandbox, netns: &str, pod: &PodArgs) -> Result<Att
     connected.map(|()| attachment)
 }
 
-/// Succeeds without the node-agent, which later removes the ports of a sandbox that has no veth pair.
+/// Succeeds without the node-agent's reply. The node-agent completes a request that it has received, and also removes the
+/// ports of a sandbox that has no veth pair. The addresses stay reserved until then.
 fn del(call: &Call, sandbox: &Sandbox) -> Result<(), Failure> {
     let request = Request::Del {
         sandbox: sandbox.clone(),
     };
-    let removed = Agent::connect(&call.socket, TIMEOUT).and_then(|mut a| a.request(&request));
+    let removed = Agent::connect(&call.socket, DEL_TIMEOUT).and_then(|mut a| a.request(&request));
     if let Err(failure) = removed {
         eprintln!("noverlay-cni: the node-agent will remove the ports later: {failure}");
     }

@@ -75,7 +75,8 @@ pub(crate) fn add_check_and_del(lab: &Standing) {
     assert!(wait(DEADLINE, || tracked() == 2));
     for _ in 0..2 {
         sandbox.call("DEL").unwrap();
-        assert_eq!(inventory(lab), before);
+        assert!(!sandbox.has_eth0());
+        settles(lab, &before);
     }
     assert_eq!(tracked(), 0);
     assert_ne!(ips(&sandbox.call("ADD").unwrap()), ips(&result));
@@ -295,14 +296,17 @@ fn many_pods_at_once_cause_no_route_dump(lab: &Standing) {
         metrics.lines().find(is_wanted).map(str::to_owned)
     };
     let (count, before) = (dumps(), inventory(lab));
-    for (command, added) in [("ADD", 3 * names.len()), ("DEL", 0)] {
+    let call_all = |command| {
         let plugins: Vec<_> = sandboxes
             .iter()
             .map(|s| s.start(command, &Value::Null))
             .collect();
         plugins.into_iter().for_each(|p| drop(finish(p).unwrap()));
-        assert_eq!(inventory(lab).len(), before.len() + added);
-    }
+    };
+    call_all("ADD");
+    assert_eq!(inventory(lab).len(), before.len() + 3 * names.len());
+    call_all("DEL");
+    settles(lab, &before);
     assert_eq!(dumps(), count);
 }
 
@@ -355,5 +359,5 @@ fn a_pod_with_a_user_defined_network_is_isolated_on_the_default_one() {
     }
     assert!(!pings("green", &lab.pod(0).to_string()));
     sandbox.call("DEL").unwrap();
-    assert_eq!(inventory(&lab), before);
+    settles(&lab, &before);
 }

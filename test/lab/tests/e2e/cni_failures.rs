@@ -53,7 +53,8 @@ fn a_kill_at_any_step_leaks_nothing_and_gives_no_address_twice() {
             lab.daemon("freeze", node, daemon);
             let mut plugin = sandbox.start(command, &Value::Null);
             assert!(wait(DEADLINE, || is_held(&lab, &sandbox, command, daemon)));
-            assert!(plugin.try_wait().unwrap().is_none());
+            // DEL stops waiting by itself.
+            assert!(command == "DEL" || plugin.try_wait().unwrap().is_none());
             if kills_agent {
                 lab.daemon("stop", "n1", "node-agent");
                 let code = finish(plugin).err().map(|(code, _)| code);
@@ -78,6 +79,37 @@ fn a_kill_at_any_step_leaks_nothing_and_gives_no_address_twice() {
             }
             settles(&lab, &before);
         }
+    }
+}
+
+#[test]
+fn del_succeeds_while_a_daemon_is_down_or_hung() {
+    if !able() {
+        return;
+    }
+    let lab = up();
+    let before = inventory(&lab);
+    let arguments = create_pod(&lab, "default", "victim");
+    for (daemon, fault, repair) in [
+        ("ovsdb-ovnnb", "stop", "start"),
+        ("ovsdb-ovnnb", "freeze", "thaw"),
+        ("node-agent", "freeze", "thaw"),
+    ] {
+        println!("{fault} {daemon}");
+        let sandbox = Sandbox::new(&lab, "victim", &arguments);
+        sandbox.wait_ready();
+        sandbox.call("ADD").unwrap();
+        lab.daemon(fault, "n1", daemon);
+        let mut plugin = sandbox.command("DEL");
+        let plugin = sandbox.spawn(plugin.stderr(Stdio::piped()), &Value::Null);
+        let output = plugin.wait_with_output().unwrap();
+        let message = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.success(), "{message}");
+        // `kubeadm reset` allows two seconds.
+        assert!(message.contains("did not answer within 1s"), "{message}");
+        assert!(!sandbox.has_eth0());
+        lab.daemon(repair, "n1", daemon);
+        settles(&lab, &before);
     }
 }
 

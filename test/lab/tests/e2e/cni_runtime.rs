@@ -72,12 +72,13 @@ impl<'a> Sandbox<'a> {
 
     /// Starts the plugin, with `extra` keys in its configuration.
     pub(crate) fn start(&self, command: &str, extra: &Value) -> Child {
-        let node = self.lab.node(0);
-        let socket = self.lab.dir(&node).join("noverlay/cni.sock");
-        let mut config = json!({"cniVersion": "1.1.0", "name": "noverlay", "type": "noverlay-cni", "socket": socket});
-        let keys = config.as_object_mut().unwrap();
-        keys.extend(extra.as_object().cloned().unwrap_or_default());
-        let mut child = tool_in(&node, &[&built().join("noverlay-cni").to_string_lossy()])
+        self.spawn(&mut self.command(command), extra)
+    }
+
+    pub(crate) fn command(&self, command: &str) -> Command {
+        let program = built().join("noverlay-cni");
+        let mut plugin = tool_in(&self.lab.node(0), &[&program.to_string_lossy()]);
+        plugin
             .env("CNI_COMMAND", command)
             .env("CNI_CONTAINERID", &self.id)
             .env(
@@ -87,9 +88,16 @@ impl<'a> Sandbox<'a> {
             .env("CNI_IFNAME", "eth0")
             .env("CNI_ARGS", &self.arguments)
             .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+            .stdout(Stdio::piped());
+        plugin
+    }
+
+    pub(crate) fn spawn(&self, plugin: &mut Command, extra: &Value) -> Child {
+        let socket = self.lab.dir(&self.lab.node(0)).join("noverlay/cni.sock");
+        let mut config = json!({"cniVersion": "1.1.0", "name": "noverlay", "type": "noverlay-cni", "socket": socket});
+        let keys = config.as_object_mut().unwrap();
+        keys.extend(extra.as_object().cloned().unwrap_or_default());
+        let mut child = plugin.spawn().unwrap();
         write!(child.stdin.take().unwrap(), "{config}").unwrap();
         child
     }

@@ -77,9 +77,10 @@ untracked() { ! tracked; }
 holds tracked tracked
 kill $server
 LAB pod remove a -n red || exit 1
+portless() { test -z "$(LAB exec n1 ovn-nbctl find logical_switch_port 'external_ids:"noverlay.io/pod-name"=a')"; }
+soon removed portless
 holds flushed untracked
 holds flushed-by-netlink sh -c 'grep -L "through netlink" /run/noverlay-lab/*/n1/node-agent.log | grep .'
-holds removed test -z "$(LAB exec n1 ovn-nbctl find logical_switch_port 'external_ids:"noverlay.io/pod-name"=a')"
 "#;
 
 #[test]
