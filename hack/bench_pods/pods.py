@@ -165,4 +165,6 @@ def remove(cluster: Cluster, pods: list[Pod]) -> None:
     # With more at once, ovnkube's calls of ovs-vsctl overflow the database's listen queue.
     for first in range(0, len(pods), 16):
         at_once(cluster, pods[first : first + 16], Pod.remove)
+    # A DEL may return before the ports are gone.
+    cluster.settle()
     cluster.wait_for_switch()

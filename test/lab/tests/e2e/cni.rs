@@ -1,5 +1,8 @@
 //! The CNI plugin and the node-agent's pod component, called as a container runtime calls them.
 
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::net::UnixStream;
+
 use serde_json::{Value, json};
 
 use crate::cluster::{apply, must};
@@ -19,6 +22,7 @@ fn pods_are_attached_checked_and_detached() {
     let before = inventory(&lab);
     for scenario in [
         add_check_and_del,
+        the_agent_removes_the_ports_before_it_replies,
         spoofed_packets_are_dropped,
         late_requests_leave_the_new_sandbox_alone,
         static_pods_need_no_mirror_pod,
@@ -81,6 +85,25 @@ pub(crate) fn add_check_and_del(lab: &Standing) {
     assert_eq!(tracked(), 0);
     assert_ne!(ips(&sandbox.call("ADD").unwrap()), ips(&result));
     sandbox.call("DEL").unwrap();
+}
+
+/// The plugin would delete the veth pair, and the sweep would then hide a DEL request that has no effect.
+fn the_agent_removes_the_ports_before_it_replies(lab: &Standing) {
+    let before = inventory(lab);
+    let sandbox = Sandbox::new(lab, "direct", &create_pod(lab, "default", "direct"));
+    sandbox.call("ADD").unwrap();
+    let socket = lab.dir(&lab.node(0)).join("noverlay/cni.sock");
+    let mut agent = UnixStream::connect(socket).unwrap();
+    let request = json!({"command": "del", "sandbox": {"containerID": "direct", "ifname": "eth0"}});
+    writeln!(agent, "{request}").unwrap();
+    let reply = BufReader::new(agent).lines().next().unwrap().unwrap();
+    assert_eq!(reply, r#"{"reply":"done"}"#);
+    let after = inventory(lab);
+    let left: Vec<_> = after.difference(&before).collect();
+    assert!(
+        matches!(left.as_slice(), [device] if device.starts_with("veth ")),
+        "{left:?}"
+    );
 }
 
 fn spoofed_packets_are_dropped(lab: &Standing) {

@@ -77,7 +77,7 @@ untracked() { ! tracked; }
 holds tracked tracked
 kill $server
 LAB pod remove a -n red || exit 1
-portless() { test -z "$(LAB exec n1 ovn-nbctl find logical_switch_port 'external_ids:"noverlay.io/pod-name"=a')"; }
+portless() { rows=$(LAB exec n1 ovn-nbctl find logical_switch_port 'external_ids:"noverlay.io/pod-name"=a') && test -z "$rows"; }
 soon removed portless
 holds flushed untracked
 holds flushed-by-netlink sh -c 'grep -L "through netlink" /run/noverlay-lab/*/n1/node-agent.log | grep .'
