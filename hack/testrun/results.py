@@ -11,8 +11,6 @@ from .tiers import Known, Test
 OVS_ASSERTION = re.compile(
     r"lib/conntrack\.c:\d+: assertion conn->conn_type == CT_CONN_TYPE_DEFAULT failed"
 )
-# The lab restarts an ovn-controller that exits during startup (docs/decisions/0003).
-_RESTARTED = "exited right after starting and was restarted"
 _SKIPPED = re.compile(r"^(?:test \S+ \.\.\. )?skipped: (.*)", re.MULTILINE)
 
 
@@ -64,8 +62,6 @@ class Tally:
         for test in expected:
             result = last.get(test)
             entry = next((entry for name, entry in known.items() if test.matches([name])), None)
-            if result and _RESTARTED in result.output:
-                self.notes.append(f"{test}: the lab restarted an ovn-controller during startup")
             if result and result.passed and entry:
                 self.notes.append(f"{test}: passed although hack/tiers.toml lists it as known")
             if result is None:

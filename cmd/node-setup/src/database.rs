@@ -9,6 +9,10 @@ use anyhow::{Context, Result};
 
 use crate::system::{self, command, output, with_suffix};
 
+/// ovn-controller crashes if it reads the Southbound database before ovn-northd has created this row.
+const INSERT_SB_GLOBAL: &str =
+    r#"["OVN_Southbound", {"op": "insert", "table": "SB_Global", "row": {}}]"#;
+
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// The database file.
@@ -35,8 +39,7 @@ pub(crate) fn prepare(file: &Path, schema: &Path) -> Result<()> {
     let Err(error) = create_or_convert(file, schema) else {
         return Ok(());
     };
-    let is_derived =
-        output(command("ovsdb-tool schema-name").arg(schema))?.trim() == "OVN_Southbound";
+    let is_derived = is_southbound(schema)?;
     if !file
         .metadata()
         .is_ok_and(|found| is_derived || found.len() == 0)
@@ -52,6 +55,10 @@ pub(crate) fn prepare(file: &Path, schema: &Path) -> Result<()> {
     create_or_convert(file, schema)
 }
 
+fn is_southbound(schema: &Path) -> Result<bool> {
+    Ok(output(command("ovsdb-tool schema-name").arg(schema))?.trim() == "OVN_Southbound")
+}
+
 fn create_or_convert(file: &Path, schema: &Path) -> Result<()> {
     let name = file.display();
     if !file
@@ -62,6 +69,10 @@ fn create_or_convert(file: &Path, schema: &Path) -> Result<()> {
         let temporary = with_suffix(file, ".new");
         system::remove(&temporary)?;
         output(command("ovsdb-tool create").arg(&temporary).arg(schema))?;
+        if is_southbound(schema)? {
+            let mut transact = command("ovsdb-tool transact");
+            output(transact.arg(&temporary).arg(INSERT_SB_GLOBAL))?;
+        }
         system::log(&format!("creating {name}"));
         return std::fs::rename(temporary, file).with_context(|| format!("cannot create {name}"));
     }

@@ -127,3 +127,32 @@ fn a_damaged_database_is_replaced_only_if_nothing_is_lost() {
         assert_eq!(std::fs::read_to_string(kept).unwrap(), content);
     }
 }
+
+#[test]
+fn a_new_southbound_database_has_one_global_row() {
+    if absent(&["ovsdb-server", "ovsdb-tool", "ovn-northd"]) {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let run = |program: &str, words: &str| {
+        let mut command = Command::new(program);
+        let result = command
+            .args(words.split(' '))
+            .current_dir(&directory)
+            .output()
+            .unwrap();
+        assert!(result.status.success(), "{result:?}");
+        String::from_utf8(result.stdout).unwrap()
+    };
+    let start =
+        "database --file db --schema /usr/share/ovn/ovn-sb.ovsschema -- --unixctl=none --run=true";
+    let select = json!({"op": "select", "table": "SB_Global", "where": [], "columns": ["nb_cfg"]});
+    let query = format!("query db {}", json!(["OVN_Southbound", select]));
+    for _ in 0..2 {
+        run(PROGRAM, start);
+        assert_eq!(
+            run("ovsdb-tool", &query).trim(),
+            r#"[{"rows":[{"nb_cfg":0}]}]"#
+        );
+    }
+}

@@ -15,7 +15,6 @@ use crate::ovn_kubernetes::{self, program, schema};
 use crate::process::{self, Start};
 use crate::run::{Tool, tool, until};
 use crate::state::{Lab, Node, text};
-use crate::supervisor;
 use crate::values::mac;
 
 /// Below the folder where schemas are installed.
@@ -118,13 +117,6 @@ pub(super) fn up_ovn(lab: &Lab, node: &Node) -> Result<()> {
         let words = ovn_kubernetes::words(lab, &node.name)?;
         controller.argv = [words, controller.argv].concat();
     }
-    // It may be gone before it has been noticed at all; the supervisor repeats the starts that fail a little later.
-    for _ in 1..supervisor::REPEATS {
-        if process::start(lab, controller.clone(), 0).is_ok() {
-            return Ok(());
-        }
-        supervisor::tell_early(lab, &controller)?;
-    }
     process::start(lab, controller, 0).map(drop)
 }
 
@@ -146,6 +138,13 @@ fn database(lab: &Lab, node: &Node, db: &Database<'_>) -> Result<()> {
     tool(&program(lab, "ovsdb-tool"))
         .args(["create", &file, &schema(lab, db.schema)])
         .run()?;
+    if db.schema == SB_SCHEMA {
+        // ovn-controller crashes if it starts before ovn-northd has created this row.
+        let insert = r#"["OVN_Southbound", {"op": "insert", "table": "SB_Global", "row": {}}]"#;
+        tool(&program(lab, "ovsdb-tool"))
+            .args(["transact", &file, insert])
+            .run()?;
+    }
     let remote = format!("--remote=punix:{}", text(&dir.join(db.socket)));
     let mut start = daemon(lab, node, "ovsdb-server", vec![file, remote]);
     start.name = format!("ovsdb-{}", db.name);
