@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -31,33 +31,61 @@ pub(crate) struct Bootstrap {
     pub(crate) config: NodeConfig,
 }
 
-/// Returns `None` if the file does not exist.
-pub(crate) async fn load(path: &Path, node: &NodeName) -> Result<Option<Bootstrap>> {
-    let name = path.display().to_string();
-    let text = match read(path).await {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        result => result.with_context(|| format!("cannot read the bootstrap file {name}"))?,
-    };
-    let parsed = parse(&input::File { name, text }, node);
-    parsed.map(Some).context("invalid bootstrap file")
+/// The file on disk. The reconciler loads it, and a clone watches it.
+#[derive(Clone)]
+pub(crate) struct File {
+    path: PathBuf,
+    /// The last read by any clone. A load may see content that is replaced again between two polls.
+    last_read: Arc<Mutex<Option<Result<String, ErrorKind>>>>,
+}
+
+impl File {
+    pub(crate) fn new(path: PathBuf) -> Self {
+        let last_read = Arc::default();
+        Self { path, last_read }
+    }
+
+    /// Returns `None` if the file does not exist.
+    pub(crate) async fn load(&self, node: &NodeName) -> Result<Option<Bootstrap>> {
+        let name = self.path.display().to_string();
+        let read = read(&self.path).await;
+        self.record(&read);
+        let text = match read {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            result => result.with_context(|| format!("cannot read the bootstrap file {name}"))?,
+        };
+        let parsed = parse(&input::File { name, text }, node);
+        parsed.map(Some).context("invalid bootstrap file")
+    }
+
+    /// Requests a reconcile whenever the file changes.
+    pub(crate) async fn watch(self, queue: WorkQueue<Configuration>) {
+        loop {
+            if self.has_changed().await {
+                queue.enqueue(Configuration);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn has_changed(&self) -> bool {
+        self.record(&read(&self.path).await)
+    }
+
+    /// Returns whether `read` differs from the read before it.
+    fn record(&self, read: &std::io::Result<String>) -> bool {
+        let content = read.as_ref().cloned().map_err(std::io::Error::kind);
+        let mut last = self
+            .last_read
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        last.replace(content.clone()) != Some(content)
+    }
 }
 
 async fn read(path: &Path) -> std::io::Result<String> {
     let path = path.to_owned();
     tokio::task::spawn_blocking(move || input::read_path(&path, MAX_BYTES)).await?
-}
-
-/// Requests a reconcile whenever the file changes.
-pub(crate) async fn watch(path: PathBuf, queue: WorkQueue<Configuration>) {
-    let mut known = None;
-    loop {
-        let current = Some(read(&path).await.map_err(|error| error.kind()));
-        if current != known {
-            known = current;
-            queue.enqueue(Configuration);
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
 }
 
 /// Makes the file's configuration the saved one, which FRR and the agent start from. It does not contact FRR.
@@ -66,7 +94,7 @@ pub(crate) async fn watch(path: PathBuf, queue: WorkQueue<Configuration>) {
 /// If the file is missing or invalid. The saved configuration is then unchanged.
 pub async fn save_bootstrap(path: &Path, node: &str, frr: &Frr) -> Result<()> {
     let name = path.display();
-    let bootstrap = load(path, &node.into()).await?;
+    let bootstrap = File::new(path.to_owned()).load(&node.into()).await?;
     let bootstrap =
         bootstrap.with_context(|| format!("the bootstrap file {name} does not exist"))?;
     let text = frr::render(&bootstrap.config);
@@ -172,6 +200,24 @@ mod tests {
     fn the_example_is_valid() {
         let config = parsed(EXAMPLE.to_owned()).unwrap().config;
         assert!(frr::render(&config).contains("neighbor eth1 interface remote-as external"));
+    }
+
+    #[tokio::test]
+    async fn an_edit_that_was_loaded_and_undone_between_two_polls_is_a_change() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("bootstrap.yaml");
+        let watcher = File::new(path.clone());
+        let loader = watcher.clone();
+        std::fs::write(&path, EXAMPLE).unwrap();
+        assert!(watcher.has_changed().await);
+        assert!(!watcher.has_changed().await);
+
+        std::fs::write(&path, "a: [").unwrap();
+        assert!(loader.load(&"n1".into()).await.is_err());
+        std::fs::write(&path, EXAMPLE).unwrap();
+        assert!(watcher.has_changed().await);
+        assert!(loader.load(&"n1".into()).await.unwrap().is_some());
+        assert!(!watcher.has_changed().await);
     }
 
     #[test]

@@ -4,8 +4,6 @@
 //! only; the API server is not waited for.
 //! Not here: merge and text (`frr`), when a text is loaded (`applier`), FRRNodeState (`report`).
 
-use std::path::PathBuf;
-
 use frr::config::{NodeConfig, NodeInput};
 use model::node::Node;
 use model::{NodeName, ObjectKey, Problem};
@@ -29,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// The loop's subject.
 pub(crate) struct ConfigurationReconciler {
     node: NodeName,
-    bootstrap_file: Option<PathBuf>,
+    bootstrap_file: Option<bootstrap::File>,
     /// The file as last read, or why it is invalid.
     bootstrap: Result<Option<Bootstrap>, String>,
     /// Nothing was saved when the agent started, and no object of the cluster has been applied since.
@@ -60,7 +58,7 @@ enum Wanted {
 }
 
 impl ConfigurationReconciler {
-    pub(crate) fn new(shared: &Shared, bootstrap_file: Option<PathBuf>) -> Self {
+    pub(crate) fn new(shared: &Shared, bootstrap_file: Option<bootstrap::File>) -> Self {
         let (node, queue) = (shared.node.clone(), shared.queues.configuration.clone());
         Self {
             bootstrap_file,
@@ -165,10 +163,10 @@ impl ConfigurationReconciler {
     }
 
     async fn read_bootstrap_file(&mut self) {
-        let Some(path) = &self.bootstrap_file else {
+        let Some(file) = &self.bootstrap_file else {
             return;
         };
-        let read = bootstrap::load(path, &self.node).await;
+        let read = file.load(&self.node).await;
         let read = read.map_err(|error| format!("{error:#}"));
         if let Err(error) = &read
             && self.bootstrap.as_ref().err() != Some(error)

@@ -192,10 +192,11 @@ impl Shared {
 
 /// Starts the loops, and what looks at FRR for them.
 fn spawn_tasks(daemon: &mut Daemon, shared: Shared, bootstrap_file: Option<PathBuf>) {
+    let bootstrap_file = bootstrap_file.map(bootstrap::File::new);
     let configuration = ConfigurationReconciler::new(&shared, bootstrap_file.clone());
-    if let Some(path) = bootstrap_file {
+    if let Some(file) = bootstrap_file {
         let queue = shared.queues.configuration.clone();
-        daemon.spawn_source("the bootstrap file", bootstrap::watch(path, queue));
+        daemon.spawn_source("the bootstrap file", file.watch(queue));
     }
     let report = ReportReconciler::new(&shared);
     let sessions = SessionReconciler::new(&shared);
