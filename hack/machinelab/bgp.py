@@ -124,7 +124,7 @@ def service_replaces_pods(node: Machine) -> None:
         host.require([r["dst"] for r in routes] == [node.address], f"the router has {routes}")
         checks.hosts_work([node])
 
-    # kubeadm stops the pods in any order. If OVN is first, CNI DEL must still meet kubeadm's timeout.
+    # kubeadm stops the pods in any order. CNI DEL must meet its timeout even if OVN is first.
     northbound = 'labels."io.kubernetes.container.name"==northbound'
     node.shell(
         "systemctl stop kubelet; ctr -n k8s.io tasks ls -q >tasks; "
