@@ -60,6 +60,7 @@ enum Cmd {
     #[command(after_help = "Examples:
   hack/lab up --no-prove
   hack/lab up --families dual --gateway-mode local
+  hack/lab up --settings cni-routed
   hack/lab up --kubelets
   hack/lab up --kubelets --overlay cni
   hack/lab up --racks 2
@@ -379,7 +380,8 @@ pub(crate) fn run() -> Result<bool> {
             let values = Values { layout, ..values };
             let mut outward = outward;
             outward.adopt |= ovn_kubernetes.is_some();
-            outward.pod_network |= outward.kubelets;
+            outward.pod_network |= outward.kubelets || outward.settings.is_some();
+            outward.no_uplink |= outward.settings.as_deref() == Some("cni-routed");
             let places = places(outward.kubelets)?;
             networks::check(&network, &values, outward.adopt)?;
             let example = example.map(|folder| Example::read(&folder, &values));

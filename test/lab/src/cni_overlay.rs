@@ -163,10 +163,9 @@ fn kustomization(lab: &Lab) -> Result<PathBuf> {
     let registry = if name == "cni" { "" } else { "localhost/" };
     let directory = lab.dir().join("cluster");
     std::fs::create_dir_all(&directory)?;
-    let shipped = std::fs::read_to_string(overlay.join("noverlay.conf"))?;
     std::fs::write(
         directory.join("noverlay.conf"),
-        configuration(lab, &shipped)?,
+        crate::daemons::shipped_configuration(lab, name)?,
     )?;
     // kustomize accepts only relative paths.
     let to_root = "/..".repeat(directory.components().count() - 1);
@@ -183,29 +182,6 @@ fn kustomization(lab: &Lab) -> Result<PathBuf> {
         serde_json::to_string_pretty(&content)?,
     )?;
     Ok(directory)
-}
-
-fn configuration(lab: &Lab, shipped: &str) -> Result<String> {
-    let values = [
-        (
-            "cluster-subnets",
-            lab.values.default_network()?.cluster_subnets(),
-        ),
-        ("service-cidrs", services::ranges(lab)?),
-        ("routing", lab.outward.routing.clone()),
-    ];
-    let edit = |line: &str| match values.iter().find(|(key, _)| line.starts_with(key)) {
-        Some((key, value)) => format!("{key} = {value}\n"),
-        None => format!("{line}\n"),
-    };
-    let mut text: String = shipped.lines().map(edit).collect();
-    if lab.outward.is_local() && !lab.is_host_routed() {
-        text += "[gateway]\nmode = local\n";
-    }
-    if let Some(interval) = lab.bfd_interval {
-        text += &format!("[bgp-managed]\nbfd-interval = {interval}\n");
-    }
-    Ok(text)
 }
 
 fn wait_for_rollout(lab: &Lab) -> Result<()> {

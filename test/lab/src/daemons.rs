@@ -62,7 +62,7 @@ impl AutoTopology {
 pub(crate) struct Outward {
     /// Sets `[gateway] mode`.
     #[arg(long, value_parser = ["shared", "local"], default_value = "shared", conflicts_with = "example")]
-    #[arg(default_value_ifs = [("dual_homed", "true", "local"), ("overlay", "cni-routed", "local")])]
+    #[arg(default_value_ifs = [("dual_homed", "true", "local"), ("overlay", "cni-routed", "local"), ("settings", "cni-routed", "local")])]
     pub(crate) gateway_mode: String,
     /// Sets `[default] transport`.
     #[arg(long, value_parser = ["no-overlay", "geneve"], default_value = "no-overlay", conflicts_with = "example")]
@@ -108,6 +108,11 @@ pub(crate) struct Outward {
         "profile", "topology", "auto_reflectors_above", "auto_full_mesh_below", "transport", "outbound_snat", "isolation", "datapath"])]
     #[serde(default)]
     pub(crate) overlay: Option<String>,
+    /// Configure the daemons with this overlay's noverlay.conf, and the lab's address ranges. Implies --pod-network.
+    #[arg(long, value_name = "OVERLAY", value_parser = ["cni", "cni-routed"], conflicts_with_all = ["overlay", "adopt", "ovn_kubernetes", "seed", "example",
+        "profile", "topology", "auto_reflectors_above", "auto_full_mesh_below", "transport", "outbound_snat", "isolation", "no_uplink", "dual_homed", "gateway_mode"])]
+    #[serde(default)]
+    pub(crate) settings: Option<String>,
     /// Run the OVN and Open vSwitch that are installed in this directory (`bin`, `sbin` and `share`), instead of the machine's.
     #[arg(long, value_name = "DIR", value_parser = crate::ovn_kubernetes::ovn_directory, conflicts_with_all = ["ovn_kubernetes", "overlay"])]
     #[serde(default)]
@@ -229,6 +234,7 @@ impl Outward {
             pod_network,
             kubelets,
             overlay,
+            settings,
             ovn: _,
             native_no_overlay: _,
             path: _,
@@ -238,6 +244,7 @@ impl Outward {
             disable_snat_multiple_gws,
         } = self;
         let mut more: Vec<String> = self.path_keys().lines().map(str::to_owned).collect();
+        more.extend(settings.iter().map(|name| format!("settings of {name}")));
         more.extend(no_uplink.then(|| "no uplink".to_owned()));
         more.extend(disable_snat_multiple_gws.then(|| "disable-snat-multiple-gws".to_owned()));
         let more: String = more.iter().flat_map(|text| [", ", text.as_str()]).collect();
@@ -488,6 +495,8 @@ fn write_config(lab: &Lab, spec: &Spec<'_>) -> Result<PathBuf> {
     let mut content = cluster_sections(lab, spec.node)? + &own_section(lab, spec, &folder)?;
     if lab.outward.pod_network {
         std::fs::create_dir_all(crate::pods::plugin::run_dir(lab, spec.node))?;
+    }
+    if lab.outward.pod_network && lab.outward.settings.is_none() {
         content += "\n[pod-network]\ncni = true\nservices = true\nnetwork-policy = true\n";
     }
     write_whole(&folder.join("noverlay.conf"), &content)?;
@@ -504,16 +513,51 @@ fn exit_key(lab: &Lab, node: &str) -> String {
     if lab.is_host_routed() {
         return format!("allow-no-uplink = true{bypass}");
     }
+    next_hop_key(lab, node) + bypass
+}
+
+fn next_hop_key(lab: &Lab, node: &str) -> String {
     let index = lab.node(node).map_or(Values::API, |node| node.index);
     let routers = lab.values.default_routers(index);
     let routers: Vec<String> = routers.iter().map(ToString::to_string).collect();
-    format!("next-hop = {}{bypass}", routers.join(", "))
+    format!("next-hop = {}", routers.join(", "))
+}
+
+/// An overlay's `noverlay.conf`, with the lab's address ranges and the options that were given.
+pub(crate) fn shipped_configuration(lab: &Lab, overlay: &str) -> Result<String> {
+    let directory = lab.places.manifests.with_file_name(overlay);
+    let file = directory.join("noverlay.conf");
+    let shipped = std::fs::read_to_string(&file).with_context(|| text(&file))?;
+    let subnets = lab.values.default_network()?.cluster_subnets();
+    let values = [
+        ("cluster-subnets", subnets),
+        ("service-cidrs", services::ranges(lab)?),
+        ("routing", lab.outward.routing.clone()),
+    ];
+    let edit = |line: &str| match values.iter().find(|(key, _)| line.starts_with(key)) {
+        Some((key, value)) => format!("{key} = {value}\n"),
+        None => format!("{line}\n"),
+    };
+    let mut text: String = shipped.lines().map(edit).collect();
+    if lab.outward.is_local() && !lab.is_host_routed() {
+        text += "[gateway]\nmode = local\n";
+    }
+    if let Some(interval) = lab.bfd_interval {
+        text += &format!("[bgp-managed]\nbfd-interval = {interval}\n");
+    }
+    Ok(format!("{text}[no-overlay]\n{}", lab.outward.path_keys()))
 }
 
 /// What holds in the whole cluster, and the node's default routers.
 fn cluster_sections(lab: &Lab, node: &str) -> Result<String> {
     if let Some(example) = &lab.example {
         return example.config();
+    }
+    if let Some(overlay) = &lab.outward.settings {
+        // In the overlay, node-setup adds the next hop.
+        let exit =
+            (!lab.is_host_routed()).then(|| format!("[gateway]\n{}\n", next_hop_key(lab, node)));
+        return Ok(shipped_configuration(lab, overlay)? + &exit.unwrap_or_default());
     }
     let v = &lab.values;
     let network = v.default_network()?;

@@ -41,6 +41,10 @@ pub(crate) fn install(lab: &Lab) -> Result<()> {
     } else {
         apply(lab, folder)?;
     }
+    if lab.outward.settings.is_some() {
+        let role = text(&folder.with_file_name("cni").join("kubeadm-config.yaml"));
+        kubectl(lab).args(["apply", "-f", &role]).run()?;
+    }
     if lab.outward.adopt && folder.ends_with("overlays/standalone") {
         apply(lab, &folder.with_file_name("with-ovn-kubernetes"))?;
     } else {

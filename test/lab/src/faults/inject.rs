@@ -16,7 +16,9 @@ use crate::daemons::MANAGERS;
 use crate::failover::path_faults::{self, filter};
 use crate::look::imported;
 use crate::node::frr::{DAEMONS, boot, vtysh};
-use crate::node::link::{attach_port, batch, detach_port, no_internal_port_offload, underlay_port};
+use crate::node::link::{
+    UPLINK, attach_port, batch, detach_port, no_internal_port_offload, underlay_port,
+};
 use crate::node::ovs::nbctl;
 use crate::run::{tool, until};
 use crate::state::{Lab, Node};
@@ -106,6 +108,12 @@ impl Target<'_> {
             (Action::Kill(daemons), _) => set_killed(lab, &node.name, daemons, is_active),
             (Action::KillManagers, _) => set_killed(lab, "underlay", &MANAGERS, is_active),
             (Action::Sysctl(key, [value, _]), true) | (Action::Sysctl(key, [_, value]), false) => {
+                let link = if lab.outward.no_uplink {
+                    UPLINK
+                } else {
+                    "br-ex"
+                };
+                let key = key.replace("br-ex", link);
                 let sysctl = tool("sysctl").words(&format!("-qw {key}={value}"));
                 sysctl.inside(&lab.namespace(&node.name)).run().map(drop)
             }

@@ -175,9 +175,9 @@ pub(super) fn address(lab: &Lab, node: &Node) -> Result<()> {
     };
     let own = addresses(lab, node.index, device);
     let routers = lab.values.default_routers(node.index).into_iter();
-    let has_racks = lab.values.layout.has_racks();
+    let has_router = lab.values.layout.has_racks() || lab.outward.settings.is_some();
     let routes: String = routers
-        .filter(|_| has_racks || !lab.outward.is_managed() || lab.ovn_kubernetes.is_some())
+        .filter(|_| has_router || !lab.outward.is_managed() || lab.ovn_kubernetes.is_some())
         .map(|via| format!("\nroute add default via {via} dev {device}"))
         .collect();
     batch(

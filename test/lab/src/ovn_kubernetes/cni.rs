@@ -35,6 +35,13 @@ pub(crate) fn attach(
 ) -> Result<Pod> {
     let name = format!("pod-{}", node.name);
     create(lab, node, namespace, &name)?;
+    let pod = add(lab, node, namespace, &name, inner)?;
+    lab.save_pod(&node.name, file, &pod)?;
+    Ok(pod)
+}
+
+/// Attaches an existing Pod in the new network namespace `inner`.
+pub(crate) fn add(lab: &Lab, node: &Node, namespace: &str, name: &str, inner: &str) -> Result<Pod> {
     let path = format!("/api/v1/namespaces/{namespace}/pods/{name}");
     let object = until(PATIENCE, Duration::from_millis(100), || {
         let object = get(lab, &path).ok()?;
@@ -63,8 +70,7 @@ pub(crate) fn attach(
         .with_context(|| format!("attaching {namespace}/{name}"))?;
     raw(lab, node, inner, &sandbox)?;
     let pod = addresses(&object)?;
-    running(lab, namespace, &name, &object)?;
-    lab.save_pod(&node.name, file, &pod)?;
+    running(lab, namespace, name, &object)?;
     Ok(pod)
 }
 

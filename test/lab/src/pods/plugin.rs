@@ -73,8 +73,9 @@ pub(crate) struct Spec {
 
 /// Runs `hack/lab pod`.
 pub(crate) fn run(lab: &Lab, command: Command) -> Result<()> {
+    let is_upstream = lab.ovn_kubernetes.is_some() && matches!(command, Command::Add { .. });
     ensure!(
-        lab.outward.pod_network,
+        lab.outward.pod_network || is_upstream,
         "this command needs a lab that was started with --pod-network"
     );
     match command {
@@ -121,6 +122,9 @@ pub(crate) fn socket(lab: &Lab, node: &str) -> PathBuf {
 pub(crate) fn add(lab: &Lab, spec: &Spec, netns: &str) -> Result<Pod> {
     let (namespace, name) = (&spec.namespace, &spec.name);
     let object = create(lab, spec)?;
+    if lab.ovn_kubernetes.is_some() {
+        return crate::ovn_kubernetes::cni::add(lab, lab.node(&spec.node)?, namespace, name, netns);
+    }
     netns::add(netns, lab.values.has(Family::V6))?;
     let mut last = Value::Null;
     let patience = Duration::from_secs(60) * slower();

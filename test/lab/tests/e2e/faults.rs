@@ -54,5 +54,5 @@ fn host_faults_are_diagnosed_with_the_local_gateway() {
         "forwarding-off",
         "strict-rp-filter",
     ];
-    assert_diagnosed(&["--gateway-mode", "local"], &faults);
+    assert_diagnosed(&["--settings=cni-routed"], &faults);
 }

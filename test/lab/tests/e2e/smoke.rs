@@ -1,4 +1,4 @@
-//! The labs of the gate: one for each mode and one for the pod network, dual-stack, with the shared gateway.
+//! The labs of the gate: one for each mode and one with the settings of `cni-routed`, all dual-stack.
 //!
 //! They judge state and order, never loss or speed. The shards repeat these scenarios with their limits.
 
@@ -48,7 +48,13 @@ fn build_mode_attaches_pods_through_the_plugin() {
     if !able() {
         return;
     }
-    let lab = Standing::up(&["--pod-network", "--nodes", "2", "--families", "dual"]);
+    let lab = Standing::up(&[
+        "--settings=cni-routed",
+        "--nodes",
+        "2",
+        "--families",
+        "dual",
+    ]);
     lab.prove(&["--only", "pod-to-pod,source-addresses"])
         .assert_all_hold();
     crate::cni::add_check_and_del(&lab);

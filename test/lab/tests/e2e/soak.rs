@@ -12,7 +12,7 @@ fn assert_survives(mode: &str) {
 
 #[test]
 fn the_pod_network_survives_random_faults() {
-    assert_survives("--pod-network");
+    assert_survives("--settings=cni-routed");
 }
 
 #[test]
