@@ -25,6 +25,7 @@ RUN = Path("/run") / f"noverlay-machines-{NAME}"
 NAMESPACE = f"nvm-{NAME}"
 IN_LAN = ("nsenter", f"--net=/run/netns/{NAMESPACE}")
 
+PROGRAM = "machines"
 _STARTED = time.monotonic()
 T = TypeVar("T")
 R = TypeVar("R")
@@ -35,7 +36,7 @@ class Failure(Exception):
 
 
 def say(text: str) -> None:
-    print(f"machines: [{time.monotonic() - _STARTED:4.0f} s] {text}", flush=True)
+    print(f"{PROGRAM}: [{time.monotonic() - _STARTED:4.0f} s] {text}", flush=True)
 
 
 def require(condition: object, message: str) -> None:

@@ -28,10 +28,15 @@ def _assemble(source: Path, programs: Path, work: Path, *settings: str) -> None:
     host.run("env", *settings, source / "hack/image", work)
 
 
-def current() -> Path:
-    """The archive that the README imports."""
+def programs() -> Path:
     if not os.environ.get("NOVERLAY_BIN_DIR"):
         _compile(host.CHECKOUT, TARGET)
+    return BIN
+
+
+def current() -> Path:
+    """The archive that the README imports."""
+    programs()
 
     def build(directory: Path) -> None:
         for outdated in directory.parent.glob("images-*"):
@@ -45,15 +50,17 @@ def current() -> Path:
 
 
 def released(commit: str) -> Path:
-    """A directory with the commit's manifests, and its programs with Debian 12 in images.tar."""
+    """A directory with the commit's manifests, programs and images.tar."""
+    debian = f"NOVERLAY_DEBIAN={12 if commit == 'a3b6421' else 13}"
 
     def build(directory: Path) -> None:
         source = directory / "source"
         host.run("git", "-C", host.CHECKOUT, "archive", "-o", directory / "source.tar", commit)
         shutil.unpack_archive(directory / "source.tar", source)
         _compile(source, source / "target")
-        _assemble(host.CHECKOUT, source / "target/debug", source / "work", "NOVERLAY_DEBIAN=12")
-        (source / "work/images.tar").rename(directory / "images.tar")
+        _assemble(host.CHECKOUT, source / "target/debug", source / "work", debian)
+        for name in ("images.tar", *PROGRAMS.split()):
+            (source / "work" / name).rename(directory / name)
         (source / "manifests").rename(directory / "manifests")
         shutil.rmtree(source)
 

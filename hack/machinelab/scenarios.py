@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from pathlib import Path
 
 from . import bgp, checks, cluster, host, images, workload
 from .cluster import kubectl
@@ -146,13 +147,19 @@ def slow_down_bfd(machines: Machines, overlay: str) -> None:
     machines[0].shell(f"cat >>manifests/overlays/{overlay}/noverlay.conf", stdin=bfd)
 
 
-def install_for_e2e(machines: Machines, overlay: str, routing: str = "") -> None:
-    """A dual-stack cluster in which both nodes run pods. With `routing`, BGP is unmanaged."""
-    edits = prepare_dual_stack(machines) | {"cni-routed": overlay}
-    cluster.upload(machines)
+def upload_for_e2e(machines: Machines, overlay: str, release: Path | None = None) -> None:
+    cluster.upload(machines, release)
     slow_down_bfd(machines, overlay)
     ranges = "[kubernetes]\nuse-kubeadm-subnets = true\n"
     machines[0].shell("cat >>manifests/overlays/cni/noverlay.conf", stdin=ranges)
+
+
+def install_for_e2e(
+    machines: Machines, overlay: str, routing: str = "", release: Path | None = None
+) -> None:
+    """A dual-stack cluster in which both nodes run pods. With `routing`, BGP is unmanaged."""
+    edits = prepare_dual_stack(machines) | {"cni-routed": overlay}
+    upload_for_e2e(machines, overlay, release)
     lines = [x for x in cluster.quick_start() if " web " not in x]
     wait = next(n for n, line in enumerate(lines) if line.startswith("kubectl wait"))
     if routing:

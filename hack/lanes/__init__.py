@@ -1,0 +1,1 @@
+"""Populated clusters whose packets are compared with an oracle. See docs/lanes.md."""

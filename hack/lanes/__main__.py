@@ -1,0 +1,104 @@
+"""Installs one configuration, creates every feature, and compares the packets with an oracle.
+
+cni-routed and cni run on kubeadm machines. adopt-shared and adopt-local run in a lab with the
+OVN-Kubernetes simulator. lab is cni's configuration on the userspace datapath, for development.
+"""
+
+import argparse
+import os
+import secrets
+import signal
+import sys
+
+from machinelab import host
+
+from .checks import Checker
+from .events import EVENTS, populate
+from .lab import Lab
+from .machines import SETUPS, Machines
+from .population import Population
+from .site import RELEASE, Site
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="hack/lane", description=__doc__)
+    add = parser.add_argument
+    add("lane", choices=[*SETUPS, "adopt-shared", "adopt-local", "lab"])
+    seed = os.environ.get("NOVERLAY_SEED") or secrets.randbelow(1_000_000)
+    add("--seed", type=int, default=seed, help="default: NOVERLAY_SEED, or a random one")
+    add("--only", nargs="+", choices=EVENTS, help="run these steps, in this order")
+    add("--from-release", action="store_true", help=f"install {RELEASE}, and upgrade it first")
+    add("--ovn-kubernetes", metavar="DIR", help="replace the simulator; see hack/lab help up")
+    add("--patience", type=int, default=420, metavar="SECONDS", help="time to converge")
+    add("--keep", action="store_true", help="leave the cluster running")
+    add("--reuse", action="store_true", help="use and keep the cluster of --keep, with its seed")
+    arguments = parser.parse_args()
+    if arguments.ovn_kubernetes and not arguments.lane.startswith("adopt"):
+        parser.error("--ovn-kubernetes needs adopt-shared or adopt-local")
+    return arguments
+
+
+def site_of(arguments: argparse.Namespace) -> Site:
+    if arguments.lane in SETUPS:
+        return Machines(arguments.lane)
+    if arguments.lane == "lab":
+        return Lab("--settings=cni")
+    real = arguments.ovn_kubernetes and f"--ovn-kubernetes={arguments.ovn_kubernetes}"
+    return Lab(real or "--adopt", f"--gateway-mode={arguments.lane.removeprefix('adopt-')}")
+
+
+def run(site: Site, arguments: argparse.Namespace) -> list[str]:
+    """Returns the steps that failed."""
+    population = Population(arguments.seed, site.is_kernel, site.is_adopted)
+    if not arguments.reuse:
+        site.up(arguments.from_release)
+        populate(site, population)
+    check = Checker(site, population, arguments.patience)
+    applies = {
+        "upgrade": arguments.from_release,
+        "policies": site.has_features,
+        "mistakes": not site.is_adopted,
+    }
+    failed = []
+    for name in arguments.only or [name for name in EVENTS if applies.get(name, True)]:
+        host.say(f"step {name}")
+        try:
+            EVENTS[name](check)
+        except host.Failure as failure:
+            host.say(f"FAILED {name}: {failure}")
+            failed.append(name)
+            if not arguments.only:
+                break
+    return failed
+
+
+def main() -> None:
+    arguments = parse_arguments()
+    host.require(os.geteuid() == 0, "must run as root")
+    site, title = site_of(arguments), f"{arguments.lane} --seed {arguments.seed}"
+    host.require(site.exists() or not arguments.reuse, "--reuse needs a cluster from --keep")
+    host.require(arguments.reuse or not site.exists(), f"a cluster is running; {site.removal}")
+    host.say(title)
+    failed = ["the setup"]
+    try:
+        failed = run(site, arguments)
+    finally:
+        # hack/test passes a signal on, so a second one can arrive during the cleanup.
+        signal.signal(signal.SIGTERM, signal.SIG_IGN)
+        if arguments.keep or arguments.reuse:
+            host.say(f"the cluster is still running; {site.removal}")
+        else:
+            site.down(bool(failed))
+    host.require(not failed, f"{title} failed in {', '.join(failed)}")
+    host.say(f"{title} passed")
+
+
+if __name__ == "__main__":
+    host.PROGRAM = "lane"
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        main()
+    except host.Failure as error:
+        sys.exit(f"lane: {error}")
+    except KeyboardInterrupt:
+        sys.exit(130)

@@ -1,0 +1,212 @@
+"""Compares packets, `noverlay status` and `noverlay why` with the oracle."""
+
+import json
+import secrets
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from random import Random
+
+from machinelab import host
+
+from . import cases, known, policies
+from .oracle import DROP, OPEN, PASS, REFUSE, Prediction, predict
+from .population import Population
+from .probe import LARGE, SMALL, Request
+from .site import Site
+
+TIMEOUT = 8
+# How long to wait for a packet that must not arrive.
+SILENCE = 2
+
+
+def is_leak(item: Prediction, arrived_from: set[str]) -> bool:
+    return bool(arrived_from - item.sources) and (item.verdict != PASS or bool(item.sources))
+
+
+def agrees(item: Prediction, answer: str, arrived_from: set[str]) -> bool:
+    server, has_replied, _ = answer.partition(" ")
+    if is_leak(item, arrived_from):
+        return False
+    if item.verdict == PASS:
+        return server == item.server
+    return answer == "ECONNREFUSED" if item.verdict == REFUSE else not has_replied
+
+
+def _require_none(what: str, problems: Sequence[str]) -> None:
+    host.require(not problems, "\n  ".join([f"{len(problems)} {what}:", *sorted(problems)]))
+
+
+class Checker:
+    def __init__(self, site: Site, population: Population, patience: int) -> None:
+        self.site, self.population, self.patience = site, population, patience
+        self.random = Random(population.seed)
+        self.world = site.world()
+        self.faults = known.faults(site)
+        self.excluded: dict[str, list[Prediction]] = defaultdict(list)
+        self.candidates = []
+        for item in cases.specified(self.world, population.slots):
+            cause = next((c for c, applies in self.faults.items() if applies(self.world, item)), "")
+            (self.excluded[cause] if cause else self.candidates).append(item)
+
+    def current(self, items: Sequence[Prediction]) -> list[Prediction]:
+        """Predicts the same cases from the objects as they are now."""
+        self.world = self.site.world()
+        return [
+            item
+            for item in (predict(self.world, old.case) for old in items)
+            if item.verdict != OPEN and not any(f(self.world, item) for f in self.faults.values())
+        ]
+
+    def sample(self) -> list[Prediction]:
+        return cases.cover(self.candidates, cases.sample_keys, self.random)
+
+    def _requests(self, items: Sequence[Prediction], run: str) -> dict[str, list[Request]]:
+        requests = defaultdict(list)
+        for number, item in enumerate(items):
+            timeout, case = SILENCE if item.verdict == DROP else TIMEOUT, item.case
+            request = f"{run}{number}", item.address, item.port, case.protocol, case.size, timeout
+            requests[case.client].append(request)
+        return requests
+
+    def _arrivals(self, items: Sequence[Prediction], run: str) -> list[set[str]]:
+        """For each case, the source addresses that its server saw."""
+        names = {name for item in items for name in (item.server, item.case.client) if name}
+        found: list[set[str]] = [set() for _ in items]
+        for name, lines in self.site.call(
+            self.world, "arrivals", dict.fromkeys(names, run)
+        ).items():
+            for token, source in lines:
+                number = int(token.removeprefix(run))
+                if name == items[number].server or source == "connected":
+                    found[number].add(source)
+        return found
+
+    def mismatches(self, items: Sequence[Prediction]) -> list[tuple[Prediction, str]]:
+        """Makes each connection once."""
+        run = secrets.token_hex(4)
+        answers = self.site.call(self.world, "ask", self._requests(items, run))
+        return [
+            (item, f"{item}; got {answer}{''.join(f', arrived from {s}' for s in sources)}")
+            for item, sources in zip(items, self._arrivals(items, run), strict=True)
+            if not agrees(item, answer := answers[item.case.client].pop(0), sources)
+        ]
+
+    def packets(self, after: str, items: Sequence[Prediction]) -> None:
+        """Waits until each case has been right once. Then all must be right in one run."""
+        pending = list(items)
+
+        def attempt() -> None:
+            wrong = self.mismatches(self.current(pending))
+            pending[:] = [item for item, _ in wrong]
+            _require_none(f"of {len(items)} connections are wrong", [text for _, text in wrong])
+
+        host.until(f"the packets after {after}", attempt, self.patience)
+        pending[:] = items
+        attempt()
+        host.say(f"ok: {len(items)} connections after {after}")
+
+    def status(self, states: str, *texts: str) -> None:
+        def attempt() -> None:
+            verdict = self.site.noverlay("status")["verdict"]
+            shown = json.dumps(verdict)
+            host.require(verdict["state"] in states and all(t in shown for t in texts), shown)
+
+        host.until(f"status to report {states} {' '.join(texts)}", attempt, self.patience)
+
+    def why(self, count: int) -> None:
+        """`why` does not evaluate OVN-Kubernetes' features, so adopt mode asks only for routes."""
+        if self.site.is_adopted:
+            answer = self.site.noverlay("why node/n1 node/n2")
+            host.require(answer["state"] != "Broken", answer["message"])
+            return
+
+        def keys(item: Prediction) -> list[tuple[str, str]]:
+            return [(item.reason, item.case.entry[:4]), (item.verdict, item.server.split(".")[0])]
+
+        from_pods = [item for item in self.candidates if "." in item.case.client]
+        wrong = []
+        for item in (items := self.current(cases.cover(from_pods, keys, self.random)[:count])):
+            ends = f"{item.case.client.replace('.', '/')} {item.address}"
+            answer = self.site.noverlay(
+                f"why {ends} --port {item.port} --protocol {item.case.protocol}"
+            )
+            if (answer["state"] == "Broken") == (item.verdict == PASS):
+                wrong.append(f"{item}; why reports {answer['state']}: {answer['message']}")
+        _require_none(f"of {len(items)} answers of why are wrong", wrong)
+
+    def converges(self, after: str, states: str = "Healthy", *texts: str) -> None:
+        self.status(states, *texts)
+        self.packets(after, self.sample())
+        self.status(states, *texts)
+        self.why(6)
+
+    def table(self) -> None:
+        """Every kind of case, which must cover each supported pair of features."""
+        items = cases.cover(self.candidates, partial(cases.table_keys, self.world), self.random)
+        features = cases.BASIC | (cases.FROM_OBJECTS if self.site.has_features else set())
+        features |= cases.ON_KERNEL if self.site.is_kernel else set()
+        features -= {policies.CLUSTER} if self.site.is_adopted else set()
+        covered = {pair for item in items for pair in cases.pairs(item)}
+        for first in sorted({first for first, _ in covered}):
+            print(f"  {first} with {', '.join(sorted(b for a, b in covered if a == first))}")
+        missing = cases.missing_pairs(items, features) - known.unsupported_pairs(self.site)
+        _require_none("supported pairs have no case", [" with ".join(pair) for pair in missing])
+        host.say(f"{len(items)} of {len(self.candidates)} cases cover {len(covered)} pairs")
+        self.packets("the installation", items)
+        for cause, own in self.excluded.items():
+            wrong = self.mismatches(self.random.sample(own, min(len(own), 60)))
+            host.require(wrong, f"a known fault no longer occurs; remove it from known.py: {cause}")
+            host.say(f"expected failure, {len(own)} cases: {cause}")
+        self.status("Healthy")
+
+    @contextmanager
+    def guarded(self, event: str, only_if_right: bool = False) -> Iterator[None]:
+        """Throughout the block, no denied packet may arrive, and none without its EgressIP."""
+
+        def keys(item: Prediction) -> list[tuple[object, ...]]:
+            case = item.case
+            return [(item.reason, case.client), (item.reason, case.entry, case.family)]
+
+        small = [item for item in self.candidates if item.case.size == SMALL]
+        items = self.current(cases.cover(small, keys, self.random))
+        items = [item for item in items if item.verdict == DROP or item.reason == "EgressIP"]
+        for item, _ in self.mismatches(items) if only_if_right else ():
+            items.remove(item)
+        requests = self._requests(items, run := secrets.token_hex(4))
+        self.site.call(self.world, "watch", requests)
+        yield
+        self.site.call(self.world, "watch", dict.fromkeys(requests, ()))
+        seen = zip(items, self._arrivals(items, run), strict=True)
+        leaks = [
+            f"{item}; arrived from {sources}" for item, sources in seen if is_leak(item, sources)
+        ]
+        _require_none(f"connections leaked during {event}", leaks)
+        host.say(f"ok: none of {len(items)} guarded connections leaked during {event}")
+
+    @contextmanager
+    def streaming(self, event: str) -> Iterator[None]:
+        """Connections between the nodes' pods, also through cluster IPs, survive the block."""
+        ends = self.world.ends
+        items = [
+            item
+            for item in self.candidates
+            if (item.verdict, item.case.protocol, item.case.size) == (PASS, "TCP", LARGE)
+            and item.case.entry in ("primary", "ClusterIP")
+            and "affinity" not in item.features
+            and ends[item.case.client].namespace == ends[item.server].namespace != ""
+            and ends[item.case.client].node != ends[item.server].node
+        ]
+
+        def keys(item: Prediction) -> list[tuple[object, ...]]:
+            return [(ends[item.server].namespace, item.case.entry, item.case.family)]
+
+        items = self.current(cases.cover(items, keys, self.random))
+        self.site.call(self.world, "open_streams", requests := self._requests(items, ""))
+        yield
+        answers = self.site.call(self.world, "close_streams", dict.fromkeys(requests))
+        results = [(item, answers[item.case.client].pop(0)) for item in items]
+        broken = [f"{item}; got {text}" for item, text in results if not agrees(item, text, set())]
+        _require_none(f"streams broke during {event}", broken)
+        host.say(f"ok: {len(items)} streams survived {event}")

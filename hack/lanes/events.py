@@ -1,0 +1,192 @@
+"""What happens to a populated cluster. After each event, the packets must agree with the oracle."""
+
+import json
+import re
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from ipaddress import ip_network
+
+from machinelab import host
+
+from . import policies
+from .checks import Checker
+from .oracle import PASS
+from .population import BALANCERS, NODES, Population, crd, egress_ip, having
+from .site import Site, routes
+
+ASSIGNABLE = "k8s.ovn.org/egress-assignable"
+# The table `lab` belongs to the userspace lab's wiring.
+FLUSH = "nft list tables | grep -v 'netdev lab' | sed 's/^/delete /' | nft -f -"
+ANY_STATE = "Healthy, Degraded or Broken"
+
+
+def populate(site: Site, population: Population) -> None:
+    if not site.has_features:
+        site.start_probes([])
+        site.add_routes()
+        return
+    kinds = (policies.CLUSTER, policies.ADMIN, policies.BASELINE)
+    site.apply(map(crd, kinds[:1] if site.is_adopted else kinds))
+    site.kubectl("wait --for=condition=Established crds --all --timeout=5m")
+    site.apply([*population.networks(), *population.policies(0)])
+    site.kubectl(f"label node n2 {ASSIGNABLE}=")
+    steered = [name for name in population.namespaces if name != "flat"]
+    site.apply([egress_ip("lane", site.segment["free"], steered, having("steered"))])
+    site.start_probes(list(population.pods()))
+    site.add_routes()
+    site.add_services(list(population.services(site.segment["n2"])))
+
+
+@contextmanager
+def _switch_rules(site: Site, name: str, rules: str) -> Iterator[None]:
+    chain = f"chain forward {{ type filter hook forward priority 0; {rules} }}"
+    site.shell("underlay", f"nft 'table bridge {name} {{ {chain}; }}'")
+    try:
+        yield
+    finally:
+        site.shell("underlay", f"nft delete table bridge {name}")
+
+
+def _pod_subnets(check: Checker) -> Iterator[tuple[str, str, str]]:
+    """The node, the nftables protocol and the prefix of each subnet of a no-overlay network."""
+    for node in (item["metadata"] for item in check.world.objects["Node"]):
+        subnets = json.loads(node["annotations"]["k8s.ovn.org/node-subnets"])
+        for subnet in subnets["default"] + subnets.get("cluster_udn_red", []):
+            yield node["name"], "ip6" if ":" in subnet else "ip", subnet
+
+
+def _streams_use(check: Checker, path: str) -> None:
+    """Waits until the switch sees TCP from every pod subnet, or from none."""
+    rules = [f"{ip} saddr {to} meta l4proto tcp counter;" for _, ip, to in _pod_subnets(check)]
+
+    def attempt() -> None:
+        with _switch_rules(check.site, "wire", "".join(rules)):
+            shown = check.site.shell("underlay", "sleep 3; nft list table bridge wire")
+        paths = {"underlay" if int(n) else "tunnel" for n in re.findall(r"packets (\d+)", shown)}
+        host.require(paths == {path}, shown)
+
+    host.until(f"the streams to use the {path}", attempt, check.patience)
+
+
+def upgrade(check: Checker) -> None:
+    check.status("Healthy")
+    with check.guarded("the upgrade", only_if_right=True), check.streaming("the upgrade"):
+        check.site.upgrade()
+        check.status("Healthy")
+
+
+def flush(check: Checker) -> None:
+    with check.guarded("a ruleset flush"):
+        for node in NODES:
+            check.site.shell(node, FLUSH)
+        check.converges("a ruleset flush")
+
+
+def restarts(check: Checker) -> None:
+    with check.guarded("the restarts"), check.streaming("the restarts"):
+        for component in ("noverlay", "frr", "ovn"):
+            check.site.restart(component)
+        check.converges("the restarts")
+        _streams_use(check, "underlay")
+
+
+def new_policies(check: Checker) -> None:
+    for generation in (1, 0):
+        check.site.apply(check.population.policies(generation))
+        drawn = [item for item in check.candidates if item.case.port > 8083]
+        check.packets("a change of all policies", check.random.sample(drawn, 200))
+
+
+def mistakes(check: Checker) -> None:
+    """Each EgressIP that cannot work is reported, and affects only its own pods."""
+    site, nobody = check.site, having("missing")
+    taken = {
+        "mistyped-api": (site.api_server,),
+        "mistyped-router": site.segment["outside"],
+        "mistyped-service": tuple(str(ip_network(cidr)[10]) for cidr in BALANCERS),
+    }
+    objects = [egress_ip(name, addresses, ["open"], nobody) for name, addresses in taken.items()]
+    # It lacks IPv6, selects a Layer 2 network, and has the status from another cluster.
+    address, pods = site.segment["spare"][0], {"matchLabels": {"app": "none"}}
+    objects.append(egress_ip("imported", (address,), ["open", "flat"], pods))
+    objects[-1]["status"] = {"items": [{"egressIP": address, "node": "elsewhere"}]}
+    site.apply(objects)
+    try:
+        check.converges("mistaken EgressIPs", ANY_STATE, *taken, "imported")
+    finally:
+        site.kubectl(f"delete egressip imported {' '.join(taken)}")
+    check.converges("their deletion")
+
+
+def fallback(check: Checker) -> None:
+    """In build mode, the EgressIP has turned the fallback on."""
+    subnets = list(_pod_subnets(check))
+    rules = [f"{ip} {end} {to} drop;" for _, ip, to in subnets for end in ("saddr", "daddr")]
+    with check.guarded("the fallback"), check.streaming("the fallback"):
+        _streams_use(check, "underlay")
+        with _switch_rules(check.site, "filter", "".join(rules)):
+            check.converges("the switch began to drop pod addresses", "Degraded")
+        _streams_use(check, "underlay")
+        check.status("Healthy")
+
+
+def _change_red(check: Checker, value: str) -> None:
+    if "red" in check.population.namespaces:
+        check.site.kubectl(f"annotate --overwrite cudn red 'noverlay.io/no-overlay{value}'")
+
+
+def transport(check: Checker) -> None:
+    with check.guarded("transport changes"), check.streaming("transport changes"):
+        for name, red, path in (("geneve", "=disabled", "tunnel"), ("no-overlay", "-", "underlay")):
+            _change_red(check, red)
+            check.site.configure(f"[default]\ntransport = {name}\n")
+            _streams_use(check, path)
+            check.converges(f"the change to {name}")
+
+
+def reboot(check: Checker) -> None:
+    """n2 has the EgressIP, and n1 takes it over."""
+    site, ends = check.site, check.world.ends
+    site.kubectl(f"label --overwrite node n1 {ASSIGNABLE}=")
+    leaving = [
+        item
+        for item in check.candidates
+        if (item.verdict, item.case.target, item.case.port) == (PASS, "outside", 8080)
+        and ends[item.case.client].node == "n1"
+    ]
+    with check.guarded("a reboot"):
+        site.set_power("n2", is_on=False)
+        try:
+            check.status("Degraded or Broken", "n2")
+            check.packets("n2 lost power", leaving)
+        finally:
+            site.set_power("n2", is_on=True)
+        check.converges("a reboot")
+
+
+def no_snat(check: Checker) -> None:
+    site = check.site
+    for node, _, subnet in _pod_subnets(check):
+        site.shell("outside", routes((subnet,), (site.segment[node][":" in subnet],)))
+    with check.guarded("the change of SNAT"), check.streaming("the change of SNAT"):
+        _change_red(check, '={"outboundSNAT":"Disabled","routing":"Managed"}')
+        site.configure("[no-overlay]\noutbound-snat = disabled\n")
+        site.surroundings.has_snat = False
+        site.surroundings.routed = () if site.is_adopted else ("default", "cluster_udn_red")
+        Checker(site, check.population, check.patience).converges("outbound SNAT was disabled")
+
+
+EVENTS: dict[str, Callable[[Checker], None]] = {
+    "upgrade": upgrade,
+    "table": Checker.table,
+    "why": partial(Checker.why, count=100),
+    "flush": flush,
+    "restarts": restarts,
+    "policies": new_policies,
+    "mistakes": mistakes,
+    "fallback": fallback,
+    "transport": transport,
+    "reboot": reboot,
+    "no-snat": no_snat,
+}

@@ -1,0 +1,150 @@
+"""A lab in network namespaces, on the userspace datapath and without kubelets."""
+
+import json
+import os
+import shutil
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+
+from machinelab import host, images
+
+from .population import EVERYWHERE, NODES, REMOTE, SECOND, document, slices
+from .site import RELEASE, Site, assign, routes
+from .world import Object, World
+
+DAEMONS = {
+    "noverlay": ("node-agent", "frr-agent"),
+    "frr": ("zebra", "bgpd", "bfdd"),
+    "ovn": ("ovsdb-ovnnb", "ovsdb-ovnsb", "ovn-northd", "ovn-controller"),
+}
+COMMON = "--no-prove --nodes 2 --families dual --bfd-interval 2000 --probe-interval 2000"
+
+
+class Lab(Site):
+    api_server = "172.30.0.250"
+
+    def __init__(self, *options: str) -> None:
+        # hack/test sets the variable, which keeps the labs of simultaneous runs apart.
+        self.name, self.options = os.environ.get("NOVERLAY_E2E_NAME", "lane") + "xl", options
+        numbers = {"n1": 1, "n2": 2, "outside": 100, "free": 210, "spare": 211}
+        self.segment = {name: (f"172.30.0.{n}", f"fd00:30::{n:x}") for name, n in numbers.items()}
+        self.directory = Path("/run/noverlay-lab", self.name)
+        self.probes = str(self.directory / "probes")
+        self.programs = host.CACHE / f"lane-{self.name}"
+        self.is_adopted = not options[0].startswith("--settings")
+        self.has_features = "--adopt" not in options
+        self.removal = f"remove it with hack/lab --name {self.name} down"
+        self.command = [str(host.CHECKOUT / "hack/lab"), "--name", self.name]
+        super().__init__()
+
+    def exists(self) -> bool:
+        return self.directory.exists()
+
+    def _install(self, source: Path) -> None:
+        self.programs.mkdir(exist_ok=True)
+        for name in images.PROGRAMS.split():
+            Path(shutil.copy(source / name, self.programs / "new")).replace(self.programs / name)
+
+    def up(self, is_released: bool) -> None:
+        root = images.released(RELEASE) if is_released else host.CHECKOUT
+        current = images.programs()
+        self._install(root if is_released else current)
+        settings = [f"NOVERLAY_MANIFESTS={root}/manifests/overlays/standalone"]
+        settings += [f"NOVERLAY_BIN_DIR={self.programs}", "NOVERLAY_SKIP_BUILD=1"]
+        host.run("env", *settings, *self.command, "up", *COMMON.split(), *self.options)
+
+    def down(self, has_failed: bool) -> None:
+        host.run(*self.command, "down")
+        shutil.rmtree(self.programs, ignore_errors=True)
+
+    def client(self, program: str, words: Sequence[str]) -> list[str]:
+        config = [f"--config={self.directory}/underlay/cm-a/config/noverlay.conf"]
+        return [*self.command, program, *words, *(config if program == "noverlay" else ())]
+
+    def shell(self, place: str, script: str, stdin: str = "") -> str:
+        return host.run(*self.command, "exec", place, "sh", "-ec", script, stdin=stdin)
+
+    def _start_probe(self, place: str, *words: str) -> None:
+        """`hack/lab down` ends it with its network namespace."""
+        script = f"exec {self.probe_command(place)} {' '.join(words)}"
+        with (self.directory / "probes.log").open("a") as log:
+            command = [*self.command, "exec", place, "sh", "-c", script]
+            subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
+
+    def start_probes(self, pods: Sequence[Object]) -> None:
+        Path(self.probes).mkdir()
+        self._start_probe("outside", "outside", *self.segment["outside"], *REMOTE)
+        for node in NODES:
+            script = "ip link add second up type veth peer cable; ip link set cable up\n"
+            script += assign(SECOND[node], "second") + routes(EVERYWHERE, self.segment["outside"])
+            self.shell(node, script)
+            self._start_probe(node, node, *self.segment[node])
+            if not self.has_features:
+                self._start_probe(f"{node}-pod", f"default.{node}")
+                # As OVN-Kubernetes does.
+                (v4, v6), (second_v4, second_v6) = self.segment[node], SECOND[node]
+                cidrs = json.dumps([f"{v4}/24", f"{v6}/64", f"{second_v4}/32", f"{second_v6}/128"])
+                self.kubectl(f"annotate --overwrite node {node} 'k8s.ovn.org/host-cidrs={cidrs}'")
+        for pod in pods:
+            self.apply([pod])
+            name, namespace = pod["metadata"]["name"], pod["metadata"]["namespace"]
+            host.run(*self.command, "pod", "add", pod["spec"]["nodeName"], name, "-n", namespace)
+            self._start_probe(f"{namespace}.{name}", f"{namespace}.{name}")
+
+    def world(self) -> World:
+        if self.has_features:
+            return super().world()
+        # The simulator's pods have no objects.
+        objects = self.get("nodes,namespaces")
+        for node in NODES:
+            seat = json.loads((self.directory / node / "pod.json").read_text())["addresses"]
+            networks = {
+                "default": {"role": "primary", "ip_addresses": [a["address"] for a in seat]}
+            }
+            objects.append(pod := document("Pod", f"default/{node}", spec={"nodeName": node}))
+            pod["metadata"]["annotations"] = {"k8s.ovn.org/pod-networks": json.dumps(networks)}
+        return World(objects, self.surroundings)
+
+    def add_services(self, objects: Sequence[Object]) -> None:
+        """Also does the work of the EndpointSlice controller."""
+        super().add_services(objects)
+        world = self.world()
+        made: list[Object] = []
+        for service in world.services.values():
+            if "selector" in service["spec"] and (endpoint := world.endpoint(service)):
+                pod = endpoint[0]
+                target = {"kind": "Pod", "namespace": pod.namespace, "name": pod.labels["app"]}
+                made += slices(
+                    service, pod.addresses["primary"], nodeName=pod.node, targetRef=target
+                )
+        self.apply(made)
+
+    def configure(self, text: str) -> None:
+        for file in self.directory.glob("*/*/config/noverlay.conf"):
+            file.with_suffix(".new").write_text(file.read_text() + text)
+            file.with_suffix(".new").replace(file)
+
+    def _daemons(self, verb: str, place: str, names: Sequence[str]) -> None:
+        for name in names:
+            host.run(*self.command, "daemon", verb, place, name)
+
+    def restart(self, component: str) -> None:
+        places: dict[str, Sequence[str]] = dict.fromkeys(NODES, DAEMONS[component])
+        places |= {"underlay": ("cm-a", "cm-b")} if component == "noverlay" else {}
+        for place, names in places.items():
+            self._daemons("stop", place, names)
+            self._daemons("start", place, names)
+
+    def upgrade(self) -> None:
+        manifests = host.CHECKOUT / "manifests/overlays"
+        for name in ("standalone", "with-ovn-kubernetes") if self.is_adopted else ("cni",):
+            self.kubectl(f"apply --server-side --force-conflicts -k '{manifests / name}'")
+        self._install(images.programs())
+        self.restart("noverlay")
+
+    def set_power(self, node: str, is_on: bool) -> None:
+        """The node loses its link and its daemons, but its kernel and Open vSwitch keep running."""
+        self.shell("underlay", f"ip link set up{node[1]} {'master br0' if is_on else 'nomaster'}")
+        names = [name for group in reversed(DAEMONS.values()) for name in group]
+        self._daemons("start" if is_on else "stop", node, names)

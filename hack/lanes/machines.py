@@ -1,0 +1,118 @@
+"""Two kubeadm machines, installed as the README's quick start says."""
+
+from collections.abc import Sequence
+
+from machinelab import checks, cluster, host, images, lan, machine, scenarios
+from machinelab.setups import ROUTER, ROUTER_V6
+
+from .population import NODES, REMOTE, SECOND
+from .site import PROBE, RELEASE, Site, assign
+from .world import Object
+
+ON_GUEST = "python3 -IS /var/lib/lane/probe.py /var/lib/lane"
+SETUPS = {"cni-routed": ("networkd-dhcp", "nm-dhcp"), "cni": ("networkd-static", "nm-static")}
+PODS = {
+    "noverlay": "cluster-manager,node-agent,frr-agent",
+    "frr": "frr",
+    "ovn": "ovn,openvswitch",
+}
+UNIT = """[Service]
+ExecStartPre=sh -ec 'ip link add second up type dummy; {}'
+ExecStart={}
+[Install]
+WantedBy=multi-user.target
+"""
+
+
+class Machines(Site):
+    is_kernel = True
+    api_server = "192.0.2.11"
+    removal = "remove it with hack/machines down"
+    probes = str(host.RUN)
+
+    def __init__(self, overlay: str) -> None:
+        numbers = {"n1": 11, "n2": 12, "free": 210, "spare": 211}
+        own = {name: (f"192.0.2.{n}", f"2001:db8::{n}") for name, n in numbers.items()}
+        self.overlay, self.segment = overlay, own | {"outside": (ROUTER, ROUTER_V6)}
+        self.directory = f"manifests/overlays/{overlay}"
+        super().__init__()
+
+    def exists(self) -> bool:
+        return lan.exists()
+
+    def up(self, is_released: bool) -> None:
+        release = images.released(RELEASE) if is_released else None
+        scenarios.install_for_e2e(cluster.boot(SETUPS[self.overlay]), self.overlay, release=release)
+
+    def down(self, has_failed: bool) -> None:
+        if has_failed:
+            cluster.save_logs()
+        cluster.down()
+
+    def client(self, program: str, words: Sequence[str]) -> list[str]:
+        return [*cluster.client(program), *words]
+
+    def shell(self, place: str, script: str, stdin: str = "") -> str:
+        if place in NODES:
+            return machine.load()[NODES.index(place)].shell(script, stdin)
+        return host.run(*host.IN_LAN, "sh", "-ec", script, stdin=stdin)
+
+    def probe_command(self, place: str) -> str:
+        return ON_GUEST if place in NODES else super().probe_command(place)
+
+    def start_probes(self, pods: Sequence[Object]) -> None:
+        addresses = " ".join((*self.segment["outside"], *REMOTE))
+        host.start("probe", "sh", "-c", f"exec {self.probe_command('outside')} outside {addresses}")
+        for node in NODES:
+            self.shell(node, "install -D /dev/stdin /var/lib/lane/probe.py", PROBE.read_text())
+            command = f"{ON_GUEST} {node} {' '.join(self.segment[node])}"
+            unit = UNIT.format(assign(SECOND[node], "second").strip(), command)
+            self.shell(
+                node, "cat >/etc/systemd/system/lane.service; systemctl enable --now lane", unit
+            )
+        for pod in pods:
+            # The images have no Python, so the pods use their node's.
+            command = "chroot /host /usr/bin/{} {namespace}.{name}".format(
+                ON_GUEST, **pod["metadata"]
+            )
+            pod["spec"]["containers"][0] |= {
+                "image": "busybox:1",
+                "command": command.split(),
+                "volumeMounts": [{"name": "host", "mountPath": "/host"}],
+            }
+            pod["spec"]["volumes"] = [{"name": "host", "hostPath": {"path": "/"}}]
+        self.apply(pods)
+        self.kubectl("wait --for=condition=Ready pods -A -l lane --timeout=10m")
+
+    def configure(self, text: str) -> None:
+        self.shell("n1", f"cat >>{self.directory}/noverlay.conf", text)
+        self._roll_out()
+
+    def _roll_out(self) -> None:
+        self.shell("n1", f"{cluster.ADMIN}; kubectl apply -k {self.directory}")
+        self.kubectl("rollout status daemonsets,deployments -n noverlay-system --timeout=10m")
+
+    def restart(self, component: str) -> None:
+        selector = f"app.kubernetes.io/name in ({PODS[component]})"
+        for node in NODES:
+            own = f"--field-selector=spec.nodeName={node} -l '{selector}'"
+            deleted = self.kubectl(f"delete pods -n noverlay-system {own} -o name --wait=false")
+            host.require(deleted, f"{node} has no pod with {selector}")
+            host.until("the new pods", lambda: checks.daemons_are_ready(machine.load()))
+
+    def upgrade(self) -> None:
+        machines = machine.load()
+        scenarios.upload_for_e2e(machines, self.overlay)
+        cluster.follow(machines, [x for x in cluster.quick_start() if x.startswith("ctr")], {})
+        # The images may have the release's tags, so the pods need another reason to restart.
+        stamp = 'echo "commonAnnotations: {lane: upgrade-$(date +%s)}"'
+        self.shell("n1", f"{stamp} >>{self.directory}/kustomization.yaml")
+        host.until("the rollout", self._roll_out)
+
+    def set_power(self, node: str, is_on: bool) -> None:
+        if is_on:
+            machine.load()[NODES.index(node)].boot_when_off()
+            host.until("the node's network", self.add_routes)
+        else:
+            self.shell(node, "sync /var/lib/lane/*.json /var/lib/lane/*.log")
+            host.kill(node)

@@ -1,0 +1,222 @@
+"""The client and server that runs in each pod, host and external machine.
+
+probe.py DIRECTORY NAME [ADDRESS...]  serves, and takes requests on DIRECTORY/NAME.sock
+probe.py DIRECTORY                    passes on {NAME: [METHOD, ARGUMENT]} from standard input
+
+Servers record each arrival, so a datagram counts even if its reply is dropped. That record and the
+watched connections are files, so that a pod resumes with its first packet after a reboot.
+"""
+
+import asyncio
+import ctypes
+import errno
+import json
+import socket
+import struct
+import sys
+from collections.abc import Coroutine
+from contextlib import suppress
+from itertools import cycle, product
+from pathlib import Path
+from typing import Any
+
+PORTS = range(8080, 8086)
+SMALL, LARGE = 157, 4000
+KINDS = {
+    "TCP": (socket.SOCK_STREAM, 0),
+    "UDP": (socket.SOCK_DGRAM, 0),
+    "SCTP": (socket.SOCK_STREAM, socket.IPPROTO_SCTP),
+}
+IP_PKTINFO, IP_FREEBIND, SO_ATTACH_FILTER = 8, 15, 26
+# Seconds between two connections. Faster clients overflow the queues of a virtual machine.
+PACE, WATCH_PACE = 0.15, 0.5
+# A token, an address, a port, a protocol, a size and a timeout.
+Request = tuple[str, str, int, str, int, float]
+
+
+def open_socket(address: str, kind: int, protocol: int) -> socket.socket:
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    return socket.socket(family, kind | socket.SOCK_NONBLOCK, protocol)
+
+
+def source_for(address: str) -> str:
+    with open_socket(address, *KINDS["UDP"]) as unused:
+        unused.connect((address, 9))
+        return str(unused.getsockname()[0])
+
+
+class Probe:
+    def __init__(self, base: str, name: str, addresses: list[str]) -> None:
+        self.name, self.loop = name, asyncio.get_running_loop()
+        self.addresses = addresses or [source_for("192.0.2.99"), source_for("2001:db8:9::9")]
+        self.log, self.watched = Path(f"{base}.log"), Path(f"{base}.json")
+        self.file = self.log.open("a", buffering=1)
+        self.tasks: set[asyncio.Task[Any]] = set()
+        self.streams: list[asyncio.Task[str]] = []
+        self.is_streaming = False
+        for protocol, port in product(KINDS, PORTS):
+            # SCTP would offer all of a host's addresses to its peer, which NAT cannot translate.
+            for address in self.addresses if protocol == "SCTP" else ("0.0.0.0", "::"):
+                self.listen(address, port, protocol)
+        if addresses:
+            self.sniff("0.0.0.0", 28)
+            self.sniff("::", 8)
+        self.watcher = self.spawn(self.repeat())
+
+    def spawn(self, work: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:
+        self.tasks.add(task := self.loop.create_task(work))
+        task.add_done_callback(self.tasks.discard)
+        return task
+
+    def listen(self, address: str, port: int, protocol: str) -> None:
+        try:
+            server = open_socket(address, *KINDS[protocol])
+        except OSError:  # Such a kernel gets no SCTP cases.
+            return
+        server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        server.setsockopt(socket.SOL_IP, IP_FREEBIND, 1)
+        if ":" in address:
+            server.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+            server.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
+        else:
+            server.setsockopt(socket.SOL_IP, IP_PKTINFO, 1)
+        server.bind((address, port))
+        if protocol != "UDP":
+            server.listen(128)
+        self.loop.add_reader(server, self.datagram if protocol == "UDP" else self.accept, server)
+
+    def sniff(self, address: str, headers: int) -> None:
+        """Records datagrams for ports that other programs own, such as BFD's and Geneve's."""
+        raw = open_socket(address, socket.SOCK_RAW, socket.IPPROTO_UDP)
+        # Classic BPF: accept a packet only if it has the length of a request.
+        steps = ((0x80, 0, 0, 0), (0x15, 0, 1, headers + SMALL), (6, 0, 0, LARGE), (6, 0, 0, 0))
+        code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
+        program = struct.pack("HP", len(steps), ctypes.addressof(code))
+        raw.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, program)
+
+        def receive() -> None:
+            packet, client = raw.recvfrom(LARGE)
+            self.record(packet[headers:], client[0])
+
+        self.loop.add_reader(raw, receive)
+
+    def record(self, request: bytes, source: str) -> bytes:
+        if request.startswith(b"lane "):
+            self.file.write(f"{request.split()[1].decode()} {source}\n")
+        return f"{self.name} {source}".encode().ljust(len(request) - 1) + b"\n"
+
+    def datagram(self, server: socket.socket) -> None:
+        with suppress(OSError):
+            request, [(level, kind, info)], _, client = server.recvmsg(LARGE, 64)
+            # Reply from the address that was asked, through any interface.
+            info = info[:16] + bytes(4) if level else bytes(4) + info[4:]
+            server.sendmsg([self.record(request, client[0])], [(level, kind, info)], 0, client)
+
+    def accept(self, server: socket.socket) -> None:
+        async def answer(stream: socket.socket, source: str) -> None:
+            with stream, suppress(OSError):
+                stream.setblocking(False)
+                while request := await asyncio.wait_for(self.line(stream), 300):
+                    await self.loop.sock_sendall(stream, self.record(request, source))
+
+        with suppress(OSError):
+            stream, client = server.accept()
+            self.spawn(answer(stream, client[0]))
+
+    async def line(self, stream: socket.socket) -> bytes:
+        data = b""
+        while not data.endswith(b"\n") and (more := await self.loop.sock_recv(stream, LARGE)):
+            data += more
+        return data
+
+    async def exchange(self, client: socket.socket, text: str, size: int) -> str:
+        await self.loop.sock_sendall(client, text.encode().ljust(size - 1) + b"\n")
+        reply = await self.line(client)
+        return reply.decode().strip() if len(reply) == size else "truncated"
+
+    async def connect(self, request: Request, delay: float = 0) -> str:
+        """Returns the server's name and the address that it saw, or one word for a failure."""
+        token, address, port, protocol, size, timeout = request
+        await asyncio.sleep(delay)
+        try:
+            async with asyncio.timeout(timeout):
+                with open_socket(address, *KINDS[protocol]) as client:
+                    if protocol == "SCTP":
+                        client.bind((self.addresses[":" in address], 0))
+                    await self.loop.sock_connect(client, (address, port))
+                    if port % 1000 == 179:  # bgpd records nothing.
+                        self.file.write(f"{token} connected\n")
+                        return "connected"
+                    return await self.exchange(client, f"lane {token}", size)
+        except OSError as error:
+            return errno.errorcode[error.errno or errno.ETIMEDOUT]
+
+    async def repeat(self) -> None:
+        requests = json.loads(self.watched.read_text()) if self.watched.exists() else []
+        for number, request in enumerate(cycle(requests)):
+            self.spawn(self.connect(request))
+            await asyncio.sleep(WATCH_PACE if number >= len(requests) else 0.02)
+
+    async def keep_open(self, client: socket.socket) -> str:
+        try:
+            with client:
+                while True:
+                    is_last = not self.is_streaming
+                    reply = await asyncio.wait_for(self.exchange(client, "", LARGE), 240)
+                    if is_last or " " not in reply:
+                        return reply
+                    await asyncio.sleep(1)
+        except OSError as error:
+            return errno.errorcode[error.errno or errno.ETIMEDOUT]
+
+    async def ask(self, requests: list[Request]) -> list[str]:
+        return await asyncio.gather(*(self.connect(r, n * PACE) for n, r in enumerate(requests)))
+
+    async def watch(self, requests: list[Request]) -> None:
+        self.watcher.cancel()
+        self.watched.write_text(json.dumps(requests))
+        self.watcher = self.spawn(self.repeat())
+
+    async def arrivals(self, prefix: str) -> list[list[str]]:
+        lines = set(self.log.read_text().replace("\0", "\n").splitlines())
+        return [line.split() for line in lines if line.startswith(prefix) and " " in line]
+
+    async def open_streams(self, requests: list[Request]) -> None:
+        self.streams, self.is_streaming = [], True
+        for _, address, port, _, _, timeout in requests:
+            client = open_socket(address, *KINDS["TCP"])
+            with suppress(OSError):
+                await asyncio.wait_for(self.loop.sock_connect(client, (address, port)), timeout)
+            self.streams.append(self.spawn(self.keep_open(client)))
+
+    async def close_streams(self, _: object) -> list[str]:
+        self.is_streaming = False
+        return await asyncio.gather(*self.streams)
+
+    async def control(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        try:
+            method, argument = json.loads(await reader.read())
+            writer.write(json.dumps(await getattr(self, method)(argument)).encode())
+        finally:
+            writer.close()
+
+
+async def relay(path: str, request: object) -> object:
+    reader, writer = await asyncio.open_unix_connection(path)
+    writer.write(json.dumps(request).encode())
+    writer.write_eof()
+    return json.loads(await reader.read())
+
+
+async def main(directory: str, name: str = "", *addresses: str) -> None:
+    if name:
+        probe = Probe(f"{directory}/{name}", name, list(addresses))
+        server = await asyncio.start_unix_server(probe.control, f"{directory}/{name}.sock")
+        await server.serve_forever()
+    requests = json.load(sys.stdin)
+    calls = (relay(f"{directory}/{to}.sock", request) for to, request in requests.items())
+    print(json.dumps(dict(zip(requests, await asyncio.gather(*calls), strict=True))))
+
+
+if __name__ == "__main__":
+    asyncio.run(main(*sys.argv[1:]))

@@ -1,0 +1,129 @@
+"""What the lanes need from a cluster, whether it is a lab or a pair of machines."""
+
+import json
+import shlex
+import subprocess
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from machinelab import host
+
+from . import policies
+from .population import BALANCERS, EXTERNAL_IPS, NODES, REMOTE, SECOND
+from .world import Object, Pair, Surroundings, World
+
+# The release from which lanes upgrade.
+RELEASE = "5b75187"
+PROBE = Path(__file__).with_name("probe.py")
+KINDS = ("Pod", "Service", "EndpointSlice", "EgressIP", *policies.KINDS)
+NETWORKS = ("UserDefinedNetwork", "ClusterUserDefinedNetwork")
+# ICMP errors are results here, so none may be suppressed.
+NO_RATE_LIMIT = "sysctl -q net.ipv4.icmp_ratemask=0 net.ipv6.icmp.ratemask=0"
+
+
+def routes(to: Pair, via: Pair) -> str:
+    return "".join(f"ip route replace {a} via {b}\n" for a, b in zip(to, via, strict=True))
+
+
+def assign(addresses: Pair, device: str) -> str:
+    v4, v6 = addresses
+    return f"ip address replace {v4} dev {device}; ip address replace {v6} dev {device} nodad\n"
+
+
+class Site(ABC):
+    # The kernel datapath, with VRFs, SCTP and fragments.
+    is_kernel = False
+    is_adopted = False
+    # Whether Services, policies and EgressIPs have any effect. The simulator ignores them.
+    has_features = True
+    # The addresses of n1, n2 and the router, and two pairs that are free for EgressIPs.
+    segment: Mapping[str, Pair]
+    api_server: str
+    probes: str
+    # Advice on how to remove the cluster.
+    removal: str
+
+    def __init__(self) -> None:
+        outside = {"primary": self.segment["outside"], "remote": REMOTE}
+        self.surroundings = Surroundings(outside, dict(SECOND))
+
+    @abstractmethod
+    def exists(self) -> bool: ...
+
+    @abstractmethod
+    def up(self, is_released: bool) -> None: ...
+
+    @abstractmethod
+    def down(self, has_failed: bool) -> None: ...
+
+    @abstractmethod
+    def client(self, program: str, words: Sequence[str]) -> list[str]:
+        """The command that runs kubectl or noverlay."""
+
+    @abstractmethod
+    def shell(self, place: str, script: str, stdin: str = "") -> str:
+        """Runs a script on a node, on the router ("outside") or on the switch ("underlay")."""
+
+    @abstractmethod
+    def start_probes(self, pods: Sequence[Object]) -> None: ...
+
+    @abstractmethod
+    def configure(self, text: str) -> None:
+        """Appends to noverlay.conf, in which the last value of a key wins."""
+
+    @abstractmethod
+    def restart(self, component: str) -> None:
+        """Restarts "noverlay", "frr" or "ovn" on all nodes."""
+
+    @abstractmethod
+    def upgrade(self) -> None: ...
+
+    @abstractmethod
+    def set_power(self, node: str, is_on: bool) -> None: ...
+
+    def kubectl(self, line: str, stdin: str = "") -> str:
+        return host.run(*self.client("kubectl", shlex.split(line)), stdin=stdin, timeout=660)
+
+    def get(self, line: str) -> list[Object]:
+        return list(json.loads(self.kubectl(f"get {line} -o json"))["items"])
+
+    def apply(self, objects: Iterable[Object], options: str = "") -> None:
+        line = f"apply --server-side --field-manager=lane --validate=false {options} -f -"
+        self.kubectl(line, "\n".join(map(json.dumps, objects)))
+
+    def noverlay(self, line: str) -> Object:
+        words = self.client("noverlay", [*line.split(), "--output=json"])
+        done = subprocess.run(words, capture_output=True, text=True, check=False)
+        host.require(done.stdout, f"noverlay {line}: {done.stderr}")
+        return dict(json.loads(done.stdout))
+
+    def world(self) -> World:
+        own = self.get(f"{','.join(KINDS + NETWORKS)} -A -l lane")
+        return World(own + self.get("nodes,namespaces"), self.surroundings)
+
+    def add_services(self, objects: Sequence[Object]) -> None:
+        self.apply(objects)
+        self.apply((item for item in objects if "status" in item), "--subresource=status")
+
+    def add_routes(self) -> None:
+        script = assign(REMOTE, "lo") + NO_RATE_LIMIT + "\n"
+        for node, other, own in zip(NODES, NODES[::-1], (BALANCERS, EXTERNAL_IPS), strict=True):
+            self.shell(other, routes(SECOND[node], self.segment[node]) + NO_RATE_LIMIT)
+            script += routes(SECOND[node] + own, self.segment[node] * 2)
+        self.shell("outside", script)
+
+    def call(self, world: World, method: str, arguments: Mapping[str, object]) -> dict[str, Any]:
+        """Calls a method of several probes at once."""
+
+        def relay(node: str) -> Object:
+            own = {to: (method, a) for to, a in arguments.items() if world.ends[to].node == node}
+            script = self.probe_command(node or "outside")
+            return dict(json.loads(self.shell(node or "outside", script, json.dumps(own))))
+
+        results = host.each(relay, {world.ends[name].node for name in arguments})
+        return {name: value for result in results for name, value in result.items()}
+
+    def probe_command(self, place: str) -> str:
+        return f"python3 -IS {shlex.quote(str(PROBE))} {self.probes}"
