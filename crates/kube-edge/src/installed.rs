@@ -82,6 +82,23 @@ impl Installed {
         )
     }
 
+    /// Like [`Self::watch`], for the objects that a label selector matches.
+    pub fn watch_labeled<K, T>(
+        &self,
+        api: Api<K>,
+        labels: &str,
+        decode: impl Fn(&K) -> T + Send + 'static,
+        changed: impl Fn(Option<&ObjectKey>) + Send + 'static,
+    ) -> Cache<T>
+    where
+        K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
+        T: Clone + PartialEq + Send + Sync + 'static,
+    {
+        let unserved = Unserved::new(name(api.resource_url()).map(|name| (self.clone(), name)));
+        let selectors = kube::api::ListParams::default().labels(labels);
+        cache::start(api, selectors, unserved, decode, None, changed)
+    }
+
     /// Whether the API server is known to have no definition of a kind: then there are no objects of it.
     #[must_use]
     pub fn lacks<K: Resource<DynamicType = ()>>(&self) -> bool {
@@ -93,6 +110,21 @@ impl Installed {
     pub fn lacks_resource(&self, resource: &ApiResource) -> bool {
         let name = format!("{}.{}", resource.plural, resource.group);
         self.definition(&name) == Definition::Absent
+    }
+
+    /// Whether `cache` holds all objects of its kind. A refused list is empty only if the kind has no CRD: the API server
+    /// also answers 403 while it starts, and 404 for a version that a CRD no longer serves.
+    ///
+    /// No callback reports that a CRD has turned out to be absent, so ask again while this is false.
+    #[must_use]
+    pub fn is_complete<T: Clone>(&self, resource: &ApiResource, cache: &Cache<T>) -> bool {
+        let key = ObjectKey::new("", format!("{}.{}", resource.plural, resource.group));
+        match cache.refused() {
+            None if cache.ready() => true,
+            // Like any other cached answer, this one outlasts an outage of the API server.
+            Some(404) => self.definitions.ready() && self.definitions.get(&key).is_none(),
+            _ => self.lacks_resource(resource),
+        }
     }
 
     fn definition(&self, name: &str) -> Definition {
