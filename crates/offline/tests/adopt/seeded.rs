@@ -19,7 +19,7 @@ const REBOOT: u64 = 4;
 struct Run {
     cluster: Cluster,
     rng: Rng,
-    /// A bgpd that is silent for a minute is given up on, so each one hangs once, for less than that.
+    /// Each bgpd hangs once.
     has_hung: [bool; NODES],
 }
 

@@ -16,7 +16,7 @@ pub const NAT_HOLD: Duration = Duration::from_secs(60);
 /// OVN-Kubernetes owns a network after routing it this long. Its rows come and go while it starts.
 pub const OWNERSHIP: Duration = Duration::from_secs(60);
 
-/// The longest wait for a bgpd that is silent or has exited, and for a subnet that OVN-Kubernetes may advertise permanently.
+/// The longest wait for an undated FRRNodeState or a bgpd that has exited, and for a subnet that OVN-Kubernetes may advertise permanently.
 pub const WITHDRAWAL: Duration = Duration::from_secs(60);
 
 /// How often a wait for a withdrawal is evaluated while bgpd's answer stays the same.

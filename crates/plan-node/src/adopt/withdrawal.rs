@@ -1,6 +1,6 @@
 //! How long a rollback waits for FRR to withdraw a network's subnets. The host's rules and the nftables guard stay meanwhile.
 //! In: bgpd's replies for each subnet, and the time. Out: whether to wait.
-//! Invariant: no reply means waiting; a bgpd that falls silent, or exits within a minute of advertising a subnet, gets a minute.
+//! Invariant: no reply means waiting; a bgpd that exits within a minute of advertising a subnet gets a minute.
 //! Not here: asking bgpd (the node-agent), and reading an FRRNodeState in its place (`node_state`).
 
 use std::collections::BTreeMap;
@@ -89,6 +89,8 @@ impl Withdrawal {
         let (vrf, was_advertised) = (request.vrf.as_deref(), self.last_advertised.is_some());
         let reply = |subnet: &Prefix| match replies.and_then(|replies| replies.get(subnet)) {
             Some(Reply::NoSocket) => report.reply(vrf, subnet, was_advertised),
+            // The peers of a hung bgpd keep its routes, and it may resume with them.
+            Some(Reply::Silent) => Reply::Unknown,
             Some(reply) => *reply,
             None => Reply::Unknown,
         };
@@ -134,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bgpd_that_falls_silent_gets_a_minute_from_then_on() {
+    fn an_undated_node_state_gets_a_minute_from_then_on() {
         let mut waits = wait(false);
         for second in 0..140 {
             let reply = if second <= 70 { Advertised } else { Silent };
@@ -210,20 +212,21 @@ mod tests {
     }
 
     #[test]
-    fn a_reply_from_an_earlier_wait_does_not_count() {
+    fn silence_and_a_reply_from_an_earlier_wait_do_not_count() {
         let (red, mut ids) = (NetworkName::from("red"), RequestId::default());
-        let [v4, v6] = ["10.150.1.0/24", "fd00::/64"].map(|text| text.parse().unwrap());
+        let [v4, v6, hung] =
+            ["10.150.1.0/24", "fd00::/64", "fd01::/64"].map(|text| text.parse().unwrap());
         let request = Request {
             vrf: None,
-            subnets: vec![v4, v6],
+            subnets: vec![v4, v6, hung],
         };
-        let (id, value) = (ids.issue(), [(v4, NotAdvertised)].into());
+        let (id, value) = (ids.issue(), [(v4, NotAdvertised), (hung, Silent)].into());
         let answers = Answers {
             networks: [(red.clone(), Tagged { id, value })].into(),
             node_state: None,
         };
         let replies = |id| Withdrawal::new(id, Duration::ZERO).replies(&red, &request, &answers);
-        assert_eq!(replies(id), [NotAdvertised, Unknown]);
-        assert_eq!(replies(ids.issue()), [Unknown, Unknown]);
+        assert_eq!(replies(id), [NotAdvertised, Unknown, Unknown]);
+        assert_eq!(replies(ids.issue()), [Unknown; 3]);
     }
 }
