@@ -332,6 +332,9 @@ fn external(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
         // Nothing on the bridge would answer ARP requests for the node's subnet.
         addresses = addresses.iter().map(|address| host(address.ip)).collect();
     }
+    if view.node.has_load_balancers() {
+        routes::keep_primary_first(view, &mut addresses, rows_builder);
+    }
     if !addresses.is_empty() {
         // What the network's own translation leads to has to be the router's.
         addresses.extend(view.gateway_masquerade().into_iter().map(host));

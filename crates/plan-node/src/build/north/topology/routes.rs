@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use model::address::{Family, Prefix};
+use model::address::{Family, InterfaceAddr, Prefix};
 use model::gateway::GatewayMode;
 use model::names::RouterName;
 use model::nb::{self, RowKey, Table, Value};
@@ -118,6 +118,34 @@ pub(super) fn host_policies(view: NetworkView<'_>, rows_builder: &mut RowsBuilde
                 ("nexthops", texts([nexthop])),
             ],
         );
+    }
+}
+
+/// Load balancers SNAT to the router port's first address in text order, which must not be a floating one. This removes the
+/// `addresses` that sort before the node's own, and keeps their subnets on the link with routes.
+pub(super) fn keep_primary_first(
+    view: NetworkView<'_>,
+    addresses: &mut Vec<InterfaceAddr>,
+    rows_builder: &mut RowsBuilder,
+) {
+    let sorts_first = |address: &mut InterfaceAddr| {
+        view.gateway_address(Family::of(address.ip))
+            .is_some_and(|own| address.to_string() < format!("{own}/"))
+    };
+    let router = view.gateway_router();
+    for address in Vec::from_iter(addresses.extract_if(.., sorts_first)) {
+        let subnet = address.subnet();
+        if subnet != Prefix::host(address.ip)
+            && !addresses.iter().any(|kept| kept.subnet().contains(&subnet))
+        {
+            let columns = Route {
+                policy: "",
+                prefix: subnet.to_string(),
+                nexthop: String::new(),
+                output_port: &nb::rtoe(&router),
+            };
+            route(rows_builder, &router, columns);
+        }
     }
 }
 
