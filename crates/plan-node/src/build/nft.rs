@@ -14,6 +14,7 @@
 //! Names: OVN-Kubernetes `go-controller/pkg/node/gateway_nftables.go`, `udn_isolation.go`.
 
 mod tunnel_mtu;
+mod vrf_input;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -53,6 +54,10 @@ pub fn plan(snapshot: &Snapshot) -> Ruleset {
         ruleset.extend(host_drop(node, &views));
     }
     ruleset.extend(tunnel_mtu::plan(node, &views));
+    ruleset.extend(vrf_input::plan(
+        &views,
+        snapshot.machine.links.as_deref().unwrap_or_default(),
+    ));
     ruleset
 }
 

@@ -1,0 +1,49 @@
+//! Keeps the machines on a tenant's VRF-lite links away from the host's services.
+//!
+//! `tcp_l3mdev_accept` and `udp_l3mdev_accept` let a network's pods reach their node, but apply to every link of its VRF.
+
+use model::kernel::LinkFact;
+use model::names::management_device;
+use model::nft::{Chain, Hook, Ruleset};
+
+use crate::snapshot::NetworkView;
+
+const CHAIN: &str = "noverlay-vrf-input";
+/// BGP and the health checks of load balancers, then DHCP and BFD. Each rule is complete, because they may be added in any order.
+const CLOSED: [&str; 3] = [
+    "tcp dport != { 179, 10256, 30000-32767 }",
+    "udp dport != { 68, 546, 3784, 3785, 4784 }",
+    "meta l4proto 132",
+];
+
+pub(super) fn plan(views: &[NetworkView<'_>], links: &[LinkFact]) -> Ruleset {
+    let mut sources = Vec::new();
+    for (network, vrf) in views
+        .iter()
+        .filter_map(|view| Some((&view.share.network, view.share.vrf.as_ref()?)))
+    {
+        let own = Vec::from_iter(crate::vrf::links_in(network, links));
+        if network.advertised.own_vrf || !own.is_empty() {
+            let (vrf, port) = (&vrf.device, management_device(network.id));
+            sources.push(format!("iifname \"{vrf}\" meta sdifname != \"{port}\""));
+        }
+        // Link-local packets can keep their link's name.
+        sources.extend(own.iter().map(|link| format!("iifname \"{}\"", link.name)));
+    }
+    let drops = |from: &String| {
+        CLOSED.map(|ports| {
+            format!("{from} {ports} ct state ! established,related ct status ! dnat drop")
+        })
+    };
+    let rules = Vec::from_iter(sources.iter().flat_map(drops));
+    let hook = Some(Hook {
+        kind: "filter",
+        hook: "input",
+        priority: 0,
+    });
+    let chain = (!rules.is_empty()).then(|| (CHAIN.to_owned(), Chain { hook, rules }));
+    Ruleset {
+        chains: chain.into_iter().collect(),
+        ..Ruleset::default()
+    }
+}
