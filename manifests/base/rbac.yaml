@@ -139,6 +139,13 @@ rules:
 - apiGroups: [k8s.cni.cncf.io]
   resources: [network-attachment-definitions]
   verbs: [get, list, watch]
+# The fabric guard: the BGP peers that pods may not reach, and the exempt namespaces.
+- apiGroups: [frrk8s.metallb.io]
+  resources: [frrconfigurations]
+  verbs: [list, watch]
+- apiGroups: [""]
+  resources: [namespaces]
+  verbs: [list, watch]
 # Where pods of each network are advertised.
 - apiGroups: [k8s.ovn.org]
   resources: [routeadvertisements]

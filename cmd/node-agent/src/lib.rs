@@ -17,6 +17,7 @@
 
 mod adopt;
 pub mod databases;
+mod fabric_guard;
 mod feedback;
 mod frr;
 mod health;
@@ -153,6 +154,7 @@ pub async fn serve(
     };
     let world = world(&kube, &sources, nodes.clone(), tell, blocked.clone(), adopt);
     crate::pod_network::start(&mut daemon, &kube, &sources, &planned, &world.networks)?;
+    fabric_guard::start(&mut daemon, &kube, &sources, &planned, &world, leave)?;
     daemon.spawn_source("plan", world.run(sources.facts.clone(), publish));
     spawn::north(&mut daemon, &sources, planned.clone(), tell_blocked);
     spawn::filter(&mut daemon, &sources, planned.clone());

@@ -20,6 +20,7 @@ pub(crate) type Blocked = BTreeMap<NetworkName, String>;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct NodeEntry {
     pub(crate) node: Arc<Node>,
+    pub(crate) addresses: Arc<model::node::addresses::NodeAddresses>,
     pub(crate) published: BTreeMap<String, String>,
     /// Annotation `noverlay.io/release-withdrawals`.
     pub(crate) release: Option<String>,
@@ -49,6 +50,7 @@ pub(crate) struct Planned {
     pub(crate) networks: Option<Arc<pod_network::Networks>>,
     /// The additional input of the Services component.
     pub(crate) services: Option<agent_services::NodeState>,
+    pub(crate) underlay: Option<Arc<agent_services::Underlay>>,
     /// The input of the EgressIP component.
     pub(crate) egress: Option<Arc<plan_egress::Site>>,
 }

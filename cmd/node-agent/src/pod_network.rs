@@ -52,7 +52,13 @@ pub(crate) fn start(
             bridge: sources.settings.gateway.interface.clone(),
         };
         let node = crate::service_state::start(daemon, sources, planned.clone());
-        let (load_balancers, host) = agent_services::start_on(&context, options, node)?;
+        let (sender, underlay) = watch::channel(None);
+        daemon.spawn_source(
+            "underlay",
+            publish(planned.clone(), sender, |plan| plan.underlay.clone()),
+        );
+        let (load_balancers, host) =
+            agent_services::start_with_underlay(&context, options, node, underlay)?;
         daemon.spawn_source("load balancers", load_balancers);
         daemon.spawn_source("node ports", host);
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use agent_services::{Cluster, NodeState};
+use agent_services::{Cluster, NodeState, Underlay};
 use k8s_openapi::api::networking::v1::ServiceCIDR;
 use kube_edge::{Cache, watch};
 use model::gateway::GatewayMode;
@@ -100,6 +100,21 @@ fn ranges(object: &ServiceCIDR) -> Vec<Prefix> {
         .iter()
         .flat_map(|spec| spec.cidrs.iter().flatten());
     texts.filter_map(|text| text.parse().ok()).collect()
+}
+
+pub(crate) fn underlay(snapshot: &Snapshot, nodes: &Cache<NodeEntry>) -> Option<Underlay> {
+    let view = snapshot
+        .node
+        .as_ref()
+        .filter(|node| node.has_load_balancers())?;
+    let mut underlay = Underlay::default();
+    underlay.nodes = nodes.with(|all| {
+        all.values()
+            .map(|entry| Arc::clone(&entry.value.addresses))
+            .collect()
+    });
+    underlay.links = view.gateway.routed_links.iter().cloned().collect();
+    Some(underlay)
 }
 
 /// The part of the state that the plan's facts determine.

@@ -33,7 +33,8 @@ use crate::planned::{FactsChanged, NodeEntry};
 use crate::refused_vrfs::RefusedVrfs;
 
 /// Annotations that this agent publishes where it builds the topology.
-const PUBLISHED: [&str; 9] = [
+const PUBLISHED: [&str; 10] = [
+    annotation::OTHER_ADDRESSES,
     annotation::DISCOVERED,
     annotation::ENCAP_IPS,
     annotation::PRIMARY_IFADDR,
@@ -247,6 +248,7 @@ fn decode(object: &KubeNode, published: &[&str]) -> NodeEntry {
         is_leaving: object.metadata.deletion_timestamp.is_some()
             || taints.any(|taint| taint.key == "ToBeDeletedByClusterAutoscaler"),
         node: Arc::new(api::decode_node(object)),
+        addresses: Arc::new(agent_policy::decode::node_addresses(object)),
         published: annotations
             .into_iter()
             .flatten()

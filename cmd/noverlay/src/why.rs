@@ -13,6 +13,7 @@ mod egress;
 mod endpoint;
 mod explain;
 mod external;
+mod fabric;
 mod flow;
 mod frontend;
 mod network;

@@ -81,11 +81,13 @@ pub(crate) struct Existing {
 impl Existing {
     /// A kind of administrator policy that may have unknown objects. Without a CRD, no permission is needed.
     pub(crate) fn unlisted(&self) -> Option<&AdminKind> {
-        self.admin.iter().find(|(resource, cache)| {
-            cache.refused() != Some(404)
-                && !cache.ready()
-                && !self.installed.lacks_resource(resource)
-        })
+        self.all_unlisted().next()
+    }
+
+    pub(crate) fn all_unlisted(&self) -> impl Iterator<Item = &AdminKind> {
+        self.admin
+            .iter()
+            .filter(|(resource, cache)| !self.installed.is_complete(resource, cache))
     }
 
     pub(crate) fn may_exist_in(&self, namespace: &str) -> bool {

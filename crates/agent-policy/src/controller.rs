@@ -35,6 +35,8 @@ use crate::report::Reporter;
 
 const CONNECTION: &str = "a connection to the Northbound database";
 const REMOTE_PODS: &str = "the API server to list the pods of other nodes";
+/// No event shows that a refused kind has turned out to have no CRD.
+const RECHECK: Duration = Duration::from_millis(250);
 const SOUTH_GLOBAL: &str = "SB_Global";
 
 /// Why a pass failed.
@@ -66,6 +68,8 @@ pub(crate) struct Controller {
     /// The value that they were last updated from.
     networks: Option<Arc<Networks>>,
     has_planned: bool,
+    /// The list of administrator policies that admissions wait for.
+    unlisted: Option<String>,
     tracker: Tracker,
     reporter: Reporter,
     /// Admissions that wait for their ports or for a transaction.
@@ -97,6 +101,7 @@ impl Controller {
             subnets: BTreeMap::new(),
             networks: None,
             has_planned: false,
+            unlisted: None,
             tracker: Tracker::default(),
             pending: Vec::new(),
             committed: Vec::new(),
@@ -124,6 +129,7 @@ impl Controller {
             let failure = self.failure.as_ref().filter(|_| missing.is_none());
             let awaited = missing.as_deref().or(failure.map(|f| f.awaited.as_str()));
             let awaited = awaited.or((!self.inputs.is_complete()).then_some(REMOTE_PODS));
+            let awaited = awaited.or(self.unlisted.as_deref());
             let cause = awaited.map(|what| format!("waiting for {what}"));
             check.record(cause.or_else(|| self.planner.fault()).as_deref());
             for request in &self.pending {
@@ -134,7 +140,7 @@ impl Controller {
             let timers = [
                 failure.map(|failure| failure.retry_at),
                 self.inputs.stop_at(),
-                self.inputs.admin.recheck_at(),
+                self.unlisted.as_ref().map(|_| Instant::now() + RECHECK),
             ];
             let retry_at = timers
                 .into_iter()
@@ -180,15 +186,31 @@ impl Controller {
                     .insert(name.clone(), built.network.subnets.clone());
             }
             self.planner.set_pod_ranges(&self.subnets);
+            let subnets = all
+                .built
+                .iter()
+                .map(|(name, built)| (name.clone(), built.subnets.clone()));
+            let local = crate::decode::local_addresses(&all.masquerade_subnets, subnets.collect());
+            self.planner.set_local_node(all.node.as_str(), local);
             self.networks = Some(all);
         }
         // A plan without the probe sources would block the probes of running pods. Later, the last known addresses stay in place.
         if !self.has_probe_sources {
             return Some("the default network to be built".to_owned());
         }
+        if let Some(has_tiers) = self.client.with_replica(north::has_tiers) {
+            self.planner.set_has_tiers(has_tiers);
+        }
+        // It is read first, so that a list that completes in between cannot admit a pod before the planner has its policies.
+        self.unlisted = self.inputs.admin.unlisted();
+        let has_rows = |kind: &str| {
+            self.client
+                .with_replica(|replica| north::has_kind(replica, kind))
+                != Some(false)
+        };
         self.inputs
             .missing()
-            .or_else(|| self.inputs.admin.update(&mut self.planner))
+            .or_else(|| self.inputs.admin.update(&mut self.planner, has_rows))
     }
 
     /// Takes the new admissions, and ends those that need no plan.
@@ -235,6 +257,7 @@ impl Controller {
         let is_complete = self.inputs.is_complete();
         let is_planned = |request: &Request| {
             self.tracker.has_ports(&request.ports)
+                && self.unlisted.is_none()
                 && !self.tracker.holds(&request.key.namespace)
                 // Cluster-scoped policies also select pods in namespaces that have no rows.
                 && !self.tracker.holds("")
@@ -292,7 +315,9 @@ impl Controller {
         }
         self.inputs.forget_detached(planner);
         let is_exempt = |request: &mut Request| {
-            tracker.has_ports(&request.ports) && !planner.isolates(&request.key)
+            tracker.has_ports(&request.ports)
+                && !planner.isolates(&request.key)
+                && self.unlisted.is_none()
         };
         self.pending
             .extract_if(.., is_exempt)

@@ -1,6 +1,7 @@
 //! Decodes Kubernetes objects into the planner's inputs.
 
 pub mod admin;
+pub mod peers;
 pub mod pod;
 pub mod policy;
 
@@ -8,6 +9,8 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
+use model::node::addresses::NodeAddresses;
+use model::node::annotation;
 use plan_policy::{Labels, Protocol};
 
 /// Nodes store the labels of all pods and namespaces, and search them for each selector.
@@ -44,6 +47,41 @@ pub fn node(node: &Node) -> plan_policy::Node {
             .filter_map(|entry| entry.address.parse().ok())
             .collect(),
     }
+}
+
+/// All addresses that a node has published.
+#[must_use]
+pub fn node_addresses(object: &Node) -> NodeAddresses {
+    let (decoded, mut addresses) = (api::decode_node(object), NodeAddresses::default());
+    let others = object.annotations().get(annotation::OTHER_ADDRESSES);
+    let others: Option<Vec<std::net::IpAddr>> =
+        others.and_then(|text| serde_json::from_str(text).ok());
+    addresses.host = decoded.own_addresses();
+    addresses.host.extend(node(object).addresses);
+    addresses
+        .host
+        .extend(others.iter().chain(decoded.encap_ips.known()).flatten());
+    addresses.subnets = decoded
+        .subnets
+        .known()
+        .map(|all| BTreeMap::clone(all))
+        .unwrap_or_default();
+    addresses
+}
+
+/// The addresses that lead each pod to its own node: the host's in the masquerade subnets, and the management ports' in `subnets`.
+#[must_use]
+pub fn local_addresses(
+    masquerade: &[model::Prefix],
+    subnets: BTreeMap<model::NetworkName, Vec<model::Prefix>>,
+) -> NodeAddresses {
+    let mut addresses = NodeAddresses::default();
+    addresses.host = masquerade
+        .iter()
+        .filter_map(|subnet| subnet.nth(2))
+        .collect();
+    addresses.subnets = subnets;
+    addresses
 }
 
 /// A `resourceVersion` as a number. Versions of one resource type can be compared.

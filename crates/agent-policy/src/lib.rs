@@ -7,6 +7,7 @@
 mod admission;
 mod controller;
 pub mod decode;
+pub mod fabric;
 mod inputs;
 mod north;
 mod removal;

@@ -2,7 +2,7 @@
 //!
 //! Rows are recognized by their name, so a row whose `external_ids` were edited is repaired and not duplicated.
 
-mod diff;
+pub(crate) mod diff;
 mod hold;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,12 +17,12 @@ use plan_policy::{NAME_PREFIX, Planner, SwitchPort};
 use self::diff::Extent;
 
 pub(crate) const GLOBAL: &str = "NB_Global";
-const PORT: &str = "Logical_Switch_Port";
+pub(crate) const PORT: &str = "Logical_Switch_Port";
 pub(crate) const PORT_GROUP: &str = "Port_Group";
 pub(crate) const ADDRESS_SET: &str = "Address_Set";
-const ACL: &str = "ACL";
+pub(crate) const ACL: &str = "ACL";
 
-type Ids<'a> = BTreeMap<&'a str, &'a str>;
+pub(crate) type Ids<'a> = BTreeMap<&'a str, &'a str>;
 
 pub(crate) fn monitor() -> Vec<MonitorTable> {
     let is_pod = Condition::includes("external_ids", Datum::map([("pod", "true")]));
@@ -60,6 +60,17 @@ pub(crate) fn set_descriptions(replica: &Replica) -> Result<BTreeSet<String>, Ac
         descriptions.extend(ids.get(diff::PEERS).map(|text| (*text).to_owned()));
     }
     Ok(descriptions)
+}
+
+/// Whether a port group belongs to an administrator policy of this kind.
+pub(crate) fn has_kind(replica: &Replica, kind: &str) -> bool {
+    let rows = replica.table(PORT_GROUP).into_iter().flatten();
+    let mut policies = rows.filter_map(|(_, row)| {
+        row.get::<Ids<'_>>("external_ids")
+            .ok()?
+            .remove(diff::POLICY)
+    });
+    policies.any(|policy| policy.split(['/', ':']).any(|part| part == kind))
 }
 
 /// The rows of one table that have the component's name prefix.

@@ -11,7 +11,7 @@ use kube::Api;
 use kube_edge::cache::watch_labelled;
 use kube_edge::{Cache, watch};
 use model::{NodeName, ObjectKey};
-use plan_services::{Claims, Cluster, Inputs, Plan, Service, Slice};
+use plan_services::{Claims, Cluster, Inputs, NodePorts, Plan, Service, Slice};
 use pod_network::{Networks, NodeNetwork};
 use tokio::sync::Notify;
 
@@ -184,7 +184,7 @@ impl Caches {
         &mut self,
         (key, service): (&ObjectKey, &Service),
         (networks, network): (&Networks, &NodeNetwork),
-        (claims, cluster): (&Claims, &Cluster),
+        (claims, cluster, node_ports): (&Claims, &Cluster, &NodePorts),
     ) -> Plan {
         let pods = self.pods.get(&key.namespace);
         let used = RefCell::new(BTreeSet::new());
@@ -206,7 +206,7 @@ impl Caches {
                 slices: &slices,
                 pod_addresses: &pod_addresses,
             };
-            plan_services::plan_in(&inputs, network, cluster)
+            plan_services::plan_with_node_ports(&inputs, network, cluster, node_ports)
         });
         for pod in used.into_inner() {
             self.pod_users

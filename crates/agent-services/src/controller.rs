@@ -24,11 +24,11 @@ use crate::filter::Routing;
 use crate::health::{HealthChecks, Proxy};
 use crate::ingress::Ingress;
 use crate::metrics::Metrics;
-use crate::node::{NodeReceiver, NodeState};
+use crate::node::{NodeReceiver, NodeState, Underlay, UnderlayReceiver};
 use crate::north::{Batch, LOAD_BALANCER, ServiceId};
 use crate::problems::Problems;
 use crate::stale::NewVips;
-use crate::{acls, groups, meters, north};
+use crate::{acls, groups, meters, node_ports, north};
 
 /// The number of changed rows that ends a transaction. It bounds memory, while each transaction costs ovn-northd a run.
 const BATCH_ROWS: usize = 1000;
@@ -62,6 +62,7 @@ pub(crate) struct Controller {
     /// The state that `cluster` was derived from.
     state: Arc<NodeState>,
     cluster: Cluster,
+    node_ports: node_ports::Tracker,
     ingress: Ingress,
     health: HealthChecks,
     problems: Problems,
@@ -95,6 +96,7 @@ impl Controller {
             node,
             state: Arc::default(),
             cluster: Cluster::default(),
+            node_ports: node_ports::Tracker::default(),
             problems,
             new_vips,
             metrics,
@@ -106,7 +108,7 @@ impl Controller {
         }
     }
 
-    pub(crate) async fn run(mut self, mut check: Check) {
+    pub(crate) async fn run(mut self, mut check: Check, mut underlay: UnderlayReceiver) {
         let mut status = self.north.watch();
         let mut networks = self.context.networks.clone();
         let mut node = self.node.clone();
@@ -118,10 +120,11 @@ impl Controller {
             let current = networks.borrow_and_update().clone();
             let current = current.filter(|networks| networks.default_network().is_some());
             let current = current.zip(node.borrow_and_update().clone());
-            if let Some((current, state)) =
+            let current = current.zip(underlay.borrow_and_update().clone());
+            if let Some(((current, state), underlay)) =
                 current.filter(|_| is_connected && self.caches.is_filled())
             {
-                if let Err(error) = check.during(self.pass(&current, state)).await {
+                if let Err(error) = check.during(self.pass(&current, state, underlay)).await {
                     let message = format!("cannot write the load balancers: {}", Chain(&error));
                     check.record(Some(&message));
                     warned.warn((), message);
@@ -148,6 +151,7 @@ impl Controller {
                     Ok(()) = status.changed() => {}
                     Ok(()) = networks.changed() => {}
                     Ok(()) = node.changed() => {}
+                    Ok(()) = underlay.changed() => {}
                     // This catches edits that coincided with a write to the same row.
                     () = resync.due() => self.synced = None,
                 }
@@ -156,7 +160,12 @@ impl Controller {
         }
     }
 
-    async fn pass(&mut self, networks: &Arc<Networks>, state: Arc<NodeState>) -> Result<(), Error> {
+    async fn pass(
+        &mut self,
+        networks: &Arc<Networks>,
+        state: Arc<NodeState>,
+        underlay: Arc<Underlay>,
+    ) -> Result<(), Error> {
         let started = Instant::now();
         let (rows_edited, datapaths_changed) = self.examine_replica()?;
         let synced = self.synced.take();
@@ -165,7 +174,11 @@ impl Controller {
         let is_same_zone = state.cluster.zone == self.cluster.zone;
         let mut changed = changed.filter(|_| is_current && is_same_zone && !rows_edited);
         self.ingress
-            .set_routing(Routing::new(networks, &state.through_host));
+            .set_routing(Routing::new(networks, &state.through_host).with_uplinks(&underlay.links));
+        let affected = self.node_ports.update(underlay, &self.caches.services);
+        if let Some(keys) = &mut changed {
+            keys.extend(affected);
+        }
         if self.update_cluster(state)
             && let Some(keys) = &mut changed
         {
@@ -326,7 +339,7 @@ impl Controller {
         } = self.caches.plan(
             (key, &entry.value),
             (networks, network),
-            (&self.claims, &self.cluster),
+            (&self.claims, &self.cluster, &self.node_ports.ports),
         );
         self.read(|replica| batch.set_acls(replica, key, Some((network, &pod_filter))))?;
         self.read(|replica| batch.set(replica, key, Some((&network.network, &load_balancers))))?;

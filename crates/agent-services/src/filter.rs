@@ -21,6 +21,7 @@ pub(crate) struct Routing {
     service_cidrs: Vec<Prefix>,
     /// The MTU of the route to those.
     mtu: u32,
+    uplinks: Vec<String>,
 }
 
 impl Routing {
@@ -35,7 +36,13 @@ impl Routing {
             masquerade_subnets: networks.masquerade_subnets.clone(),
             service_cidrs: networks.service_cidrs.clone(),
             mtu: networks.default_network().map_or(0, |built| built.mtu),
+            uplinks: Vec::new(),
         }
+    }
+
+    pub(crate) fn with_uplinks(mut self, links: &[String]) -> Self {
+        self.uplinks = links.to_vec();
+        self
     }
 }
 
@@ -110,6 +117,20 @@ impl Rules {
     }
 }
 
+/// A multihomed node can also return an external address's other traffic to the fabric through a different uplink.
+fn between_uplinks(family: Family, links: &[String]) -> Vec<String> {
+    let (ip, v) = (
+        if family == Family::V4 { "ip" } else { "ip6" },
+        family.version(),
+    );
+    let rule = |link| {
+        format!(
+            "iifname \"{link}\" {ip} daddr @addresses-{v} ct state new ct status & dnat == 0 fib daddr type != local drop"
+        )
+    };
+    links.iter().map(rule).collect()
+}
+
 /// The address whose last bits are `slot`.
 fn slot_address(family: Family, slot: u8) -> IpAddr {
     match family {
@@ -128,6 +149,9 @@ pub(crate) fn table(routing: &Routing) -> ElementTable {
     };
     for family in Family::ALL {
         rules.add(family, routing);
+        rules
+            .untranslated
+            .extend(between_uplinks(family, &routing.uplinks));
     }
     // A client chooses its segment size for the route to the frontend, which can have a larger MTU than that to the cluster IP.
     rules

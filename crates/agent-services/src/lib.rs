@@ -22,6 +22,7 @@ mod ingress;
 mod meters;
 mod metrics;
 mod node;
+mod node_ports;
 mod north;
 mod object;
 mod problems;
@@ -40,7 +41,7 @@ pub use plan_services::Cluster;
 use crate::controller::Controller;
 use crate::ingress::Ingress;
 use crate::metrics::Metrics;
-pub use crate::node::{NodeReceiver, NodeState};
+pub use crate::node::{NodeReceiver, NodeState, Underlay, UnderlayReceiver};
 pub use crate::object::{ServiceObject, ServiceStatus};
 pub use crate::remove::remove;
 
@@ -79,6 +80,20 @@ pub fn start_on(
     options: Options,
     node: NodeReceiver,
 ) -> Result<(impl Task + use<>, impl Task + use<>), prometheus::Error> {
+    let (_, underlay) = tokio::sync::watch::channel(Some(Arc::default()));
+    start_with_underlay(context, options, node, underlay)
+}
+
+/// Like [`start_on`], and also balances the node ports of other nodes.
+///
+/// # Errors
+/// If the metrics cannot be registered.
+pub fn start_with_underlay(
+    context: &Context,
+    options: Options,
+    node: NodeReceiver,
+    underlay: UnderlayReceiver,
+) -> Result<(impl Task + use<>, impl Task + use<>), prometheus::Error> {
     let metrics = Metrics::new(&context.registry)?;
     let socket = options
         .ovs_rundir
@@ -100,5 +115,5 @@ pub fn start_on(
     let host = async move {
         tokio::join!(writer.run(node_ports), flusher, proxy.serve());
     };
-    Ok((controller.run(services), host))
+    Ok((controller.run(services, underlay), host))
 }

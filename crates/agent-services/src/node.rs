@@ -18,3 +18,16 @@ pub struct NodeState {
 
 /// Holds `None` until the state is known. Nothing is written before that.
 pub type NodeReceiver = tokio::sync::watch::Receiver<Option<std::sync::Arc<NodeState>>>;
+
+/// The other nodes, and the links that lead to them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Underlay {
+    /// All nodes, including this one.
+    pub nodes: Vec<std::sync::Arc<model::node::addresses::NodeAddresses>>,
+    /// The uplinks of a node that has its address on a loopback device.
+    pub links: Vec<String>,
+}
+
+/// Like [`NodeReceiver`].
+pub type UnderlayReceiver = tokio::sync::watch::Receiver<Option<std::sync::Arc<Underlay>>>;

@@ -157,6 +157,26 @@ impl BridgeControl {
         self.bundle(bridge, lines(flows)).await
     }
 
+    /// Lets flows match the ports of first fragments, until ovs-vswitchd restarts.
+    ///
+    /// # Errors
+    /// If the bridge cannot be reached.
+    pub async fn match_first_fragments(&self, bridge: &str) -> Result<(), FlowError> {
+        // Later versions of OpenFlow lack this mode.
+        match self
+            .run(
+                "set-frags",
+                bridge,
+                &["nx-match", "-O", "OpenFlow10"],
+                String::new(),
+            )
+            .await?
+        {
+            (0, _) => Ok(()),
+            (_, said) => Err(failed("set-frags", bridge, said)),
+        }
+    }
+
     /// Applies additions and deletions, one per line, in one bundle.
     async fn bundle(&self, bridge: &str, script: String) -> Result<(), FlowError> {
         let (code, said) = self.run("add-flows", bridge, &["-"], script).await?;

@@ -3,6 +3,8 @@
 //! Invariant: what is absent and what is malformed are distinguished.
 //! Not here: what follows from it.
 
+pub mod addresses;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
@@ -22,6 +24,8 @@ pub mod annotation {
     pub const PRIMARY_IFADDR: &str = "k8s.ovn.org/node-primary-ifaddr";
     /// Sorted JSON list of the host's addresses; written by the node-agent.
     pub const HOST_CIDRS: &str = "k8s.ovn.org/host-cidrs";
+    /// Sorted JSON list of the addresses that [`HOST_CIDRS`] omits, such as those on `lo`; written by the node-agent.
+    pub const OTHER_ADDRESSES: &str = "noverlay.io/other-addresses";
     /// JSON of the gateway; written by the node-agent.
     pub const L3_GATEWAY: &str = "k8s.ovn.org/l3-gateway-config";
     /// The chassis' system-id; written by the node-agent.

@@ -14,7 +14,7 @@ use model::names::NetworkName;
 use model::node::annotation;
 use model::ovs;
 
-use crate::snapshot::{GatewayView, Machine};
+use crate::snapshot::{GatewayView, Machine, Snapshot};
 
 /// The annotations, by key; `None` until the gateway was known. A bridge without address gives no `node-primary-ifaddr` and no
 /// `l3-gateway-config`.
@@ -42,6 +42,21 @@ pub fn plan(machine: &Machine) -> Option<BTreeMap<String, String>> {
             annotation::L3_GATEWAY.to_owned(),
             l3_gateway(machine, gateway),
         );
+    }
+    Some(all)
+}
+
+/// Adds the addresses that `host-cidrs` omits, so that other nodes' policies and node ports cover them.
+pub(crate) fn with_other_addresses(snapshot: &Snapshot) -> Option<BTreeMap<String, String>> {
+    let mut all = plan(&snapshot.machine)?;
+    let others = Vec::from_iter(
+        snapshot
+            .node
+            .iter()
+            .flat_map(|node| &node.host_paths.addresses),
+    );
+    if !others.is_empty() {
+        all.insert(annotation::OTHER_ADDRESSES.to_owned(), array(&others));
     }
     Some(all)
 }

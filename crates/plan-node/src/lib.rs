@@ -150,7 +150,7 @@ pub fn plan(snapshot: &Snapshot) -> Plan {
         nft: nft::plan(snapshot),
         flows: bridge::plan(snapshot),
         learn: learn::plan(snapshot),
-        annotations: annotations::plan(&snapshot.machine),
+        annotations: annotations::with_other_addresses(snapshot),
         steering: model::steering::Entries::default(),
         steps: adopt::Steps::new(),
         probing: probing::build_mode(snapshot),

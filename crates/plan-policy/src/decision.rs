@@ -100,6 +100,18 @@ pub struct AdminDecision {
     pub allows: Option<bool>,
 }
 
+impl AdminDecision {
+    /// Whether it also stops a pod that reaches itself through a Service. Only ClusterNetworkPolicy's API asks for that.
+    #[must_use]
+    pub fn denies_hairpin(&self) -> bool {
+        self.allows == Some(false) && filters_hairpin(&self.policy)
+    }
+}
+
+pub(crate) fn filters_hairpin(policy: &ObjectKey) -> bool {
+    policy.name.starts_with("ClusterNetworkPolicy:")
+}
+
 /// `is_isolated`: a NetworkPolicy isolates the pod in this direction.
 pub(crate) fn decide_admin(
     index: &PeerIndex,
@@ -112,8 +124,7 @@ pub(crate) fn decide_admin(
     policies.sort_by_key(|(key, policy)| (policy.tier, policy.priority, *key));
     let mut skipped = Vec::from_iter(is_isolated.then_some(Tier::Baseline));
     for (key, policy) in policies {
-        let mut exempt = ranking.exempt(policy.tier, network).iter();
-        if skipped.contains(&policy.tier) || exempt.any(|subnet| subnet.contains(&connection.peer))
+        if skipped.contains(&policy.tier) || !ranking.filters(policy.tier, network, connection.peer)
         {
             continue;
         }
@@ -144,15 +155,49 @@ pub(crate) fn decide_admin(
     None
 }
 
+/// The first ingress rule that drops a pod's connection if the server's node does not know that pod.
+pub(crate) fn denies_unknown_source(
+    index: &PeerIndex,
+    ranking: &Ranking,
+    connection: &Connection<'_>,
+) -> Option<(ObjectKey, usize)> {
+    let Connection {
+        pod, network, peer, ..
+    } = *connection;
+    index
+        .owner(network, peer.network())
+        .filter(|_| connection.direction == Direction::Ingress)?;
+    ranking
+        .candidates(&pod.namespace)
+        .find_map(|(key, policy)| {
+            let is_certain = index.is_subject(&policy.subject, pod)?;
+            let rules = ranking.resolve(
+                key,
+                policy,
+                Direction::Ingress,
+                Subjects {
+                    network,
+                    is_certain,
+                },
+            );
+            rules.into_iter().find_map(|mut rule| {
+                let has_pods = !rule.traffic.peers.take()?.pods.is_empty();
+                let has_port = matches!(compare(index, &rule.traffic, connection), Match::Full);
+                (rule.rank.action == Action::Deny && has_pods && has_port)
+                    .then(|| (key.clone(), rule.index))
+            })
+        })
+}
+
 /// How much of a connection a rule matches.
-enum Match {
+pub(crate) enum Match {
     Full,
     OtherPorts,
     SomeAddresses,
     None,
 }
 
-fn compare(index: &PeerIndex, rule: &Rule, connection: &Connection<'_>) -> Match {
+pub(crate) fn compare(index: &PeerIndex, rule: &Rule, connection: &Connection<'_>) -> Match {
     let address = connection.peer;
     let peer = index.owner(connection.network, address.network());
     let peer = peer.filter(|_| address == Prefix::host(address.network()));

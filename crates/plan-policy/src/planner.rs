@@ -1,6 +1,7 @@
 //! Tracks which policies a change affects, and plans only those again.
 
 mod admin;
+mod hairpin;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -26,6 +27,8 @@ pub struct Planner {
     ports: BTreeMap<ObjectKey, BTreeMap<PortId, SwitchPort>>,
     probe_sources: Vec<IpAddr>,
     stale: BTreeSet<ObjectKey>,
+    /// The local pods whose connections to themselves must be decided again.
+    hairpins: BTreeSet<ObjectKey>,
     /// The policies that select a local port.
     applied: BTreeMap<ObjectKey, Applied>,
     groups: BTreeMap<String, PortGroup>,
@@ -68,6 +71,7 @@ fn unknown_pods(namespace: &str) -> ObjectKey {
 impl Planner {
     /// Sets or removes a policy.
     pub fn set_policy(&mut self, key: &ObjectKey, policy: Option<Arc<Policy>>) {
+        self.invalidate_hairpins(&key.namespace);
         match policy {
             Some(policy) => self.policies.insert(key.clone(), policy),
             None => self.policies.remove(key),
@@ -79,6 +83,7 @@ impl Planner {
     /// Sets or removes a namespace's labels.
     pub fn set_namespace(&mut self, name: &str, labels: Option<Labels>) {
         self.index.set_namespace(name, labels);
+        self.invalidate_hairpins(name);
         if in_namespace(&self.ports, name).next().is_some() {
             self.stale
                 .extend(self.ranking.candidates(name).map(|(key, _)| key.clone()));
@@ -116,6 +121,9 @@ impl Planner {
     }
 
     fn invalidate_policies_of(&mut self, pod: &ObjectKey) {
+        if self.has_port(pod) {
+            self.hairpins.insert(pod.clone());
+        }
         let policies = self.policies_of(pod);
         self.stale.extend(policies);
     }
@@ -233,6 +241,7 @@ impl Planner {
     pub fn plan(&mut self) -> Changes {
         let mut policies = std::mem::take(&mut self.stale);
         policies.append(&mut self.index.sets.stale_policies);
+        policies.extend(self.stale_hairpins());
         let mut port_groups = BTreeSet::new();
         let mut relieved = BTreeSet::new();
         // Policies that are in effect have the first claim on the budget.
@@ -287,6 +296,9 @@ impl Planner {
     }
 
     fn apply(&mut self, key: &ObjectKey) -> Applied {
+        if let Some(applied) = self.apply_hairpin(key) {
+            return applied;
+        }
         if let Some((policy, _)) = self.ranking.policies.get(key).cloned() {
             return self.apply_admin(key, &policy);
         }

@@ -10,6 +10,8 @@ use model::{Family, NetworkName, ObjectKey, Prefix};
 
 use crate::admin::{Action, AdminPolicy, AdminRule, Node, Tier};
 use crate::cidr;
+use crate::hosts::Hosts;
+use crate::matches::is_management;
 use crate::peers::in_namespace;
 use crate::policy::{Peers, Rule};
 use crate::rows::Direction;
@@ -23,6 +25,7 @@ pub(crate) struct Ranking {
     /// The policies that have node peers.
     pub(crate) node_users: BTreeSet<ObjectKey>,
     pub(crate) nodes: BTreeMap<String, Node>,
+    pub(crate) hosts: Hosts,
     pub(crate) subnets: BTreeMap<NetworkName, Vec<Prefix>>,
     pub(crate) pod_ranges: BTreeMap<NetworkName, Vec<ClusterSubnet>>,
     pub(crate) has_tiers: bool,
@@ -57,6 +60,23 @@ impl Ranking {
     pub(crate) fn exempt(&self, tier: Tier, network: &NetworkName) -> &[Prefix] {
         let subnets = self.subnets.get(network).filter(|_| tier == Tier::Firewall);
         subnets.map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether a tier filters a destination. Management ports are nodes, although their addresses are in the pods' subnets.
+    pub(crate) fn filters(&self, tier: Tier, network: &NetworkName, peer: Prefix) -> bool {
+        let mut ranges = self.pod_ranges.get(network).into_iter().flatten();
+        !self
+            .exempt(tier, network)
+            .iter()
+            .any(|subnet| subnet.contains(&peer))
+            || ranges.any(|range| is_management(range, peer))
+    }
+
+    /// The policies that depend on the nodes. Without tiers, a firewall lists their management ports.
+    pub(crate) fn using_nodes(&self) -> impl Iterator<Item = &ObjectKey> {
+        let all = self.policies.iter().take_while(|_| !self.has_tiers);
+        let firewalls = all.filter(|(_, (policy, _))| policy.tier == Tier::Firewall);
+        self.node_users.iter().chain(firewalls.map(|(key, _)| key))
     }
 
     fn first_level(&self, key: &ObjectKey, policy: &AdminPolicy) -> usize {
@@ -95,9 +115,15 @@ impl Ranking {
         let rules = runs.flat_map(|(level, run)| run.iter().map(move |rule| (level, rule)));
         let resolved = rules.enumerate().filter_map(|(index, (level, rule))| {
             let rank = self.rank(policy.tier, level, rule.action, subjects.is_certain)?;
-            let mut traffic = self.traffic(rule, rank.action);
+            let mut traffic = self.traffic(rule, rank.action, subjects.network);
             if !self.has_tiers && policy.tier == Tier::Firewall {
-                exclude(&mut traffic, self.exempt(policy.tier, subjects.network));
+                let nodes = self.hosts.published.values().chain([&self.hosts.local.1]);
+                let ports = nodes.flat_map(|node| node.management(subjects.network));
+                exclude(
+                    &mut traffic,
+                    self.exempt(policy.tier, subjects.network),
+                    ports.map(Prefix::host),
+                );
             }
             Some(Resolved {
                 index,
@@ -119,7 +145,7 @@ impl Ranking {
         Rank::rule(tier, level, action).or(strict.map(|_| Rank::overflow(tier)))
     }
 
-    fn traffic(&self, rule: &AdminRule, action: Action) -> Rule {
+    fn traffic(&self, rule: &AdminRule, action: Action, network: &NetworkName) -> Rule {
         let mut traffic = rule.traffic.clone();
         let Some(peers) = &mut traffic.peers else {
             return traffic;
@@ -128,10 +154,13 @@ impl Ranking {
         for selector in &rule.nodes {
             let nodes = self
                 .nodes
-                .values()
-                .filter(|node| selector.matches(&node.labels));
-            let addresses = nodes.flat_map(|node| &node.addresses);
-            peers.blocks.extend(addresses.copied().map(Prefix::host));
+                .iter()
+                .filter(|(_, node)| selector.matches(&node.labels));
+            let names = Vec::from_iter(nodes.clone().map(|(name, _)| name));
+            let ranges = self.subnets.get(network).map_or(&[][..], Vec::as_slice);
+            let mut addresses = self.hosts.addresses(&names, network, ranges);
+            addresses.extend(nodes.flat_map(|(_, node)| &node.addresses));
+            peers.blocks.extend(addresses.into_iter().map(Prefix::host));
         }
         // Otherwise a pod could avoid the rule by exceeding the size limit for labels.
         if action == Action::Deny {
@@ -141,7 +170,7 @@ impl Ranking {
     }
 }
 
-fn exclude(traffic: &mut Rule, subnets: &[Prefix]) {
+fn exclude(traffic: &mut Rule, subnets: &[Prefix], kept: impl Iterator<Item = Prefix>) {
     let peers = traffic.peers.get_or_insert_with(|| Peers {
         blocks: Family::ALL.map(Prefix::all).into(),
         ..Peers::default()
@@ -150,5 +179,6 @@ fn exclude(traffic: &mut Rule, subnets: &[Prefix]) {
         .blocks
         .iter()
         .flat_map(|block| cidr::subtract(*block, subnets));
-    peers.blocks = rest.collect();
+    let kept = kept.filter(|address| peers.blocks.iter().any(|block| block.contains(address)));
+    peers.blocks = rest.chain(kept).collect();
 }

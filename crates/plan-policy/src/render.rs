@@ -4,13 +4,14 @@
 //! single field, so that ovn-controller can use conjunctive flows instead of a cross product.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
+
 use std::net::IpAddr;
 
 use model::address::ClusterSubnet;
-use model::{Family, NetworkName, ObjectKey, Prefix};
+use model::{Family, NetworkName, ObjectKey};
 
-use crate::admin::{Action, AdminPolicy};
+use crate::admin::{Action, AdminPolicy, Tier};
+use crate::matches::{except_management, on_every_node, one_of};
 use crate::peers::{Filter, PeerIndex};
 use crate::pod::{Pod, PortId, SwitchPort};
 use crate::policy::{Peers, PodPeer, Policy, PortMatch, Protocol, Rule};
@@ -83,15 +84,11 @@ impl Renderer<'_> {
             }
             let mut ranked = vec![(top, self.always_allowed(direction))];
             if ranking.has_tiers {
-                let exempt = Peers {
-                    blocks: ranking.exempt(policy.tier, self.network).to_vec(),
-                    ..Peers::default()
-                };
                 let pass = Rank {
                     action: Action::Pass,
                     ..top
                 };
-                ranked.push((pass, self.peers(direction, Some(&exempt))));
+                ranked.push((pass, self.unfiltered(policy.tier, direction)));
             }
             if ranking.has_tiers && direction == Direction::Ingress {
                 acls.extend(self.deny_unknown_sources(&rules));
@@ -101,6 +98,9 @@ impl Renderer<'_> {
             }
             for rule in rules {
                 ranked.push((rule.rank, self.rule(direction, &rule.traffic)));
+                if rule.rank.action == Action::Deny {
+                    ranked.push((rule.rank, self.fragments(direction, &rule.traffic)));
+                }
             }
             for (rank, terms) in ranked {
                 acls.extend(
@@ -112,6 +112,44 @@ impl Renderer<'_> {
             acls.extend(self.keep_blocked(direction, top.tier));
         }
         acls
+    }
+
+    /// The pod's own network, which a firewall does not filter. Its management ports are nodes.
+    fn unfiltered(&mut self, tier: Tier, direction: Direction) -> Terms {
+        let Some(ranges) = self
+            .ranking
+            .pod_ranges
+            .get(self.network)
+            .filter(|_| tier == Tier::Firewall)
+        else {
+            let exempt = Peers {
+                blocks: self.ranking.exempt(tier, self.network).to_vec(),
+                ..Peers::default()
+            };
+            return self.peers(direction, Some(&exempt));
+        };
+        let term = |range: &ClusterSubnet| {
+            one_of(
+                &address_field(range.cidr.family(), direction),
+                except_management(range),
+            )
+        };
+        ranges.iter().filter_map(term).collect()
+    }
+
+    /// First fragments that may belong to a rule's ports. They have port 0 until the bridge is configured to read it.
+    fn fragments(&mut self, direction: Direction, rule: &Rule) -> Terms {
+        let specific = rule.ports.iter().filter(|port| port.port != PortMatch::Any);
+        let protocols = BTreeSet::from_iter(specific.map(|port| port.protocol.ovn_name()));
+        if protocols.is_empty() {
+            return Terms::new();
+        }
+        let ports = Vec::from_iter(
+            protocols
+                .iter()
+                .map(|name| format!("ip.first_frag && {name}.dst == 0")),
+        );
+        product(&self.peers(direction, rule.peers.as_ref()), &ports)
     }
 
     /// A pod can send before this node has seen its address, and after a forced deletion. Any Deny rule might select it.
@@ -328,18 +366,8 @@ fn address_field(family: Family, direction: Direction) -> String {
 /// Matches address 2 of every node's subnet, which hosts use for local pods and over Geneve, and address 1, which VRF-lite node
 /// ports use.
 fn from_nodes(range: &ClusterSubnet) -> Option<String> {
-    let family = range.cidr.family();
-    let bits_after = |length: u8| {
-        u128::MAX.unbounded_shr(u32::from(128 - family.host_len()) + u32::from(length))
-    };
-    let node_bits = bits_after(range.cidr.bits()) & !bits_after(range.host_len);
-    let mask = Prefix::all(family).nth(bits_after(0) & !node_bits)?;
-    let field = address_field(family, Direction::Ingress);
-    Some(format!(
-        "{field} == {{{}/{mask}, {}/{mask}}}",
-        range.cidr.nth(1)?,
-        range.cidr.nth(2)?
-    ))
+    let field = address_field(range.cidr.family(), Direction::Ingress);
+    one_of(&field, [on_every_node(range, 1)?, on_every_node(range, 2)?])
 }
 
 fn blocks(family: Family, direction: Direction, peers: &Peers) -> Option<String> {
@@ -367,15 +395,6 @@ fn numbered_ports(protocol: Protocol, rule: &Rule) -> Option<String> {
         return Some(format!("(({}))", terms.join(") || (")));
     }
     terms.pop()
-}
-
-fn one_of(field: &str, values: impl IntoIterator<Item = impl Display>) -> Option<String> {
-    let values: BTreeSet<String> = values.into_iter().map(|v| v.to_string()).collect();
-    match Vec::from_iter(values).as_slice() {
-        [] => None,
-        [value] => Some(format!("{field} == {value}")),
-        values => Some(format!("{field} == {{{}}}", values.join(", "))),
-    }
 }
 
 fn product(left: &[String], right: &[String]) -> Terms {

@@ -14,7 +14,7 @@ use crate::plan::Inputs;
 pub(crate) type Backends = BTreeSet<SocketAddr>;
 
 /// The backends of one port in one family.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Selection {
     pub(crate) cluster: Backends,
     pub(crate) local: Backends,
@@ -44,13 +44,12 @@ impl<'a> Targets<'a> {
         Self { by_port, entries }
     }
 
-    pub(crate) fn select(
+    fn endpoints(
         &self,
         port: &Port,
         family: Family,
-        zone: Option<&str>,
         address: impl Fn(&Endpoint) -> Option<IpAddr>,
-    ) -> Selection {
+    ) -> Vec<(SocketAddr, &'a Endpoint)> {
         let mut all = Vec::new();
         for (slice, target) in self
             .by_port
@@ -63,6 +62,37 @@ impl<'a> Targets<'a> {
                 all.extend(address(endpoint).map(|ip| (SocketAddr::new(ip, *target), endpoint)));
             }
         }
+        all
+    }
+
+    /// The backends that each node has for a `Local` policy.
+    pub(crate) fn by_node(
+        &self,
+        port: &Port,
+        family: Family,
+        node_of: impl Fn(IpAddr) -> Option<usize>,
+        address: impl Fn(&Endpoint) -> Option<IpAddr>,
+    ) -> BTreeMap<usize, Backends> {
+        let mut nodes: BTreeMap<usize, Vec<_>> = BTreeMap::new();
+        for (backend, endpoint) in self.endpoints(port, family, address) {
+            if let Some(node) = node_of(endpoint.ip) {
+                nodes.entry(node).or_default().push((backend, endpoint));
+            }
+        }
+        nodes
+            .into_iter()
+            .map(|(node, own)| (node, usable(own.iter())))
+            .collect()
+    }
+
+    pub(crate) fn select(
+        &self,
+        port: &Port,
+        family: Family,
+        zone: Option<&str>,
+        address: impl Fn(&Endpoint) -> Option<IpAddr>,
+    ) -> Selection {
+        let all = self.endpoints(port, family, address);
         let in_zone = |hints: &Hints| {
             let zone = zone.filter(|_| !hints.zones.is_empty())?;
             Some(hints.zones.iter().any(|hinted| **hinted == *zone))

@@ -20,6 +20,7 @@ mod frontends;
 mod host;
 mod input;
 pub mod limits;
+mod node_ports;
 mod plan;
 mod sources;
 
@@ -32,5 +33,6 @@ pub use host::{Exposure, HealthCheck, HostPlan};
 pub use input::{
     DEFAULT_AFFINITY, Endpoint, Hints, Port, Protocol, Service, Slice, SlicePort, TrafficPolicy,
 };
-pub use plan::{Inputs, Plan, plan, plan_in};
+pub use node_ports::{NodePorts, is_fabric_port};
+pub use plan::{Inputs, Plan, plan, plan_in, plan_with_node_ports};
 pub use sources::PodFilter;

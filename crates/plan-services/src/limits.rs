@@ -15,6 +15,9 @@ pub const MAX_BACKENDS: usize = 250_000;
 /// The most combinations of port and endpoint that are read from a Service's EndpointSlices.
 pub const MAX_SLICE_ENTRIES: usize = 1_000_000;
 
+/// The most combinations of node address and node port, over all Services, that a node balances for its pods.
+pub const MAX_NODE_FRONTENDS: usize = 32_768;
+
 /// The most problems with the same reason that are reported.
 pub(crate) const MAX_PROBLEMS: usize = 10;
 

@@ -1,5 +1,7 @@
 //! Combines a Service's frontends and backends into its plan.
 
+mod other_nodes;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
@@ -17,8 +19,9 @@ use crate::claims::Claims;
 use crate::cluster::Cluster;
 use crate::frontends::{self, Frontend, Kind};
 use crate::host::{Exposure, HealthCheck, HostPlan};
-use crate::input::{DEFAULT_AFFINITY, Port, Service, Slice, TrafficPolicy};
+use crate::input::{DEFAULT_AFFINITY, Port, Protocol, Service, Slice, TrafficPolicy};
 use crate::limits::{self, MAX_BACKENDS, MAX_FRONTENDS, MAX_PROBLEMS, MAX_SLICE_ENTRIES};
+use crate::node_ports::NodePorts;
 use crate::sources::{self, PodFilter};
 
 const TOO_LARGE: &str = "ServiceTooLarge";
@@ -63,6 +66,17 @@ pub fn plan(inputs: &Inputs<'_>, network: &NodeNetwork) -> Plan {
 /// Plans a Service on `network`, the primary network of its namespace.
 #[must_use]
 pub fn plan_in(inputs: &Inputs<'_>, network: &NodeNetwork, cluster: &Cluster) -> Plan {
+    plan_with_node_ports(inputs, network, cluster, &NodePorts::default())
+}
+
+/// Like [`plan_in`], and also balances the node ports of other nodes for this node's pods.
+#[must_use]
+pub fn plan_with_node_ports(
+    inputs: &Inputs<'_>,
+    network: &NodeNetwork,
+    cluster: &Cluster,
+    node_ports: &NodePorts,
+) -> Plan {
     let Inputs {
         service, networks, ..
     } = *inputs;
@@ -72,6 +86,7 @@ pub fn plan_in(inputs: &Inputs<'_>, network: &NodeNetwork, cluster: &Cluster) ->
         inputs,
         network,
         cluster,
+        node_ports,
         targets: Targets::new(inputs.slices),
         frontends: internal + external.len(),
         vips: Vips::new(service),
@@ -95,9 +110,11 @@ pub fn plan_in(inputs: &Inputs<'_>, network: &NodeNetwork, cluster: &Cluster) ->
             planner.port(port, (*cluster_ip, aliases), &frontends.unwrap_or_default());
         }
     }
+    planner.plan.pod_filter = sources::pod_filter(&planner.plan.host.exposures, network);
+    planner.close_excess_node_ports();
     let Planner { vips, mut plan, .. } = planner;
     plan.load_balancers = vips.into_rows(inputs.key, networks);
-    plan.pod_filter = sources::pod_filter(&plan.host.exposures, network);
+
     plan.host.health_check = service.health_check_port.map(|port| HealthCheck {
         port,
         local_endpoints: backends::local_ready(inputs, network),
@@ -109,6 +126,7 @@ struct Planner<'a> {
     inputs: &'a Inputs<'a>,
     network: &'a NodeNetwork,
     cluster: &'a Cluster,
+    node_ports: &'a NodePorts,
     targets: Targets<'a>,
     /// The number of frontends, including cluster IPs.
     frontends: usize,
@@ -151,6 +169,7 @@ impl Planner<'_> {
         let address = |endpoint: &_| backends::address(self.inputs, self.network, endpoint);
         let zone = self.cluster.zone.as_deref();
         let mut selection = self.targets.select(port, family, zone, address);
+        self.report_fabric_ports(port.protocol, &selection.cluster);
         let limit = self.backend_limit();
         if selection.truncate(limit, self.inputs.networks.node.as_str()) {
             let message = format!(
@@ -205,7 +224,8 @@ impl Planner<'_> {
             self.report("ReservedPort", message);
             return false;
         }
-        let Some(owner) = claims.owner(frontend).filter(|owner| *owner != key) else {
+        let owner = self.node_ports.owner(frontend).or(claims.owner(frontend));
+        let Some(owner) = owner.filter(|owner| *owner != key) else {
             return true;
         };
         let message = format!(
@@ -228,12 +248,13 @@ impl Planner<'_> {
         let [internal, external, from_host] = [port.port, aliases.external, aliases.cluster]
             .map(|port| SocketAddr::new(cluster_ip, port));
         let backends = selection.of(service.internal_policy);
-        let on_router = Some(self.for_router(backends));
+        let on_router = Some(self.for_router(port.protocol, backends));
         self.vips
             .add(port.protocol, internal, Some(backends.clone()), on_router);
         if frontends.is_empty() {
             return;
         }
+        self.other_nodes(port, Family::of(cluster_ip), &selection);
         let keeps_client = external != internal && self.forwards_from_uplink(frontends, &selection);
         if external != internal {
             let mut backends = selection.of(service.external_policy).clone();
@@ -242,12 +263,12 @@ impl Planner<'_> {
                 self.vips
                     .insert(port.protocol, Role::LocalRouter, external, backends.clone());
             }
-            let on_router = (!keeps_client).then(|| self.for_router(&backends));
+            let on_router = (!keeps_client).then(|| self.for_router(port.protocol, &backends));
             let on_switch = self.uses_management_port().then_some(backends);
             self.vips.add(port.protocol, external, on_switch, on_router);
         }
         if from_host != internal && from_host != external {
-            let on_router = Some(self.for_router(&selection.cluster));
+            let on_router = Some(self.for_router(port.protocol, &selection.cluster));
             self.vips.add(port.protocol, from_host, None, on_router);
         }
         for (frontend, kind) in frontends {
@@ -289,7 +310,8 @@ impl Planner<'_> {
         let is_direct =
             targets.is_empty() && sticky_seconds.is_none() && self.can_bypass_host(&frontend, kind);
         let (protocol, vip) = (frontend.protocol, frontend.address());
-        let on_router = (is_direct && !is_local).then(|| self.for_router(&selection.cluster));
+        let on_router =
+            (is_direct && !is_local).then(|| self.for_router(protocol, &selection.cluster));
         self.vips
             .add(protocol, vip, Some(selection.cluster.clone()), on_router);
         if is_direct && is_local {
@@ -365,7 +387,7 @@ impl Planner<'_> {
     }
 
     /// The gateway router shares the bridge's addresses, so it reaches the host at the host's masquerade address.
-    fn for_router(&self, backends: &Backends) -> Backends {
+    fn for_router(&self, protocol: Protocol, backends: &Backends) -> Backends {
         let translate = |backend: &SocketAddr| {
             let mut subnets = self.inputs.networks.masquerade_subnets.iter();
             let subnet = subnets.find(|subnet| subnet.family() == Family::of(backend.ip()));
@@ -373,6 +395,10 @@ impl Planner<'_> {
             let host = host.and_then(|subnet| subnet.nth(Reserved::Host as u128));
             host.map_or(*backend, |ip| SocketAddr::new(ip, backend.port()))
         };
-        backends.iter().map(translate).collect()
+        backends
+            .iter()
+            .filter(|backend| !self.would_impersonate_node(protocol, backend))
+            .map(translate)
+            .collect()
     }
 }

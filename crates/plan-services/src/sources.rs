@@ -63,6 +63,6 @@ pub(crate) fn pod_filter(exposures: &[Exposure], network: &NodeNetwork) -> PodFi
     }
 }
 
-fn list(values: impl IntoIterator<Item = impl ToString>) -> String {
+pub(crate) fn list(values: impl IntoIterator<Item = impl ToString>) -> String {
     Vec::from_iter(values.into_iter().map(|value| value.to_string())).join(", ")
 }

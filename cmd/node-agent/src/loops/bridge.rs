@@ -147,6 +147,21 @@ impl BridgeReconciler {
         Ok(())
     }
 
+    /// A restart of ovs-vswitchd resets this mode. Until it is set again, ACLs that deny a port drop all fragments.
+    async fn match_fragments(&self, action: Action) -> Action {
+        match self
+            .control
+            .match_first_fragments(model::ovs::INTEGRATION_BRIDGE)
+            .await
+        {
+            Ok(()) => action,
+            Err(error) => {
+                tracing::debug!("cannot set the fragment mode: {}", Chain(&error));
+                Action::Requeue
+            }
+        }
+    }
+
     fn wrote(&self, stage: &str, flows: usize) {
         self.metrics.flow_writes.with_label_values(&[stage]).inc();
         let bridge = &self.bridge;
@@ -174,6 +189,7 @@ impl Reconciler for BridgeReconciler {
                 (Outcome::Failed, Action::Requeue)
             }
         };
+        let action = self.match_fragments(action).await;
         self.failing.explain(planned.plan.flows.refusal());
         self.failing.note(key, outcome, &BTreeSet::from([*key]));
         action

@@ -6,13 +6,15 @@ use std::collections::BTreeMap;
 
 use agent_policy::decode;
 use kube::ResourceExt;
-use model::{NetworkName, Prefix};
+use model::NetworkName;
+use model::address::ClusterSubnet;
+use model::node::addresses::NodeAddresses;
 use plan_policy::{AdminDecision, Planner};
 
 use super::flow::Check;
 use crate::snapshot::Snapshot;
 
-pub(super) fn load(snapshot: &Snapshot, planner: &mut Planner) {
+pub(super) fn load(snapshot: &Snapshot, client_node: Option<&str>, planner: &mut Planner) {
     // A node whose OVN has no tiers is unready if that changes a result.
     planner.set_has_tiers(true);
     for (key, policy) in &snapshot.admin_policies {
@@ -24,13 +26,52 @@ pub(super) fn load(snapshot: &Snapshot, planner: &mut Planner) {
             .map(|node| (node.name_any(), decode::node(node)))
             .collect(),
     );
-    let mut subnets: BTreeMap<NetworkName, Vec<Prefix>> = BTreeMap::new();
-    for node in snapshot.nodes.iter().map(api::decode_node) {
-        for (network, own) in node.subnets.known().into_iter().flatten() {
-            subnets.entry(network.clone()).or_default().extend(own);
-        }
+    let addresses = BTreeMap::from_iter(
+        snapshot
+            .nodes
+            .iter()
+            .map(|node| (node.name_any(), decode::node_addresses(node))),
+    );
+    let local = local_addresses(snapshot);
+    let mut ranges: BTreeMap<NetworkName, Vec<ClusterSubnet>> = BTreeMap::new();
+    for (network, own) in addresses
+        .values()
+        .chain([&local])
+        .flat_map(|node| &node.subnets)
+    {
+        let own = own.iter().map(|&cidr| ClusterSubnet {
+            cidr,
+            host_len: cidr.bits(),
+        });
+        ranges.entry(network.clone()).or_default().extend(own);
     }
-    planner.set_subnets(&subnets);
+    planner.set_pod_ranges(&ranges);
+    planner.set_node_addresses(addresses);
+    planner.set_local_node(client_node.unwrap_or_default(), local);
+}
+
+/// The addresses that every node has, including the management ports of Layer 2 networks.
+pub(super) fn local_addresses(snapshot: &Snapshot) -> NodeAddresses {
+    let layer2 = snapshot
+        .networks
+        .iter()
+        .map(api::read_cudn)
+        .filter_map(|object| {
+            let name = object.network_name();
+            let network = object
+                .network
+                .into_iter()
+                .find(|network| network.topology == model::network::Topology::Layer2)?;
+            Some((
+                name,
+                network.subnets.iter().map(|subnet| subnet.cidr).collect(),
+            ))
+        });
+    let masquerade = snapshot
+        .settings
+        .iter()
+        .flat_map(|settings| settings.gateway.masquerade_subnets.clone());
+    decode::local_addresses(&Vec::from_iter(masquerade), layer2.collect())
 }
 
 /// `name` is that of the check, and `field` that of the policy's rules.

@@ -62,7 +62,7 @@ pub(super) fn explain(
         None => Frontend::at(snapshot, destination, port),
     };
     let diagnosis = &Diagnosis::of(snapshot);
-    let policies = Policies::new(snapshot, diagnosis);
+    let policies = Policies::new(snapshot, diagnosis, source);
     let tracer = Tracer {
         snapshot,
         diagnosis,
@@ -136,7 +136,12 @@ impl Tracer<'_> {
                 ..to.clone()
             };
             let address = SocketAddr::new(ip, self.port.number);
-            let [egress, mut ingress] = self.checks(&to, [address; 2], client);
+            let [egress, mut ingress] = if to.pod.is_some() && to.pod == self.source.pod {
+                [EGRESS, INGRESS]
+                    .map(|name| Check::allowed(name, "a pod's connections to itself always pass"))
+            } else {
+                self.checks(&to, [address; 2], client)
+            };
             if self.is_own_node(&to) {
                 ingress = Check::allowed(INGRESS, OWN_NODE);
             }
@@ -159,10 +164,6 @@ impl Tracer<'_> {
         [sent, received]: [SocketAddr; 2],
         client: Prefix,
     ) -> [Check; 2] {
-        if to.pod.is_some() && to.pod == self.source.pod && sent == received {
-            return [EGRESS, INGRESS]
-                .map(|name| Check::allowed(name, "a pod's connections to itself always pass"));
-        }
         let port = |address: SocketAddr| Port {
             number: address.port(),
             ..self.port
@@ -252,8 +253,8 @@ impl Tracer<'_> {
         let to = balancer.owner(backend.ip())?;
         let source = self.source;
         // Only the switch of a pod in the Service's network balances before the egress rules, and without SNAT.
-        let is_on_switch =
-            source.network() == Some(&balancer.network) && source.node() == balancer.node;
+        let is_on_switch = source.network() == Some(&balancer.network)
+            && (source.node() == balancer.node || doubts::is_build_mode(self.snapshot));
         let vip = frontend
             .addresses
             .iter()
@@ -273,6 +274,15 @@ impl Tracer<'_> {
             }
             [egress, ingress]
         };
+        let mut checks = Vec::from(checks);
+        checks.extend(balancer.refusal(
+            source,
+            &to,
+            Port {
+                number: backend.port(),
+                ..self.port
+            },
+        ));
         // The routes also show that other networks cannot reach the cluster IPs of a user-defined network.
         let is_private = frontend.entry == Entry::ClusterIp && !balancer.network.is_default();
         let routes = if is_on_switch || (is_private && source.node().is_some()) {
@@ -283,7 +293,7 @@ impl Tracer<'_> {
                 "no probe tests a Service's path through a node's gateway",
             )
         };
-        let flow = Flow::new(&to.label, Some(backend), checks.into());
+        let flow = Flow::new(&to.label, Some(backend), checks);
         Ok(vec![Outcome { flow, routes }])
     }
 }

@@ -359,8 +359,16 @@ fn reserved(address: IpAddr, pod: &str) -> Place {
 fn on_nodes(snapshot: &Snapshot, address: IpAddr) -> Vec<Endpoint> {
     let endpoint = |place| Endpoint::new(address.to_string(), place, vec![address]);
     let mut owners = Vec::new();
-    for node in snapshot.nodes.iter().map(api::decode_node) {
-        if node.own_addresses().contains(&address) {
+    for object in &snapshot.nodes {
+        let (node, all) = (
+            api::decode_node(object),
+            agent_policy::decode::node_addresses(object),
+        );
+        let mut management = all
+            .subnets
+            .keys()
+            .flat_map(|network| all.management(network));
+        if all.host.contains(&address) || management.any(|own| own == address) {
             owners.push(endpoint(Place::Host(node.name.to_string())));
             continue;
         }

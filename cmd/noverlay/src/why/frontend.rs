@@ -68,7 +68,14 @@ impl<'a> Frontend<'a> {
 
     pub(super) fn at(snapshot: &'a Snapshot, destination: &Endpoint, port: Port) -> Option<Self> {
         let address = *destination.addresses.first()?;
-        let node = destination.node().filter(|_| destination.is_host());
+        // Node ports do not listen on management ports.
+        let mut nodes = snapshot
+            .nodes
+            .iter()
+            .map(agent_policy::decode::node_addresses);
+        let node = destination
+            .node()
+            .filter(|_| destination.is_host() && nodes.any(|node| node.host.contains(&address)));
         let all = snapshot.services.iter().map(Self::of);
         let matching = all.filter_map(|frontend| {
             let service = &frontend.service;

@@ -14,6 +14,7 @@ use super::admin_policies;
 use super::answer::listed;
 use super::doubts;
 use super::endpoint::{self, Endpoint};
+use super::fabric;
 use super::flow::{Check, Port, Verdict};
 use crate::diagnosis::Diagnosis;
 use crate::snapshot::{Kind, Snapshot};
@@ -26,10 +27,15 @@ pub(super) struct Policies<'a> {
     snapshot: &'a Snapshot,
     diagnosis: &'a Diagnosis<'a>,
     planner: Planner,
+    fabric: Option<plan_policy::fabric::Fabric>,
 }
 
 impl<'a> Policies<'a> {
-    pub(super) fn new(snapshot: &'a Snapshot, diagnosis: &'a Diagnosis<'a>) -> Self {
+    pub(super) fn new(
+        snapshot: &'a Snapshot,
+        diagnosis: &'a Diagnosis<'a>,
+        client: &Endpoint,
+    ) -> Self {
         let mut planner = Planner::default();
         for namespace in &snapshot.namespaces {
             planner.set_namespace(
@@ -45,7 +51,7 @@ impl<'a> Policies<'a> {
         }
         let is_build_mode = doubts::is_build_mode(snapshot);
         if is_build_mode {
-            admin_policies::load(snapshot, &mut planner);
+            admin_policies::load(snapshot, client.node(), &mut planner);
         }
         for object in &snapshot.pods {
             let mut pod = decode::pod::for_planner(object);
@@ -60,6 +66,7 @@ impl<'a> Policies<'a> {
             snapshot,
             diagnosis,
             planner,
+            fabric: fabric::load(snapshot),
         }
     }
 
@@ -84,21 +91,18 @@ impl<'a> Policies<'a> {
             plan_services::Protocol::Udp => Protocol::Udp,
             plan_services::Protocol::Sctp => Protocol::Sctp,
         };
-        let decision = end.pod.as_ref().and_then(|pod| {
-            let connection = Connection {
-                pod,
-                network,
-                direction,
-                peer,
-                protocol,
-                port: port.number,
-            };
-            Some((
-                self.planner.decide(&connection)?,
-                self.planner.decide_admin(&connection),
-            ))
+        let connection = end.pod.as_ref().map(|pod| Connection {
+            pod,
+            network,
+            direction,
+            peer,
+            protocol,
+            port: port.number,
         });
-        let Some((decision, admin)) = decision else {
+        let decision = connection
+            .as_ref()
+            .and_then(|connection| self.planner.decide(connection));
+        let Some((connection, decision)) = connection.zip(decision) else {
             return Check::unknown(
                 name,
                 format!(
@@ -107,12 +111,43 @@ impl<'a> Policies<'a> {
                 ),
             );
         };
+        let outdated = doubts::outdated(self.diagnosis, node);
+        let guard = self
+            .fabric
+            .as_ref()
+            .filter(|_| direction == Direction::Egress);
+        if let Some(check) =
+            guard.and_then(|guard| fabric::check(self.snapshot, guard, &connection, name))
+        {
+            return check.unless(outdated);
+        }
+        let is_hairpin = end.addresses.iter().any(|own| Prefix::host(*own) == peer);
+        let admin = self
+            .planner
+            .decide_admin(&connection)
+            .filter(|admin| !is_hairpin || admin.denies_hairpin());
         let check = match admin {
             Some(admin) => admin_policies::describe(self.snapshot, &admin, words(direction)),
+            None if is_hairpin => {
+                return Check::allowed(
+                    name,
+                    "only a ClusterNetworkPolicy can deny a pod's connections to itself",
+                );
+            }
             None => describe(&decision, direction, label, port),
         };
-        let doubt = self.doubt(node, check.verdict == Verdict::Allowed);
-        check.unless(doubt)
+        let is_allowed = check.verdict == Verdict::Allowed;
+        let mut check = check.unless(self.doubt(node, is_allowed));
+        if is_allowed
+            && outdated.is_some()
+            && let Some((key, rule)) = self.planner.denies_unknown_source(&connection)
+        {
+            check.evidence += &format!(
+                "; {key} (ingress[{rule}]) drops all pods that {node} has not learned yet"
+            );
+            check.policies.push(key.to_string());
+        }
+        check
     }
 
     fn doubt(&self, node: &str, is_allowed: bool) -> Option<String> {

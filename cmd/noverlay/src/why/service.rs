@@ -30,6 +30,9 @@ pub(super) struct Balancer<'a> {
     /// The primary network of the Service's namespace.
     pub(super) network: NetworkName,
     policy: TrafficPolicy,
+    is_excess: bool,
+    /// The node whose topology hints apply.
+    near: Option<&'a str>,
     objects: Vec<&'a EndpointSlice>,
     slices: Vec<Slice>,
     /// The pods of the Service's namespace, by name.
@@ -65,15 +68,20 @@ impl<'a> Balancer<'a> {
             .clone()
             .map(|pod| endpoint::primary_network(snapshot, pod).0);
         let network = networks.find(|network| !network.is_default());
+        let network = network.unwrap_or_else(NetworkName::default_network);
+        let is_on_switch = client.network() == Some(&network) && policy == TrafficPolicy::Cluster;
+        let near = if is_on_switch { client.node() } else { node };
         let slices = objects
             .iter()
-            .map(|slice| decode::slice(slice, node.unwrap_or_default()));
+            .map(|slice| decode::slice(slice, near.unwrap_or_default()));
         Self {
             snapshot,
             frontend,
             node,
-            network: network.unwrap_or_else(NetworkName::default_network),
+            network,
             policy,
+            is_excess: is_excess(snapshot, key),
+            near,
             slices: slices.collect(),
             objects,
             pods: pods.map(|pod| (pod.name_any(), pod)).collect(),
@@ -94,6 +102,41 @@ impl<'a> Balancer<'a> {
         Some(format!(
             "Service {key} is a DNS alias for {name}; use that host's address"
         ))
+    }
+
+    /// Why the node-agent keeps a client from an endpoint that the Service has.
+    pub(super) fn refusal(&self, client: &Endpoint, to: &Endpoint, target: Port) -> Option<Check> {
+        let key = &self.frontend.key;
+        if !super::doubts::is_build_mode(self.snapshot) {
+            return None;
+        }
+        if client.network() != Some(&self.network) {
+            let evidence = format!(
+                "Service {key} would give the client a node's address on port {target} of {}",
+                to.label
+            );
+            let is_refused = to.network().is_none()
+                && plan_services::is_fabric_port(target.protocol, target.number);
+            return is_refused.then(|| {
+                Check::denied(
+                    SERVICE,
+                    "FabricPortDenied",
+                    evidence,
+                    "Connect to the endpoint directly.".to_owned(),
+                )
+            });
+        }
+        let evidence = format!(
+            "the cluster has too many node ports, so pods reach those of Service {key} only on their own node"
+        );
+        (client.node() != self.node && self.is_excess).then(|| {
+            Check::denied(
+                SERVICE,
+                "ServiceTooLarge",
+                evidence,
+                "Use the cluster IP.".to_owned(),
+            )
+        })
     }
 
     pub(super) fn families(&self) -> BTreeSet<Family> {
@@ -146,7 +189,7 @@ impl<'a> Balancer<'a> {
         }
         let slices = Vec::from_iter(&self.slices);
         let mut nodes = self.snapshot.nodes.iter();
-        let node = nodes.find(|node| node.metadata.name.as_deref() == self.node);
+        let node = nodes.find(|node| node.metadata.name.as_deref() == self.near);
         let zone = node.and_then(|node| node.labels().get("topology.kubernetes.io/zone"));
         let scope = (policy, zone.map(String::as_str));
         let select = |port| {
@@ -275,6 +318,23 @@ impl<'a> Balancer<'a> {
             ),
         }
     }
+}
+
+fn is_excess(snapshot: &Snapshot, key: &model::ObjectKey) -> bool {
+    let nodes = snapshot
+        .nodes
+        .iter()
+        .map(|node| agent_policy::decode::node_addresses(node).into());
+    let mut ports = plan_services::NodePorts::new(&Vec::from_iter(nodes));
+    let proxied = snapshot
+        .services
+        .iter()
+        .filter(|object| !object.labels().contains_key(PROXY_NAME));
+    let services = BTreeMap::from_iter(
+        proxied.map(|object| (endpoint::key_of(object), decode::service(object))),
+    );
+    ports.set_services(services.iter());
+    ports.is_excess(key)
 }
 
 const fn address_type(family: Family) -> &'static str {

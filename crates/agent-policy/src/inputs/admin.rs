@@ -1,27 +1,23 @@
 //! Watches the administrator policies, whose CRDs may be absent, and the Nodes while a policy has node peers.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use kube::Api;
 use kube::api::DynamicObject;
 use kube_edge::{Cache, Installed};
+use model::node::addresses::NodeAddresses;
 use plan_policy::{AdminPolicy, Node, Planner};
 use tokio::sync::Notify;
-use tokio::time::Instant;
 
 use super::source::Source;
 use crate::admission::Existing;
 use crate::decode::{self, admin::Kind};
 
-/// No event shows that a forbidden kind has turned out to have no CRD.
-const RECHECK: Duration = Duration::from_secs(1);
-
 pub(crate) struct AdminInputs {
     kube: kube::Client,
     wake: Arc<Notify>,
     policies: [(Kind, Source<Arc<AdminPolicy>>); 4],
-    nodes: Option<Source<Node>>,
+    nodes: Option<Source<(Node, NodeAddresses)>>,
     pub(crate) existing: Existing,
 }
 
@@ -57,14 +53,24 @@ impl AdminInputs {
         }
     }
 
-    pub(crate) fn recheck_at(&self) -> Option<Instant> {
-        self.existing.unlisted().map(|_| Instant::now() + RECHECK)
+    /// What new pods must wait for, because any policy of an unknown kind might select them.
+    pub(crate) fn unlisted(&self) -> Option<String> {
+        let (resource, cache) = self.existing.unlisted()?;
+        Some(super::source::awaited(cache, &resource.plural))
     }
 
     /// Passes on the changes since the previous call. Returns what the next plan must wait for.
-    pub(crate) fn update(&mut self, planner: &mut Planner) -> Option<String> {
-        if let Some((resource, cache)) = self.existing.unlisted() {
-            return Some(super::source::awaited(cache, &resource.plural));
+    ///
+    /// A refused kind holds up the others only if it `has_rows` that a plan without it would delete.
+    pub(crate) fn update(
+        &mut self,
+        planner: &mut Planner,
+        has_rows: impl Fn(&str) -> bool,
+    ) -> Option<String> {
+        for (resource, cache) in self.existing.all_unlisted() {
+            if !cache.ready() && (cache.refused().is_none() || has_rows(&resource.kind)) {
+                return Some(super::source::awaited(cache, &resource.plural));
+            }
         }
         for (kind, source) in self
             .policies
@@ -83,21 +89,34 @@ impl AdminInputs {
         if !planner.needs_nodes() {
             self.nodes = None;
             planner.set_nodes([].into());
+            planner.set_node_addresses([].into());
             return None;
         }
         let nodes = self.nodes.get_or_insert_with(|| {
             let api = Api::all(self.kube.clone());
             Source::new(&self.wake, |changed| {
-                kube_edge::watch(api, None, decode::node, changed)
+                kube_edge::watch(
+                    api,
+                    None,
+                    |node| (decode::node(node), decode::node_addresses(node)),
+                    changed,
+                )
             })
         });
         let missing = nodes.missing("nodes");
         if missing.is_none() && !nodes.take_changed().is_empty() {
-            planner.set_nodes(nodes.cache.with(|all| {
-                all.iter()
-                    .map(|(key, entry)| (key.name.clone(), entry.value.clone()))
-                    .collect()
-            }));
+            let (labels, addresses) = nodes.cache.with(|all| {
+                let nodes = all
+                    .iter()
+                    .map(|(key, entry)| (&key.name, entry.value.clone()));
+                nodes
+                    .map(|(name, (node, addresses))| {
+                        ((name.clone(), node), (name.clone(), addresses))
+                    })
+                    .unzip()
+            });
+            planner.set_nodes(labels);
+            planner.set_node_addresses(addresses);
         }
         missing
     }

@@ -68,7 +68,10 @@ pub(super) fn awaited<T: Clone>(cache: &Cache<T>, resource: &str) -> String {
             "permission to list {resource} (status 403); apply the ClusterRole noverlay-pod-network from this release's manifests"
         );
     }
-    let refusal = cache.refused().map(|code| format!(" (status {code})"));
-    let refusal = refusal.unwrap_or_default();
-    format!("the API server to list {resource}{refusal}")
+    if cache.refused() == Some(404) {
+        return format!(
+            "the API server to list {resource} (status 404); its CRD must serve the version in docs/admin-policies.md"
+        );
+    }
+    format!("the API server to list {resource}")
 }

@@ -99,7 +99,7 @@ fn address_changes(
 }
 
 pub(super) fn port_group(
-    mut transaction: Transaction,
+    transaction: Transaction,
     name: &str,
     desired: Option<&PortGroup>,
     actual: Actual<'_>,
@@ -108,6 +108,36 @@ pub(super) fn port_group(
     let Some(desired) = desired else {
         return Ok(delete(transaction, PORT_GROUP, actual));
     };
+    let policy = desired.policy.to_string();
+    let ids = Ids::from([
+        OWNER,
+        (POLICY, &policy),
+        ("k8s.ovn.org/network", desired.network.as_str()),
+    ]);
+    let ports = desired
+        .ports
+        .iter()
+        .copied()
+        .map(Uuid::from_bytes)
+        .collect();
+    write_group(
+        transaction,
+        (name, ids),
+        (ports, &desired.acls),
+        actual,
+        replica,
+    )
+}
+
+/// Creates or updates a port group. Its ACLs get the component that `ids` names.
+pub(crate) fn write_group(
+    mut transaction: Transaction,
+    (name, ids): (&str, Ids<'_>),
+    (ports, desired): (BTreeSet<Uuid>, &BTreeSet<Acl>),
+    actual: Actual<'_>,
+    replica: &Replica,
+) -> Result<Transaction, AccessError> {
+    let owner = ids.get(COMPONENT).map(|name| (COMPONENT, *name));
     let acl_rows = replica.table(ACL)?;
     let attached: BTreeSet<Uuid> = actual
         .map(|(_, row)| row.get("acls"))
@@ -124,8 +154,8 @@ pub(super) fn port_group(
             .push((*uuid, row));
     }
     let mut acls = BTreeSet::new();
-    for acl in &desired.acls {
-        let row = acl_row(acl, has_tiers(replica));
+    for acl in desired {
+        let row = acl_row(acl, has_tiers(replica)).with("external_ids", Datum::map(owner));
         let mut candidates = by_match.get(acl.matches.as_str()).into_iter().flatten();
         if let Some((uuid, _)) = candidates.find(|(_, actual)| is_equal(&row, actual)) {
             acls.insert(*uuid);
@@ -135,18 +165,6 @@ pub(super) fn port_group(
             acls.insert(uuid);
         }
     }
-    let policy = desired.policy.to_string();
-    let ids = Ids::from([
-        OWNER,
-        (POLICY, &policy),
-        ("k8s.ovn.org/network", desired.network.as_str()),
-    ]);
-    let ports: BTreeSet<Uuid> = desired
-        .ports
-        .iter()
-        .copied()
-        .map(Uuid::from_bytes)
-        .collect();
     let Some((uuid, row)) = actual else {
         let row = named_row(name, ids).with("ports", ports).with("acls", acls);
         return Ok(transaction.insert(PORT_GROUP, ovsdb::random_uuid(), row));
@@ -167,8 +185,7 @@ fn acl_row(acl: &Acl, has_tiers: bool) -> Row {
         .with("options", options)
         .with("priority", acl.verdict.priority())
         .with("action", acl.verdict.action())
-        .with("match", &acl.matches)
-        .with("external_ids", Datum::map([OWNER]));
+        .with("match", &acl.matches);
     if has_tiers {
         row.with("tier", acl.verdict.tier())
     } else {

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::address::ClusterSubnet;
+use model::node::addresses::NodeAddresses;
 use model::{NetworkName, ObjectKey, Prefix};
 
 use super::{Applied, Planner};
@@ -20,6 +21,7 @@ impl Planner {
     /// Sets or removes an administrator policy. Its key must differ from that of any NetworkPolicy, and has a namespace only
     /// in the firewall tier.
     pub fn set_admin_policy(&mut self, key: &ObjectKey, policy: Option<Arc<AdminPolicy>>) {
+        self.invalidate_hairpins(&key.namespace);
         self.ranking.policies.remove(key);
         self.ranking.node_users.remove(key);
         if let Some(policy) = policy {
@@ -38,6 +40,7 @@ impl Planner {
     /// Sets whether the Northbound schema has ACL tiers. A new planner assumes that it has none.
     pub fn set_has_tiers(&mut self, has_tiers: bool) {
         if std::mem::replace(&mut self.ranking.has_tiers, has_tiers) != has_tiers {
+            self.invalidate_hairpins("");
             self.stale.extend(self.applied.keys().cloned());
         }
     }
@@ -50,16 +53,34 @@ impl Planner {
         }
     }
 
-    /// Whether any policy has node peers.
+    /// Sets all addresses of those nodes, by name.
+    pub fn set_node_addresses(&mut self, nodes: BTreeMap<String, NodeAddresses>) {
+        if self.ranking.hosts.published != nodes {
+            self.ranking.hosts.published = nodes;
+            self.stale.extend(self.ranking.using_nodes().cloned());
+        }
+    }
+
+    /// Sets the pods' own node, with the addresses that it does not publish.
+    pub fn set_local_node(&mut self, name: &str, addresses: NodeAddresses) {
+        let local = (name.to_owned(), addresses);
+        if self.ranking.hosts.local != local {
+            self.ranking.hosts.local = local;
+            self.stale.extend(self.ranking.using_nodes().cloned());
+        }
+    }
+
+    /// Whether any policy depends on the nodes.
     #[must_use]
     pub fn needs_nodes(&self) -> bool {
-        !self.ranking.node_users.is_empty()
+        self.ranking.using_nodes().next().is_some()
     }
 
     /// Sets each network's pod subnets, which firewalls do not filter.
     pub fn set_subnets(&mut self, subnets: &BTreeMap<NetworkName, Vec<Prefix>>) {
         if self.ranking.subnets != *subnets {
             self.ranking.subnets.clone_from(subnets);
+            self.invalidate_hairpins("");
             self.stale.extend(self.ranking.policies.keys().cloned());
         }
     }
@@ -88,6 +109,12 @@ impl Planner {
     pub fn decide_admin(&self, connection: &Connection<'_>) -> Option<AdminDecision> {
         let is_isolated = !self.decide(connection)?.isolating.is_empty();
         decision::decide_admin(&self.index, &self.ranking, connection, is_isolated)
+    }
+
+    /// The policy and index of an ingress rule that drops the connection while the server's node does not know the client pod.
+    #[must_use]
+    pub fn denies_unknown_source(&self, connection: &Connection<'_>) -> Option<(ObjectKey, usize)> {
+        decision::denies_unknown_source(&self.index, &self.ranking, connection)
     }
 
     pub(super) fn apply_admin(&mut self, key: &ObjectKey, policy: &AdminPolicy) -> Applied {

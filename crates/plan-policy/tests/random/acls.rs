@@ -73,7 +73,7 @@ fn term(planner: &Planner, direction: Direction, text: &str) -> Test {
             (first.parse().unwrap()..=last.parse().unwrap()).collect(),
         ),
         ["ip"] => Box::new(|_| true),
-        ["nd"] => Box::new(|_| false),
+        ["nd" | "ip.first_frag"] => Box::new(|_| false),
         ["ip4" | "ip6"] => Box::new(move |packet| Family::of(packet.peer).ovn_protocol() == text),
         ["tcp" | "udp" | "sctp"] => Box::new(move |packet| {
             packet

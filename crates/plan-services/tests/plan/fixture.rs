@@ -100,6 +100,7 @@ pub(crate) struct Case {
     pub(crate) pods: BTreeMap<&'static str, Box<[IpAddr]>>,
     pub(crate) claims: Claims,
     pub(crate) cluster: Cluster,
+    pub(crate) node_ports: plan_services::NodePorts,
 }
 
 impl Case {
@@ -117,6 +118,7 @@ impl Case {
             pods: BTreeMap::new(),
             claims: Claims::default(),
             cluster: Cluster::default(),
+            node_ports: plan_services::NodePorts::default(),
         }
     }
 
@@ -139,10 +141,11 @@ impl Case {
             pod_addresses: &|name| self.pods.get(name).cloned().unwrap_or_default().into(),
         };
         let network = self.networks.primary_of(&self.key.namespace);
-        plan_services::plan_in(
+        plan_services::plan_with_node_ports(
             &inputs,
             self.networks.built.get(&network).unwrap(),
             &self.cluster,
+            &self.node_ports,
         )
     }
 

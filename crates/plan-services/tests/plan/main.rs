@@ -9,5 +9,6 @@ mod claims;
 mod external;
 mod fixture;
 mod limits;
+mod other_nodes;
 mod rows;
 mod selection;

@@ -74,6 +74,7 @@ fn mk_planned(missing: Option<NotYet>, both: bool) -> Arc<Planned> {
     Arc::new(Planned {
         egress: None,
         services: None,
+        underlay: None,
         networks: None,
         plan: plan_node::plan(&snapshot),
         stale: missing.map(|why| (default, why)).into_iter().collect(),

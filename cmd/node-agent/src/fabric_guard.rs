@@ -1,0 +1,90 @@
+//! Starts the fabric guard, and tells it the nodes' addresses after each plan.
+//!
+//! In adopt mode, the guard exists while any node routes pods, because a drained node's peers still trust its address.
+
+use std::sync::Arc;
+
+use agent_policy::fabric::Wanted;
+use daemon::Daemon;
+use kube_edge::Cache;
+use model::ObjectKey;
+use tokio::sync::watch;
+
+use crate::planned::{NodeEntry, Planned};
+use crate::sources::Sources;
+use crate::world::World;
+use crate::{PlannedReceiver, databases};
+
+pub(crate) fn start(
+    daemon: &mut Daemon,
+    kube: &kube::Client,
+    sources: &Sources,
+    planned: &PlannedReceiver,
+    world: &World,
+    leave: bool,
+) -> anyhow::Result<()> {
+    let context = agent_core::Context {
+        node: sources.node.clone(),
+        kube: kube.clone(),
+        networks: watch::channel(None).1,
+        north: databases::north(&sources.settings, &sources.node)?,
+        switch: databases::switch(&sources.settings)?,
+        registry: daemon.registry.clone(),
+        readiness: daemon.readiness.clone(),
+        transactions: sources.metrics.transactions.clone(),
+    };
+    let (sender, receiver) = watch::channel(if leave { Wanted::Off } else { Wanted::Unknown });
+    let (installed, namespace) = (
+        world.networks.installed.clone(),
+        &sources.settings.managed.frr_namespace,
+    );
+    let guard = agent_policy::fabric::start(context, installed, namespace, receiver);
+    let (sources, nodes, mut planned) = (sources.clone(), world.nodes.clone(), planned.clone());
+    let publish = async move {
+        while !leave && planned.changed().await.is_ok() {
+            let plan = planned.borrow().clone();
+            let next = plan.map_or(Wanted::Unknown, |plan| wanted(&sources, &nodes, &plan));
+            if next != Wanted::Unknown && next != *sender.borrow() {
+                sender.send_replace(next);
+            }
+        }
+    };
+    daemon.spawn_source("fabric guard", async move {
+        tokio::join!(guard, publish);
+    });
+    Ok(())
+}
+
+fn wanted(sources: &Sources, nodes: &Cache<NodeEntry>, planned: &Planned) -> Wanted {
+    let Some(own) = nodes.get(&ObjectKey::new("", sources.node.as_str())) else {
+        return Wanted::Unknown;
+    };
+    if sources.is_beside() {
+        let has_rows = planned.plan.north.values().any(|rows| !rows.is_empty());
+        let is_routed = nodes.with(|all| {
+            all.values()
+                .any(|entry| !entry.value.node.underlay_ready.is_empty())
+        });
+        let is_needed = has_rows || is_routed;
+        if own.value.uninstall || !is_needed && planned.plan.is_complete() {
+            return Wanted::Off;
+        } else if !is_needed {
+            return Wanted::Unknown;
+        }
+    }
+    let masquerade = [
+        &*sources.settings.gateway.masquerade_subnets,
+        &own.value.node.discovered.masquerade_subnets,
+    ]
+    .concat();
+    let local = Arc::new(agent_policy::decode::local_addresses(
+        &masquerade,
+        [].into(),
+    ));
+    Wanted::On(nodes.with(|all| {
+        all.values()
+            .map(|entry| Arc::clone(&entry.value.addresses))
+            .chain([local])
+            .collect()
+    }))
+}

@@ -1,0 +1,72 @@
+//! Finds the BGP peers of an FRRConfiguration, for the fabric guard.
+//!
+//! An invalid object counts too, because FRR may still run an earlier version of it.
+
+use model::Prefix;
+use model::node::addresses::BGP_PORT;
+use plan_policy::fabric::Peer;
+use serde_json::Value;
+
+/// The neighbors and listen ranges of an object, including those in its raw configuration.
+#[must_use]
+pub fn decode(object: &Value) -> Vec<Peer> {
+    let neighbors =
+        items(object, "/spec/bgp/routers").flat_map(|router| items(router, "/neighbors"));
+    let declared = neighbors.filter_map(|neighbor| {
+        let port = neighbor
+            .get("port")
+            .and_then(Value::as_u64)
+            .and_then(|port| u16::try_from(port).ok());
+        peer(neighbor.get("address")?.as_str()?, port)
+    });
+    let raw = object
+        .pointer("/spec/raw/rawConfig")
+        .and_then(Value::as_str);
+    let raw = raw.unwrap_or_default().lines().filter_map(|line| {
+        match *Vec::from_iter(line.split_whitespace()) {
+            ["neighbor", address, "port", port] => peer(address, port.parse().ok()),
+            ["neighbor" | "peer", address, ..] => peer(address, None),
+            ["bgp", "listen", "range", range, ..] => Some((
+                range.parse::<model::InterfaceAddr>().ok()?.subnet(),
+                BGP_PORT,
+            )),
+            _ => None,
+        }
+    });
+    declared.chain(raw).collect()
+}
+
+fn items<'a>(value: &'a Value, path: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
+    value
+        .pointer(path)
+        .and_then(Value::as_array)
+        .into_iter()
+        .flatten()
+}
+
+fn peer(address: &str, port: Option<u16>) -> Option<Peer> {
+    Some((
+        Prefix::host(address.parse().ok()?),
+        port.filter(|port| *port != 0).unwrap_or(BGP_PORT),
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn declared_and_raw_peers_are_found() {
+        let object = serde_json::json!({"spec": {
+            "bgp": {"routers": [{"neighbors": [{"address": "192.0.2.1", "port": 1179}, {"interface": "eth1"}]}]},
+            "raw": {"rawConfig": " neighbor fd00::1 remote-as 1\n neighbor g peer-group\n bgp listen range 10.1.0.0/24 peer-group g"},
+        }});
+        let expected = [
+            ("192.0.2.1/32", 1179),
+            ("fd00::1/128", 179),
+            ("10.1.0.0/24", 179),
+        ];
+        assert_eq!(
+            super::decode(&object),
+            expected.map(|(text, port)| (text.parse().unwrap(), port))
+        );
+    }
+}

@@ -1,0 +1,225 @@
+//! Keeps the fabric guard's ACLs on every pod switch, in both modes and without `[pod-network] network-policy`.
+//!
+//! In: the nodes' addresses, FRRConfigurations, exempt namespaces and the switch ports. Out: one port group per switch.
+//! Invariant: while an input is unknown, existing rows stay, and a switch without any is guarded with what is known.
+//! Not here: what the ACLs match (`plan_policy::fabric`).
+
+mod switches;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_core::readiness::Check;
+use agent_core::transact::transact;
+use agent_core::{COMPONENT, Context};
+use api::frr_configuration::FRRConfiguration;
+use k8s_openapi::api::core::v1::Namespace;
+use kube::api::{Api, ApiResource, DynamicObject};
+use kube_edge::{Cache, Installed};
+use model::ObjectKey;
+use model::node::addresses::NodeAddresses;
+use ovsdb::{AccessError, Client, Condition, Datum, MonitorTable, Replica, Transaction};
+use plan_policy::fabric::{EXEMPT_LABEL, Fabric, Peer};
+use telemetry::{Chain, WarnOnce};
+use tokio::sync::{Notify, watch};
+
+use crate::decode;
+use crate::north::{ACL, PORT, PORT_GROUP, diff};
+
+const NAME: &str = "fabric-guard";
+/// Generated objects exist for each node, and name only nodes or the neighbors of other objects.
+const NOT_GENERATED: &str =
+    "!k8s.ovn.org/route-advertisements,!k8s.ovn.org/managed-internal-fabric";
+const RETRY: Duration = Duration::from_secs(1);
+
+/// What the node-agent asks of the guard.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Wanted {
+    /// Leave the rows as they are.
+    Unknown,
+    /// Delete the rows.
+    Off,
+    /// Guard these nodes and their peers.
+    On(Vec<Arc<NodeAddresses>>),
+}
+
+struct Guard {
+    context: Context,
+    client: Client,
+    installed: Installed,
+    peers: Cache<Vec<Peer>>,
+    exempt: Cache<()>,
+    /// The destinations, and the nodes and the revision of `peers` that they were made from.
+    fabric: (Fabric, Wanted, u64),
+}
+
+/// Registers the readiness check, and returns the loop, which never ends.
+pub fn start(
+    context: Context,
+    installed: Installed,
+    frr_namespace: &str,
+    mut wanted: watch::Receiver<Wanted>,
+) -> impl Future<Output = ()> + Send + use<> {
+    let wake = Arc::<Notify>::default();
+    let waker = Arc::clone(&wake);
+    let changed = move |_: Option<&ObjectKey>| waker.notify_one();
+    let api = kube_edge::untyped::<FRRConfiguration>(context.kube.clone(), Some(frr_namespace));
+    let peers = |object: &DynamicObject| decode::peers::decode(&object.data);
+    let namespaces = Api::<Namespace>::all(context.kube.clone());
+    let mut check = Check::new(NAME, &context.readiness);
+    let mut guard = Guard {
+        client: context.connect_north(monitor()),
+        peers: installed.watch_labeled(api, NOT_GENERATED, peers, changed.clone()),
+        exempt: kube_edge::cache::watch_labelled(
+            namespaces,
+            &format!("{EXEMPT_LABEL}=true"),
+            |_| (),
+            changed,
+        ),
+        fabric: (Fabric::default(), Wanted::Unknown, 0),
+        installed,
+        context,
+    };
+    async move {
+        let (mut status, mut warned) = (guard.client.watch(), WarnOnce::default());
+        loop {
+            status.mark_unchanged();
+            let current = wanted.borrow_and_update().clone();
+            let cause = check
+                .during(guard.pass(current))
+                .await
+                .unwrap_or_else(|error| {
+                    let message = format!("cannot write the fabric guard: {}", Chain(&*error));
+                    warned.warn((), message.clone());
+                    Some(message)
+                });
+            check.record(cause.as_deref());
+            tokio::select! {
+                () = wake.notified() => {}
+                Ok(()) = status.changed() => {}
+                Ok(()) = wanted.changed() => {}
+                () = tokio::time::sleep(RETRY), if cause.is_some() => {}
+            }
+        }
+    }
+}
+
+fn monitor() -> Vec<MonitorTable> {
+    let owned = || Condition::includes("external_ids", Datum::map([(COMPONENT, NAME)]));
+    let acl = [
+        "direction",
+        "priority",
+        "match",
+        "action",
+        "options",
+        "external_ids",
+    ];
+    vec![
+        MonitorTable::new(PORT, &["name", "addresses", "external_ids"])
+            .or(Condition::equal("type", "")),
+        MonitorTable::new(PORT_GROUP, &["name", "ports", "acls", "external_ids"]).or(owned()),
+        MonitorTable::new(ACL, &acl).optional(&["tier"]).or(owned()),
+    ]
+}
+
+impl Guard {
+    /// Returns what it is waiting for, if anything.
+    async fn pass(
+        &mut self,
+        wanted: Wanted,
+    ) -> Result<Option<String>, Box<dyn std::error::Error + Send + Sync>> {
+        let (mut missing, revision) = (self.missing(), self.peers.revision());
+        match &wanted {
+            // Other checks report why there is no plan.
+            Wanted::Unknown => return Ok(None),
+            Wanted::Off => missing = None,
+            Wanted::On(_) if (&wanted, revision) == (&self.fabric.1, self.fabric.2) => {}
+            Wanted::On(nodes) => {
+                let peers = self
+                    .peers
+                    .with(|all| Vec::from_iter(all.values().flat_map(|entry| entry.value.clone())));
+                let fabric = Fabric::new(&Vec::from_iter(nodes.iter().map(Arc::as_ref)), &peers);
+                self.fabric = (fabric, wanted.clone(), revision);
+            }
+        }
+        let diff = |replica: &Replica| self.diff(replica, wanted != Wanted::Off, missing.is_none());
+        let Some(transaction) = self.client.with_replica(diff).transpose()? else {
+            return Ok(Some(
+                "waiting for a connection to the Northbound database".to_owned(),
+            ));
+        };
+        if !transaction.is_empty() {
+            let transaction = transaction.comment("noverlay: fabric guard");
+            transact(
+                "north",
+                &self.client,
+                &transaction,
+                &self.context.transactions,
+            )
+            .await?;
+        }
+        Ok(missing)
+    }
+
+    fn missing(&self) -> Option<String> {
+        let (resource, refusal) = if !self.exempt.ready() {
+            ("namespaces", self.exempt.refused())
+        } else if self
+            .installed
+            .is_complete(&ApiResource::erase::<FRRConfiguration>(&()), &self.peers)
+        {
+            return None;
+        } else {
+            ("frrconfigurations", self.peers.refused())
+        };
+        let advice =
+            refusal.map(|code| format!(" (status {code}); apply this release's manifests"));
+        Some(format!(
+            "waiting for the API server to list {resource}{}",
+            advice.unwrap_or_default()
+        ))
+    }
+
+    fn diff(
+        &self,
+        replica: &Replica,
+        is_on: bool,
+        is_complete: bool,
+    ) -> Result<Transaction, AccessError> {
+        let mut transaction = Transaction::new("OVN_Northbound");
+        let mut existing = std::collections::BTreeMap::new();
+        for (uuid, row) in replica.table(PORT_GROUP)? {
+            existing.insert(row.get::<&str>("name")?, (*uuid, row));
+        }
+        let (fabric, node) = (&self.fabric.0, &self.context.node);
+        let is_exempt = |namespace: &str| self.exempt.get(&ObjectKey::new("", namespace)).is_some();
+        for switch in switches::read(replica, node, is_exempt)?
+            .into_iter()
+            .filter(|_| is_on)
+        {
+            let name = format!("noverlay_fabric_{}", model::hash::fnv1a64(switch.port_name));
+            let actual = existing.remove(name.as_str());
+            let ports: Option<Vec<ovsdb::Uuid>> =
+                actual.map(|(_, row)| row.get("ports")).transpose()?;
+            if is_complete || !ports.is_some_and(|ports| ports.contains(&switch.port)) {
+                let network = fabric
+                    .networks()
+                    .find(|network| network.management_lsp(node) == switch.port_name);
+                let acls = fabric.acls((&name, &switch.addresses), network, &switch.trusted);
+                let ids = [(COMPONENT, NAME)].into();
+                transaction = diff::write_group(
+                    transaction,
+                    (&name, ids),
+                    ([switch.port].into(), &acls),
+                    actual,
+                    replica,
+                )?;
+            }
+        }
+        for (uuid, _) in existing.into_values() {
+            transaction = transaction.delete(PORT_GROUP, vec![Condition::uuid(uuid)]);
+        }
+        Ok(transaction)
+    }
+}

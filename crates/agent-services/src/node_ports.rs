@@ -1,0 +1,48 @@
+//! Follows the nodes and Services, and finds the Services whose VIPs for other nodes must be planned again.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kube_edge::Cache;
+use model::ObjectKey;
+use plan_services::{NodePorts, Service};
+
+use crate::node::Underlay;
+
+#[derive(Default)]
+pub(crate) struct Tracker {
+    pub(crate) ports: NodePorts,
+    underlay: Arc<Underlay>,
+    /// That of the Services in `ports`.
+    revision: Option<u64>,
+}
+
+impl Tracker {
+    pub(crate) fn update(
+        &mut self,
+        underlay: Arc<Underlay>,
+        services: &Cache<Service>,
+    ) -> BTreeSet<ObjectKey> {
+        let has_other_nodes = !Arc::ptr_eq(&underlay, &self.underlay);
+        if has_other_nodes {
+            *self = Self {
+                ports: NodePorts::new(&underlay.nodes),
+                underlay,
+                revision: None,
+            };
+        }
+        let revision = services.revision();
+        if self.revision.replace(revision) == Some(revision) {
+            return BTreeSet::new();
+        }
+        services.with(|all| {
+            let all = all.iter().map(|(key, entry)| (key, &entry.value));
+            let mut affected = self.ports.set_services(all.clone());
+            let listening = all.filter(|(_, service)| {
+                has_other_nodes && service.ports.iter().any(|port| port.node_port.is_some())
+            });
+            affected.extend(listening.map(|(key, _)| key.clone()));
+            affected
+        })
+    }
+}

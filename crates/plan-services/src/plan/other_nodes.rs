@@ -1,0 +1,133 @@
+//! Keeps a Service from hiding the real ends of a connection behind a node's address.
+
+use std::net::{IpAddr, SocketAddr};
+
+use model::node::addresses::MANAGEMENT;
+use model::{Family, Prefix};
+
+use super::{Planner, TOO_LARGE};
+use crate::backends::{self, Backends, Selection};
+use crate::balancers::Role;
+use crate::frontends::{Frontend, Kind};
+use crate::input::{Port, Protocol, TrafficPolicy};
+use crate::limits::MAX_NODE_FRONTENDS;
+use crate::node_ports::{self, is_fabric_port};
+use crate::sources::list;
+
+/// The backends of one Service on all other nodes' addresses together. Each VIP gets at least two.
+const BACKENDS: usize = 8192;
+
+impl Planner<'_> {
+    /// Adds one port of the other nodes to the switch.
+    pub(super) fn other_nodes(&mut self, port: &Port, family: Family, selection: &Selection) {
+        let (inputs, nodes, protocol) = (self.inputs, self.node_ports, port.protocol);
+        let Some(number) = port.node_port.filter(|_| !nodes.is_excess(inputs.key)) else {
+            return;
+        };
+        let limit = (BACKENDS / (nodes.addresses.len() * inputs.service.ports.len()).max(1)).max(2);
+        let mut selection = selection.clone();
+        selection.truncate(limit, inputs.networks.node.as_str());
+        let by_node = (inputs.service.external_policy == TrafficPolicy::Local).then(|| {
+            let address = |endpoint: &_| backends::address(inputs, self.network, endpoint);
+            self.targets
+                .by_node(port, family, |ip| nodes.node_of(ip), address)
+        });
+        for (&ip, node) in nodes
+            .addresses
+            .iter()
+            .filter(|(ip, _)| Family::of(**ip) == family)
+        {
+            let frontend = Frontend {
+                ip,
+                protocol,
+                port: number,
+            };
+            let is_listed = inputs.claims.owner(&frontend) == Some(inputs.key);
+            if is_listed
+                || self.network.network.holds(&Prefix::host(ip))
+                || self.cluster.reserves(&frontend, Kind::NodePort).is_some()
+            {
+                continue;
+            }
+            let backends = match &by_node {
+                Some(all) => all
+                    .get(node)
+                    .into_iter()
+                    .flatten()
+                    .copied()
+                    .take(limit)
+                    .collect(),
+                None => selection.cluster.clone(),
+            };
+            self.vips
+                .insert(protocol, Role::Switch, frontend.address(), backends);
+        }
+    }
+
+    /// Drops what [`Self::other_nodes`] has no room for, because the other node would hide the pod and the endpoint.
+    pub(super) fn close_excess_node_ports(&mut self) {
+        if !self.node_ports.is_excess(self.inputs.key) {
+            return;
+        }
+        let message = format!(
+            "spec.ports.nodePort: the cluster has more than {MAX_NODE_FRONTENDS} combinations of node address and node port, so pods reach these ports only on their own node; use the cluster IP"
+        );
+        self.report(TOO_LARGE, message);
+        let own = Vec::from_iter(
+            self.inputs
+                .networks
+                .host_addresses
+                .iter()
+                .copied()
+                .map(Prefix::host),
+        );
+        let filter = &mut self.plan.pod_filter;
+        for (acl, prefixes) in [
+            (&mut filter.drop, &self.node_ports.cover),
+            (&mut filter.allow, &own),
+        ] {
+            let mut terms = Vec::from_iter(acl.take());
+            for (family, protocol) in Family::ALL.into_iter().flat_map(|family| {
+                [Protocol::Tcp, Protocol::Udp, Protocol::Sctp].map(|protocol| (family, protocol))
+            }) {
+                let ports = node_ports::ports(self.inputs.service)
+                    .filter(|port| (port.0, port.1) == (family, protocol));
+                let ports = list(ports.map(|port| port.2));
+                let to = list(prefixes.iter().filter(|prefix| prefix.family() == family));
+                if !ports.is_empty() && !to.is_empty() {
+                    let (ip, protocol) = (family.ovn_protocol(), protocol.name());
+                    // Routed packets are untracked, and may be replies to a client with such a source port.
+                    terms.push(format!(
+                        "(ct.trk && {ip}.dst == {{{to}}} && {protocol}.dst == {{{ports}}})"
+                    ));
+                }
+            }
+            *acl = (!terms.is_empty()).then(|| terms.join(" || "));
+        }
+    }
+
+    /// The gateway router gives every client the node's address, and has no fabric guard.
+    pub(super) fn would_impersonate_node(&self, protocol: Protocol, backend: &SocketAddr) -> bool {
+        is_fabric_port(protocol, backend.port()) && !self.is_pod(backend.ip())
+    }
+
+    fn is_pod(&self, ip: IpAddr) -> bool {
+        self.network.network.subnets.iter().any(|range| {
+            range.cidr.contains_ip(ip)
+                && Prefix::new(ip, range.host_len)
+                    .is_ok_and(|subnet| subnet.nth(MANAGEMENT) != Some(ip))
+        })
+    }
+
+    pub(super) fn report_fabric_ports(&mut self, protocol: Protocol, backends: &Backends) {
+        if let Some(backend) = backends
+            .iter()
+            .find(|backend| self.would_impersonate_node(protocol, backend))
+        {
+            let message = format!(
+                "endpoint {backend}/{protocol} is a host's BGP, BFD or tunnel port, so clients outside the Service's network cannot use it; connect to it directly"
+            );
+            self.report("ReservedPort", message);
+        }
+    }
+}

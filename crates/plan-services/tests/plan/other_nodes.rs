@@ -1,0 +1,93 @@
+//! The node ports of other nodes.
+
+use std::sync::Arc;
+
+use model::node::addresses::NodeAddresses;
+use model::{NetworkName, ObjectKey, Prefix};
+use plan_services::{NodePorts, Protocol, TrafficPolicy};
+
+use crate::fixture::{Case, ips, port, ready};
+
+fn with_nodes(count: u128) -> Case {
+    let [hosts, pods] =
+        ["172.30.0.0/16", "10.128.0.0/9"].map(|text| text.parse::<Prefix>().unwrap());
+    let nodes = (1..=count).map(|index| {
+        let mut node = NodeAddresses::default();
+        node.host.extend(hosts.nth(index));
+        node.subnets.insert(
+            NetworkName::default_network(),
+            vec![pods.subnet(index, 24).unwrap()],
+        );
+        Arc::new(node)
+    });
+    let mut case = Case::node_port(&[ready("10.128.1.3"), ready("10.128.2.3")]);
+    case.node_ports = NodePorts::new(&Vec::from_iter(nodes));
+    case
+}
+
+fn remote(case: &mut Case) -> Vec<String> {
+    case.vips()
+        .into_iter()
+        .filter(|line| line.contains(" 172.30.0.2:") || line.contains(" 172.30.0.3:"))
+        .collect()
+}
+
+#[test]
+fn the_switch_balances_them_by_the_external_policy() {
+    let mut case = with_nodes(3);
+    assert_eq!(
+        remote(&mut case),
+        [2, 3]
+            .map(|n| format!("TCP Switch 172.30.0.{n}:30080 {{10.128.1.3:8080, 10.128.2.3:8080}}"))
+    );
+    case.service.external_policy = TrafficPolicy::Local;
+    assert_eq!(
+        remote(&mut case),
+        [
+            "TCP Switch 172.30.0.2:30080 {10.128.2.3:8080}",
+            "TCP Switch 172.30.0.3:30080 {}"
+        ]
+    );
+}
+
+#[test]
+fn an_external_ip_cannot_take_one() {
+    let mut case = with_nodes(3);
+    let (key, owner) = (ObjectKey::new("a", "owner"), case.service.clone());
+    case.service.ports = [port("", Protocol::Tcp, 30080, None)].into();
+    case.service.external_ips = ips(&["172.30.0.2"]);
+    let affected = case
+        .node_ports
+        .set_services([(&key, &owner), (&case.key, &case.service)].into_iter());
+    assert_eq!(affected, [case.key.clone()].into());
+    assert!(remote(&mut case).is_empty());
+}
+
+#[test]
+fn the_newest_service_beyond_the_limit_is_closed_and_reported() {
+    let mut case = with_nodes(5000);
+    let (key, mut older) = (ObjectKey::new("z", "older"), case.service.clone());
+    older.ports = (1..=6)
+        .map(|n| port("", Protocol::Tcp, n, Some(31000 + n)))
+        .collect();
+    older.created -= 1;
+    let affected = case
+        .node_ports
+        .set_services([(&key, &older), (&case.key, &case.service)].into_iter());
+    assert_eq!(affected, [case.key.clone()].into());
+    assert!(remote(&mut case).is_empty());
+    let filter = case.plan().pod_filter;
+    assert!(filter.drop.unwrap().contains("172.30.0.2/31"));
+    assert!(filter.allow.unwrap().contains("172.30.0.1/32"));
+    assert!(case.problems().concat().contains("only on their own node"));
+}
+
+#[test]
+fn the_router_skips_the_bgp_port_of_a_host() {
+    let mut case = Case::cluster_ip(&["172.30.0.2", "10.128.2.2", "10.128.2.3"].map(ready));
+    case.slices[0].ports[0].port = 179;
+    assert!(
+        case.vips()
+            .contains(&"TCP Router 10.96.0.5:80 {10.128.2.3:179}".to_owned())
+    );
+}
