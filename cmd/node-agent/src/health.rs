@@ -151,6 +151,7 @@ async fn observe(observer: Observer, sources: Sources, stalled: IntGaugeVec) {
         tick.tick().await;
         let health = Health {
             has_ipsec: has_ipsec(&observer.north.probe),
+            conditions: observer.readiness.faults().conditions(),
             ..monitor.observe(observer.sample())
         };
         for (component, state) in [

@@ -112,10 +112,10 @@ fn start_pods(
         "pods",
         agent_pods::start_with_egress(context, options, Some(egress))?,
     );
-    // The rules would also hide the client addresses that another proxy preserves.
-    if settings.pod_network.services {
-        daemon.spawn_source("host ports", host_ports::run(context.networks.clone()));
-    }
+    daemon.spawn_source(
+        "host ports",
+        host_ports::run(context, settings.pod_network.services),
+    );
     Ok(())
 }
 
@@ -127,9 +127,7 @@ fn remove_disabled(sources: &Sources) -> anyhow::Result<()> {
     if !enabled.network_policy {
         tokio::spawn(agent_policy::remove_rows(north()?, transactions.clone()));
     }
-    if !enabled.cni || !enabled.services {
-        tokio::spawn(host_tables::remove(enabled.cni));
-    }
+    tokio::spawn(host_tables::remove(enabled.cni, enabled.services));
     if !enabled.services {
         tokio::spawn(agent_services::remove(north()?, transactions.clone()));
     }

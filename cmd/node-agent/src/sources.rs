@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_core::nft::Keeper;
 use daemon::{Configuration, Daemon};
 use frr_edge::Frr;
 use host::FlowEvent;
@@ -18,7 +19,7 @@ use kube_edge::cache::watch_labelled;
 use kube_edge::{Cache, watch};
 use model::node::annotation;
 use model::{NodeName, ObjectKey};
-use netlink::{FilterWatcher, Watcher};
+use netlink::Watcher;
 use ovsdb::{Client, Replica};
 use settings::Settings;
 use telemetry::{Chain, Readiness};
@@ -319,15 +320,10 @@ async fn kernel(sources: Sources) {
 
 /// The packet filter: any change, also our own. A kernel without nftables tells nothing; what cannot be written is said there.
 async fn filter(sources: Sources) {
-    let queue = sources.queues.filter;
+    let mut keeper = Keeper::of_ruleset();
     loop {
-        if let Ok(mut watcher) = FilterWatcher::open() {
-            queue.enqueue(FilterKey::Ruleset);
-            while watcher.changed().await.is_ok() {
-                queue.enqueue(FilterKey::Ruleset);
-            }
-        }
-        tokio::time::sleep(Duration::from_secs(10)).await;
+        sources.queues.filter.enqueue(FilterKey::Ruleset);
+        keeper.disturbed().await;
     }
 }
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::agent::{Agent, unexpected};
 use crate::call::{Call, Command};
 use crate::veth::{self, Namespaces};
-use crate::{check, host_clients, output};
+use crate::{check, host_clients, output, restorer};
 
 /// Longer than the node-agent's own timeouts, whose errors name the cause, and shorter than the kubelet's two minutes.
 const ADD_TIMEOUT: Duration = Duration::from_secs(90);
@@ -52,13 +52,14 @@ fn add(call: &Call, sandbox: &Sandbox, netns: &str, pod: &PodArgs) -> Result<Att
         sandbox: sandbox.clone(),
         pod: pod.clone(),
     })?)?;
-    if attachment.interfaces.len() > 1
-        && let Err(error) = host_clients::mark()
-    {
-        eprintln!(
-            "noverlay-cni: any host process can reach the pod's {}, because nft failed: {error}",
-            sandbox.ifname
-        );
+    let is_locked = attachment.interfaces.len() > 1;
+    if is_locked {
+        host_clients::mark().map_err(|error| {
+            let message = format!(
+                "a pod on a user-defined network needs the host's nft, which failed: {error}"
+            );
+            Failure::new(Code::IO, message)
+        })?;
     }
     let connected =
         veth::create(&namespaces, &attachment).and_then(|()| agent.request(&Request::Connect));
@@ -66,7 +67,17 @@ fn add(call: &Call, sandbox: &Sandbox, netns: &str, pod: &PodArgs) -> Result<Att
         // Closing the connection makes the node-agent roll back. The first error is the one to report.
         drop(veth::delete(sandbox));
     }
-    connected.map(|()| attachment)
+    connected?;
+    // The userspace datapath does not see the marks.
+    if is_locked
+        && !attachment.userspace
+        && let Err(error) = restorer::start()
+    {
+        eprintln!(
+            "noverlay-cni: cannot start the process that restores the nftables rules: {error}"
+        );
+    }
+    Ok(attachment)
 }
 
 /// Succeeds without the node-agent's reply. The node-agent completes a request that it has received, and also removes the

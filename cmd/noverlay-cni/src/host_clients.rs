@@ -1,4 +1,5 @@
 //! Marks the traffic of host-network pods, login sessions and unprivileged users, which may not reach a locked `eth0`.
+//! All other traffic of the host is marked as trusted.
 //!
 //! The node-agent cannot write these rules, because the kernel resolves them in the writer's cgroup namespace.
 //! They name the untrusted cgroups, which last until a reboot. The kubelet's own is replaced at each restart, and a rule that
@@ -8,9 +9,10 @@ use std::io;
 use std::path::Path;
 use std::process::Command;
 
-use cni_protocol::UNTRUSTED_MARK_BIT;
+use cni_protocol::{
+    HOST_CLIENTS_TABLE as TABLE, TRUSTED_MARK_BIT, TRUSTED_RULE, UNTRUSTED_MARK_BIT,
+};
 
-const TABLE: &str = "inet noverlay-host-clients";
 const UNTRUSTED: [&str; 4] = ["kubepods.slice", "kubepods", "user.slice", "machine.slice"];
 
 /// Replaces the rules atomically, with the host's `nft`.
@@ -26,6 +28,14 @@ pub(crate) fn mark() -> io::Result<()> {
     Ok(())
 }
 
+/// Whether the table has its rules, in this version or an older one.
+pub(crate) fn is_marking() -> bool {
+    let listing = Command::new("nft")
+        .args(["list", "table", "inet", TABLE])
+        .output();
+    listing.is_ok_and(|listing| String::from_utf8_lossy(&listing.stdout).contains("skuid"))
+}
+
 /// The plugin runs in the container runtime's cgroup, `own`. Its top level is trusted, because the kubelet may share it.
 fn script(own: &str, exists: impl Fn(&str) -> bool) -> String {
     let own = own
@@ -36,16 +46,20 @@ fn script(own: &str, exists: impl Fn(&str) -> bool) -> String {
         .filter(|name| exists(name) && own != Some(name));
     let clients = cgroups.map(|name| format!("socket cgroupv2 level 1 \"{name}\""));
     let mut lines = vec![
-        format!("add table {TABLE}"),
-        format!("add chain {TABLE} output {{ type filter hook output priority 300; }}"),
-        format!("flush chain {TABLE} output"),
+        format!("add table inet {TABLE}"),
+        format!("add chain inet {TABLE} output {{ type filter hook output priority 300; }}"),
+        format!("flush chain inet {TABLE} output"),
     ];
     let mark = 1_u32 << UNTRUSTED_MARK_BIT;
     lines.extend(clients.chain(["meta skuid != 0".to_owned()]).map(|client| {
         format!(
-            "add rule {TABLE} output oifname ovn-k8s-mp0 {client} meta mark set meta mark | {mark}"
+            "add rule inet {TABLE} output oifname ovn-k8s-mp0 {client} meta mark set meta mark | {mark}"
         )
     }));
+    let trust = format!("meta mark set meta mark | {}", 1_u32 << TRUSTED_MARK_BIT);
+    lines.push(format!(
+        "add rule inet {TABLE} output oifname ovn-k8s-mp0 meta mark & {mark} == 0 {trust} comment \"{TRUSTED_RULE}\""
+    ));
     lines.join("; ")
 }
 
@@ -57,7 +71,8 @@ mod tests {
     fn only_existing_cgroups_without_the_runtime_are_marked() {
         let marked = |own| {
             let script = script(own, |name| ["kubepods", "user.slice"].contains(&name));
-            Vec::from_iter(script.split('"').skip(1).step_by(2)).join(" ")
+            let quoted = script.split('"').skip(1).step_by(2);
+            Vec::from_iter(quoted.filter(|text| *text != TRUSTED_RULE)).join(" ")
         };
         assert_eq!(
             marked("0::/system.slice/containerd.service\n"),

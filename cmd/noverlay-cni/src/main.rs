@@ -10,6 +10,7 @@ mod host_clients;
 mod netlink;
 mod offload;
 mod output;
+mod restorer;
 mod veth;
 
 use std::io::{Read, Write};
@@ -20,6 +21,14 @@ use cni_protocol::{Code, Failure, MAX_MESSAGE};
 use crate::call::Call;
 
 fn main() -> ExitCode {
+    if std::env::args_os()
+        .nth(1)
+        .is_some_and(|word| word == restorer::COMMAND)
+    {
+        let result = restorer::run()
+            .inspect_err(|error| eprintln!("noverlay-cni: cannot watch nftables: {error}"));
+        return result.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    }
     if std::env::var_os("CNI_COMMAND").is_none() {
         eprintln!(
             "noverlay-cni {}: a CNI plugin for the container runtime to call\nCNI versions: {}",

@@ -3,8 +3,12 @@
 pub mod attached;
 pub mod conntrack;
 pub mod events;
+pub mod nft;
+pub mod ports;
 pub mod readiness;
 pub mod resync;
+pub mod rows;
+pub mod sequence;
 pub mod transact;
 
 use std::sync::Arc;

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use agent_core::Context;
+use agent_core::nft::Keeper;
 use agent_core::readiness::Check;
 use agent_core::transact::transact;
 use host::nft::elements::{BaseChain, ElementTable, Elements};
@@ -29,6 +30,7 @@ pub(crate) async fn run(context: &Context, mut inputs: Inputs, check: Check) {
         addresses: BTreeSet::new(),
         warned: WarnOnce::default(),
     };
+    let mut keeper = Keeper::of(TABLE);
     let read = |inputs: &Inputs| Ok::<_, Error>(plan(&*inputs.site()?, &inputs.requests()?));
     loop {
         let (result, wanted) = match read(&inputs) {
@@ -50,6 +52,7 @@ pub(crate) async fn run(context: &Context, mut inputs: Inputs, check: Check) {
         };
         tokio::select! {
             () = replanned => {}
+            () = keeper.disturbed() => {}
             () = tokio::time::sleep(pause.unwrap_or_default()), if pause.is_some() => {}
         }
     }

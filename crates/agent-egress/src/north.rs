@@ -2,16 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use agent_core::COMPONENT;
+use agent_core::ports::{self, NETWORK};
+use agent_core::rows::{self, Owned};
+use agent_core::{COMPONENT, sequence};
 use model::{NetworkName, ObjectKey};
-use ovsdb::{
-    AccessError, Condition, Datum, MonitorTable, Mutation, Record, Replica, Row, Transaction, Uuid,
-};
+use ovsdb::{AccessError, Condition, Datum, MonitorTable, Replica, Row, Transaction, Uuid};
 use plan_egress::steering::Row as Planned;
 
-pub(crate) const GLOBAL: &str = "NB_Global";
 pub(crate) const OWNER: (&str, &str) = (COMPONENT, "egress");
-const NETWORK: &str = "k8s.ovn.org/network";
 /// The `external_ids` key with the name of the row's switch or router, whose large reference columns are not monitored.
 const PARENT: &str = "parent";
 const SWITCH: &str = "Logical_Switch";
@@ -50,9 +48,12 @@ pub(crate) fn monitor() -> Vec<MonitorTable> {
             .or(has(OWNER))
             .or(has(("pod", "true")))
     });
-    let others = [(GLOBAL, "nb_cfg"), (SWITCH, "name"), (ROUTER, "name")]
-        .map(|(table, column)| MonitorTable::new(table, &[column]));
-    owned.into_iter().chain(others).collect()
+    let parents = [SWITCH, ROUTER].map(|table| MonitorTable::new(table, &["name"]));
+    owned
+        .into_iter()
+        .chain(parents)
+        .chain([sequence::monitor()])
+        .collect()
 }
 
 /// The pod and network of each primary port.
@@ -61,16 +62,7 @@ pub(crate) fn pod_ports(
 ) -> Result<BTreeMap<Uuid, (ObjectKey, NetworkName)>, AccessError> {
     let mut ports = BTreeMap::new();
     for (uuid, row) in replica.table(PORT)? {
-        let ids: Ids<'_> = row.get("external_ids")?;
-        let is_primary = ids.contains_key("pod")
-            && ids.get("noverlay.io/role") != Some(&"infrastructure-locked");
-        let mut parts = row.get::<&str>("name")?.rsplit('_');
-        if let (true, Some(pod), Some(namespace)) = (is_primary, parts.next(), parts.next()) {
-            let network = ids
-                .get(NETWORK)
-                .map_or_else(NetworkName::default_network, |name| (*name).into());
-            ports.insert(*uuid, (ObjectKey::new(namespace, pod), network));
-        }
+        ports.extend(ports::primary(row)?.map(|pod| (*uuid, pod)));
     }
     Ok(ports)
 }
@@ -81,79 +73,62 @@ pub(crate) fn diff(
     planned: &BTreeMap<NetworkName, Vec<Planned<Uuid>>>,
     unknown: &BTreeSet<NetworkName>,
 ) -> Result<Transaction, AccessError> {
-    let mut surplus: Vec<(&'static str, Uuid, &Record, &str)> = Vec::new();
+    let (mut existing, mut wanted) = (Vec::new(), Vec::new());
     for (table, _) in TABLES {
         for (uuid, record) in replica.table(table)? {
             let ids: Ids<'_> = record.get("external_ids")?;
             let id = |key| ids.get(key).copied().unwrap_or_default();
             if id(OWNER.0) == OWNER.1 && !unknown.contains(&NetworkName::from(id(NETWORK))) {
-                surplus.push((table, *uuid, record, id(PARENT)));
+                let row = Owned::found(table, *uuid, record);
+                existing.push(match parent_column(table) {
+                    Some((parents, column)) => {
+                        let parent = named(replica, parents, id(PARENT));
+                        row.under(
+                            parents,
+                            parent.map_or(Condition::includes(column, *uuid), Condition::uuid),
+                            column,
+                        )
+                    }
+                    None => row,
+                });
             }
         }
     }
-    let mut transaction = Transaction::new("OVN_Northbound");
-    for (network, row) in planned
-        .iter()
-        .flat_map(|(network, rows)| rows.iter().map(move |row| (network, row)))
-    {
-        let (table, parent, row) = encode(row);
-        let row = row.with(
-            "external_ids",
-            Datum::map([OWNER, (NETWORK, network.as_str()), (PARENT, parent)]),
-        );
-        let is_same = |record: &Record| {
-            row.columns()
-                .all(|(column, value)| column == "ports" || record.datum(column) == Some(value))
-        };
-        let new = ovsdb::random_uuid();
-        if let Some(index) = surplus
-            .iter()
-            .position(|(of, _, record, _)| *of == table && is_same(record))
-        {
-            let (_, uuid, record, _) = surplus.swap_remove(index);
-            if record.datum("ports") != row.datum("ports") {
-                transaction = transaction.update(table, vec![Condition::uuid(uuid)], row);
-            }
-        } else if table == GROUP {
-            transaction = transaction.insert(table, new, row);
-        } else if let Some((parents, parent, column)) = find_parent(replica, table, parent) {
-            transaction = transaction.insert(table, new, row).mutate(
-                parents,
-                vec![parent],
-                vec![Mutation::insert(column, new)],
-            );
-        }
+    for (network, rows) in planned {
+        wanted.extend(rows.iter().filter_map(|row| owned(replica, network, row)));
     }
-    for (table, uuid, _, parent) in surplus {
-        transaction = match find_parent(replica, table, parent) {
-            Some((parents, parent, column)) => {
-                transaction.mutate(parents, vec![parent], vec![Mutation::delete(column, uuid)])
-            }
-            None => transaction.delete(table, vec![Condition::uuid(uuid)]),
-        };
-    }
-    Ok(transaction)
+    Ok(rows::diff(existing, wanted).fold(Transaction::new("OVN_Northbound"), Transaction::push))
 }
 
-/// The table, row and column that refer to a child.
-fn find_parent(
-    replica: &Replica,
-    child: &str,
-    name: &str,
-) -> Option<(&'static str, Condition, &'static str)> {
-    let (table, column) = match child {
-        PORT => (SWITCH, "ports"),
-        QOS => (SWITCH, "qos_rules"),
-        ACL => (SWITCH, "acls"),
-        POLICY => (ROUTER, "policies"),
-        _ => return None,
-    };
-    let (uuid, _) = replica
-        .table(table)
-        .ok()?
-        .iter()
-        .find(|(_, row)| row.get::<&str>("name").is_ok_and(|own| own == name))?;
-    Some((table, Condition::uuid(*uuid), column))
+fn owned(replica: &Replica, network: &NetworkName, planned: &Planned<Uuid>) -> Option<Owned> {
+    let (table, parent, row) = encode(planned);
+    let ids = Datum::map([OWNER, (NETWORK, network.as_str()), (PARENT, parent)]);
+    let row = Owned::new(table, row.with("external_ids", ids));
+    if let Planned::Group { name, .. } = planned {
+        return Some(row.at(named(replica, GROUP, name).unwrap_or_else(ovsdb::random_uuid)));
+    }
+    let (parents, column) = parent_column(table)?;
+    Some(row.under(
+        parents,
+        Condition::uuid(named(replica, parents, parent)?),
+        column,
+    ))
+}
+
+/// The table and column that refer to a child.
+fn parent_column(child: &str) -> Option<(&'static str, &'static str)> {
+    match child {
+        PORT => Some((SWITCH, "ports")),
+        QOS => Some((SWITCH, "qos_rules")),
+        ACL => Some((SWITCH, "acls")),
+        POLICY => Some((ROUTER, "policies")),
+        _ => None,
+    }
+}
+
+fn named(replica: &Replica, table: &str, name: &str) -> Option<Uuid> {
+    let mut rows = replica.table(table).ok()?.iter();
+    rows.find_map(|(uuid, row)| (row.get::<&str>("name").ok()? == name).then_some(*uuid))
 }
 
 /// The table, the parent's name and the columns.
@@ -206,13 +181,9 @@ fn encode(planned: &Planned<Uuid>) -> (&'static str, &str, Row) {
                 row.with("action", Datum::map([("mark", *mark)])),
             )
         }
-        Planned::Tracking { switch } => (
-            ACL,
-            switch,
-            rule(0, "0")
-                .with("direction", "to-lport")
-                .with("action", "allow-related"),
-        ),
+        Planned::Tracking { switch } => {
+            (ACL, switch, rows::acl("to-lport", 0, "0", "allow-related"))
+        }
     }
 }
 

@@ -5,18 +5,16 @@ use std::sync::Arc;
 
 use agent_core::readiness::Check;
 use agent_core::transact::transact;
-use agent_core::{Context, resync};
-use ovsdb::{Client, ClientConfig, MonitorTable, Mutation, Mutator, Uuid};
+use agent_core::{Context, resync, sequence};
+use ovsdb::{Client, ClientConfig, Uuid};
 use telemetry::Chain;
 use tokio::sync::{Notify, watch};
 
 use crate::admission::Progress;
 use crate::error::{Error, Outcomes, waiting};
 use crate::inputs::Inputs;
-use crate::north::{self, GLOBAL};
+use crate::north;
 use crate::pods::Pods;
-
-const SOUTH_GLOBAL: &str = "SB_Global";
 
 pub(crate) async fn run(
     context: &Context,
@@ -27,14 +25,10 @@ pub(crate) async fn run(
 ) {
     let mut outcomes = Outcomes::new(check);
     loop {
-        let tables = vec![MonitorTable::new(SOUTH_GLOBAL, &["nb_cfg"])];
         let session = Session {
             context,
             north: context.connect_north(north::monitor()),
-            south: Client::connect(ClientConfig {
-                tables,
-                ..south.clone()
-            }),
+            south: sequence::connect_south(south.clone()),
             wake: Arc::default(),
             pods: None,
             written: BTreeMap::new(),
@@ -129,10 +123,7 @@ impl Session<'_> {
             .with_replica(|replica| north::diff(replica, &plan.rows, &unknown))
             .ok_or_else(offline)??;
         if !transaction.is_empty() {
-            let increment = Mutation::new("nb_cfg", Mutator::Add, 1_i64);
-            let transaction = transaction
-                .mutate(GLOBAL, Vec::new(), vec![increment])
-                .comment("noverlay: EgressIPs");
+            let transaction = sequence::increment(transaction).comment("noverlay: EgressIPs");
             transact(
                 "north",
                 &self.north,
@@ -150,11 +141,18 @@ impl Session<'_> {
         selected: Vec<(Uuid, String)>,
         settled: &mut BTreeMap<Uuid, String>,
     ) -> Result<(), Error> {
-        let current = sequence(&self.north, GLOBAL).ok_or_else(offline)?;
-        let (reached, before) = (
-            sequence(&self.south, SOUTH_GLOBAL),
-            std::mem::take(&mut self.written),
-        );
+        let read = |north: &_| {
+            Some((
+                sequence::written(north)?,
+                sequence::translated(north, Some(&self.south)),
+            ))
+        };
+        let (current, reached) = self
+            .north
+            .with_replica(read)
+            .flatten()
+            .ok_or_else(offline)?;
+        let before = std::mem::take(&mut self.written);
         for pod in selected {
             let needed = before
                 .get(&pod)
@@ -168,16 +166,4 @@ impl Session<'_> {
 
 fn offline() -> Error {
     waiting("a connection to the Northbound database")
-}
-
-fn sequence(client: &Client, table: &str) -> Option<i64> {
-    client.with_replica(|replica| {
-        replica
-            .table(table)
-            .ok()?
-            .values()
-            .next()?
-            .get("nb_cfg")
-            .ok()
-    })?
 }

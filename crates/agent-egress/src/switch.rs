@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use agent_core::rows::{self, Owned};
 use model::Mac;
 use model::egress::Hosted;
 use model::ovs::INTEGRATION_BRIDGE;
-use ovsdb::{
-    AccessError, Condition, Datum, MonitorTable, Mutation, Record, Replica, Row, Transaction, Uuid,
-};
+use ovsdb::{AccessError, Condition, Datum, MonitorTable, Record, Replica, Row, Transaction, Uuid};
 
 use crate::north::OWNER;
 
@@ -40,7 +39,14 @@ fn by_name<'a>(
 /// A port that differs is replaced.
 pub(crate) fn diff(replica: &Replica, wanted: &[Hosted]) -> Result<Transaction, AccessError> {
     let (mut surplus, interfaces) = (by_name(replica, PORT)?, by_name(replica, INTERFACE)?);
-    let (mut transaction, mut mutations) = (Transaction::new("Open_vSwitch"), Vec::new());
+    let on_bridge = |port: Owned| {
+        port.under(
+            "Bridge",
+            Condition::equal("name", INTEGRATION_BRIDGE),
+            "ports",
+        )
+    };
+    let mut missing = Vec::new();
     for hosted in wanted {
         let name = hosted.slot.device();
         let Some(link) = &hosted.link else {
@@ -65,34 +71,17 @@ pub(crate) fn diff(replica: &Replica, wanted: &[Hosted]) -> Result<Transaction, 
             continue;
         }
         let (interface, port) = (ovsdb::random_uuid(), ovsdb::random_uuid());
-        transaction = transaction.insert(
-            INTERFACE,
-            interface,
-            row.with(
-                "external_ids",
-                Datum::map([OWNER, ("iface-id", &link.port)]),
-            ),
-        );
+        let ids = Datum::map([OWNER, ("iface-id", &link.port)]);
+        missing.push(Owned::new(INTERFACE, row.with("external_ids", ids)).at(interface));
         let row = Row::new()
             .with("name", &name)
             .with("interfaces", interface)
             .with("external_ids", Datum::map([OWNER]));
-        transaction = transaction.insert(PORT, port, row);
-        mutations.push(Mutation::insert("ports", port));
+        missing.push(on_bridge(Owned::new(PORT, row).at(port)));
     }
-    mutations.extend(
-        surplus
-            .values()
-            .map(|(port, _)| Mutation::delete("ports", *port)),
-    );
-    if mutations.is_empty() {
-        return Ok(transaction);
-    }
-    Ok(transaction
-        .mutate(
-            "Bridge",
-            vec![Condition::equal("name", INTEGRATION_BRIDGE)],
-            mutations,
-        )
-        .comment("noverlay: egress devices"))
+    let surplus = surplus
+        .values()
+        .map(|(uuid, record)| on_bridge(Owned::found(PORT, *uuid, record)));
+    Ok(rows::diff(surplus.collect(), missing)
+        .fold(Transaction::new("Open_vSwitch"), Transaction::push))
 }

@@ -5,138 +5,155 @@
 
 use std::collections::BTreeSet;
 
-use cni_protocol::UNTRUSTED_MARK_BIT;
+use agent_core::rows::{self, ACL_COLUMNS, Owned};
+use cni_protocol::{TRUSTED_MARK_BIT, UNTRUSTED_MARK_BIT};
 use model::address::Family;
+use model::numbers::acl::{LOCKED_ALLOW, LOCKED_DROP};
+use model::numbers::mark::{TRUSTED_CLIENT, UNTRUSTED_CLIENT};
 use ovsdb::{
-    AccessError, Condition, MonitorTable, Mutation, Replica, Row, Transaction, Uuid, random_uuid,
+    AccessError, Condition, MonitorTable, Operation, Replica, Row, Transaction, Uuid, random_uuid,
 };
 use pod_network::NodeNetwork;
 
 use crate::port::{marked, marker};
 
 const TABLE: &str = "Port_Group";
+const ACL: &str = "ACL";
 const GROUP: &str = "noverlay_infrastructure_locked";
-/// Above all ACLs of network policies.
-const DROP: i64 = 1500;
-const ALLOW: i64 = 1501;
+
+// The plugin does not link `model`.
+const _: () =
+    assert!(TRUSTED_CLIENT == 1 << TRUSTED_MARK_BIT && UNTRUSTED_CLIENT == 1 << UNTRUSTED_MARK_BIT);
+
+/// Which of the host's packets may enter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Admit {
+    /// Those that the plugin's rules mark as trusted. Without the rules, nothing enters.
+    Trusted,
+    /// Those that are not marked as untrusted. An older plugin sets no other mark, and the userspace datapath sees none.
+    Unmarked,
+}
+
+impl Admit {
+    fn condition(self) -> String {
+        let unmarked = format!("pkt.mark[{UNTRUSTED_MARK_BIT}] == 0");
+        match self {
+            Self::Trusted => format!("{unmarked} && pkt.mark[{TRUSTED_MARK_BIT}] == 1"),
+            Self::Unmarked => unmarked,
+        }
+    }
+}
 
 /// The port group.
 #[derive(Debug)]
 pub(crate) struct Group {
     uuid: Uuid,
     ports: BTreeSet<Uuid>,
-    acls: BTreeSet<Acl>,
-}
-
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Acl {
-    direction: String,
-    priority: i64,
-    matches: String,
-    action: String,
+    admits: Admit,
+    /// The group's own row and its ACLs.
+    rows: Vec<Owned>,
 }
 
 pub(crate) fn monitor() -> Vec<MonitorTable> {
     vec![
         MonitorTable::new(TABLE, &["ports", "acls"]).or(Condition::equal("name", GROUP)),
-        MonitorTable::new("ACL", &["direction", "priority", "match", "action"]).or(marked()),
+        MonitorTable::new(ACL, &ACL_COLUMNS).or(marked()),
     ]
+}
+
+fn member(group: Uuid, acl: Owned) -> Owned {
+    acl.under(TABLE, Condition::uuid(group), "acls")
 }
 
 pub(crate) fn decode(replica: &Replica) -> Result<Option<Group>, AccessError> {
     let Some((&uuid, record)) = replica.table(TABLE)?.first_key_value() else {
         return Ok(None);
     };
-    let (table, mut acls) = (replica.table("ACL")?, BTreeSet::new());
-    let members: Vec<Uuid> = record.get("acls")?;
-    for acl in members.iter().filter_map(|uuid| table.get(uuid)) {
-        acls.insert(Acl {
-            direction: acl.get("direction")?,
-            priority: acl.get("priority")?,
-            matches: acl.get("match")?,
-            action: acl.get("action")?,
-        });
+    let mut group = Group {
+        uuid,
+        ports: record.get("ports")?,
+        admits: Admit::Trusted,
+        rows: vec![Owned::found(TABLE, uuid, record)],
+    };
+    let (table, members) = (replica.table(ACL)?, record.get::<Vec<Uuid>>("acls")?);
+    for (id, acl) in members.iter().filter_map(|id| table.get_key_value(id)) {
+        if acl
+            .get::<&str>("match")?
+            .ends_with(&Admit::Unmarked.condition())
+        {
+            group.admits = Admit::Unmarked;
+        }
+        group.rows.push(member(uuid, Owned::found(ACL, *id, acl)));
     }
-    let ports = record.get("ports")?;
-    Ok(Some(Group { uuid, ports, acls }))
+    Ok(Some(group))
 }
 
-/// Whether the group closes these ports.
-pub(crate) fn is_applied(
+/// The operations that close these ports. While `admit` is unknown, the group admits what it did before.
+pub(crate) fn changes(
     group: Option<&Group>,
-    locked: &BTreeSet<Uuid>,
+    mut locked: BTreeSet<Uuid>,
     network: &NodeNetwork,
-) -> bool {
-    locked.is_empty()
-        || group.is_some_and(|group| locked.is_subset(&group.ports) && group.acls == acls(network))
+    admit: Option<Admit>,
+) -> Vec<Operation> {
+    if locked.is_empty() {
+        return Vec::new();
+    }
+    locked.extend(group.iter().flat_map(|group| &group.ports));
+    let uuid = group.map_or_else(random_uuid, |group| group.uuid);
+    let admit = admit.or(group.map(|group| group.admits));
+    let owned = |table, row: Row| Owned::new(table, row.with("external_ids", marker()));
+    let mut wanted = vec![owned(TABLE, name().with("ports", locked)).at(uuid)];
+    let acls = acls(network, admit.unwrap_or(Admit::Trusted)).into_iter();
+    wanted.extend(acls.map(|acl| member(uuid, owned(ACL, acl))));
+    rows::diff(
+        group.map(|group| group.rows.clone()).unwrap_or_default(),
+        wanted,
+    )
+    .collect()
 }
 
-/// Adds the operations that make [`is_applied`] true.
-pub(crate) fn ensure(
+/// Adds `changes`. The transaction fails if the group was deleted, so that no port is created outside of it.
+pub(crate) fn apply(
     mut transaction: Transaction,
     group: Option<&Group>,
-    locked: &BTreeSet<Uuid>,
-    network: &NodeNetwork,
+    changes: Vec<Operation>,
 ) -> Transaction {
-    if is_applied(group, locked, network) {
-        return transaction;
+    if let Some(group) = group.filter(|_| !changes.is_empty()) {
+        transaction = transaction.guard(TABLE, vec![Condition::uuid(group.uuid)], name());
     }
-    let uuid = group.map_or_else(random_uuid, |group| group.uuid);
-    let (this, name) = (
-        || vec![Condition::uuid(uuid)],
-        Row::new().with("name", GROUP),
-    );
-    transaction = match group {
-        Some(_) => transaction.guard(TABLE, this(), name),
-        None => transaction.insert(TABLE, uuid, name.with("external_ids", marker())),
-    };
-    let wanted = acls(network);
-    if group.is_none_or(|group| group.acls != wanted) {
-        let mut members = Vec::new();
-        for acl in wanted {
-            let row = Row::new()
-                .with("direction", acl.direction)
-                .with("priority", acl.priority)
-                .with("match", acl.matches)
-                .with("action", acl.action)
-                .with("external_ids", marker());
-            let member = random_uuid();
-            transaction = transaction.insert("ACL", member, row);
-            members.push(member);
-        }
-        transaction = transaction.update(TABLE, this(), Row::new().with("acls", members));
-    }
-    let ports = Mutation::insert("ports", locked.clone());
-    transaction.mutate(TABLE, this(), vec![ports])
+    changes.into_iter().fold(transaction, Transaction::push)
+}
+
+fn name() -> Row {
+    Row::new().with("name", GROUP)
 }
 
 /// On a switch with stateful ACLs, OVN itself allows replies and neighbor discovery.
-fn acls(network: &NodeNetwork) -> BTreeSet<Acl> {
-    let acl = |port: &str, priority, condition: &str, action: &str| Acl {
-        direction: if port == "inport" {
-            "from-lport"
-        } else {
-            "to-lport"
-        }
-        .to_owned(),
-        priority,
-        matches: format!("{port} == @{GROUP}{condition}"),
-        action: action.to_owned(),
+fn acls(network: &NodeNetwork, admit: Admit) -> Vec<Row> {
+    const FROM_POD: (&str, &str) = ("from-lport", "inport");
+    const TO_POD: (&str, &str) = ("to-lport", "outport");
+    let acl = |(direction, port), priority, condition: &str, action| {
+        rows::acl(
+            direction,
+            priority,
+            &format!("{port} == @{GROUP}{condition}"),
+            action,
+        )
     };
-    let mut all = BTreeSet::from(["inport", "outport"].map(|port| acl(port, DROP, "", "drop")));
+    let mut all = Vec::from([FROM_POD, TO_POD].map(|side| acl(side, LOCKED_DROP, "", "drop")));
     for ip in network.management.iter().map(|address| address.ip) {
-        let source = format!(
-            " && {}.src == {ip} && pkt.mark[{UNTRUSTED_MARK_BIT}] == 0",
-            Family::of(ip).ovn_protocol()
-        );
-        all.insert(acl("outport", ALLOW, &source, "allow-related"));
+        let protocol = Family::of(ip).ovn_protocol();
+        let source = format!(" && {protocol}.src == {ip} && {}", admit.condition());
+        all.push(acl(TO_POD, LOCKED_ALLOW, &source, "allow-related"));
         if ip.is_ipv4() {
-            let (to, from) = (
-                format!(" && arp.tpa == {ip}"),
-                format!(" && arp.spa == {ip}"),
-            );
-            all.insert(acl("inport", ALLOW, &to, "allow"));
-            all.insert(acl("outport", ALLOW, &from, "allow"));
+            for (side, field) in [(FROM_POD, "tpa"), (TO_POD, "spa")] {
+                all.push(acl(
+                    side,
+                    LOCKED_ALLOW,
+                    &format!(" && arp.{field} == {ip}"),
+                    "allow",
+                ));
+            }
         }
     }
     all

@@ -13,6 +13,7 @@ mod bandwidth;
 mod database;
 mod detach;
 mod failures;
+mod host_clients;
 mod isolation;
 mod layer2;
 mod layer2_sync;
@@ -98,8 +99,9 @@ pub fn start_with_egress(
     let (faults, gauge) = (node.faults.clone(), node.metrics.failing.clone());
     let report = failures::report(node.failures.subscribe(), faults, gauge);
     let layer2 = layer2_sync::run(Arc::clone(&node), context.readiness.clone());
+    let host_clients = host_clients::run(Arc::clone(&node));
     let sweep = sweep::run(node, links, check);
     Ok(async move {
-        tokio::join!(writers, serve, sweep, report, layer2);
+        tokio::join!(writers, serve, sweep, report, layer2, host_clients);
     })
 }

@@ -12,6 +12,7 @@ pub(crate) struct Metrics {
     /// Label: `network`.
     pub(crate) available: IntGaugeVec,
     pub(crate) failing: IntGauge,
+    pub(crate) rules_missing: IntGauge,
 }
 
 impl Metrics {
@@ -37,7 +38,12 @@ impl Metrics {
                 "noverlay_cni_requests_failing",
                 "1 while CNI ADD requests keep failing because of the node",
             )?,
+            rules_missing: IntGauge::new(
+                "noverlay_host_client_rules_missing",
+                "1 while pods on user-defined networks lack the table noverlay-host-clients",
+            )?,
         };
+        registry.register(Box::new(metrics.rules_missing.clone()))?;
         registry.register(Box::new(metrics.requests.clone()))?;
         registry.register(Box::new(metrics.repairs.clone()))?;
         registry.register(Box::new(metrics.available.clone()))?;

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use crate::api::ApiServer;
 use crate::database::{CALL_TIMEOUT, Database};
 use crate::failures::Failures;
+use crate::isolation::Admit;
 use crate::layer2::claims::Claims;
 use crate::locks::Locks;
 use crate::metrics::Metrics;
@@ -42,6 +43,8 @@ pub(crate) struct Node {
     pub(crate) metrics: Metrics,
     pub(crate) faults: Faults,
     pub(crate) failures: watch::Sender<Failures>,
+    /// What locked ports admit, once that is known.
+    pub(crate) admit: watch::Sender<Option<Admit>>,
     /// The UIDs of the pods that were detached last.
     detached: Mutex<VecDeque<String>>,
 }
@@ -66,9 +69,11 @@ impl Node {
                 ..base.clone()
             })
         };
+        let writer = north::Writer::new(context.networks.clone());
+        let admit = writer.admit.clone();
         let (north, write_north) = Database::new(
             connect(&context.north, north::monitor()),
-            north::Writer::new(context.networks.clone()),
+            writer,
             context.transactions.clone(),
         );
         let (switch, write_switch) = Database::new(
@@ -89,6 +94,7 @@ impl Node {
             metrics: Metrics::new(&context.registry)?,
             faults: context.readiness.faults().clone(),
             failures: watch::Sender::default(),
+            admit,
             detached: Mutex::default(),
         };
         let writers = async move {

@@ -6,8 +6,9 @@ mod write;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use agent_core::rows::{self, Owned};
 use cni_protocol::Failure;
-use ovsdb::{AccessError, Condition, Datum, MonitorTable, Record, Replica, Uuid};
+use ovsdb::{AccessError, Condition, Datum, MonitorTable, Operation, Record, Replica, Uuid};
 use pod_network::NodeNetwork;
 
 pub(crate) use self::write::{Change, Writer};
@@ -55,7 +56,7 @@ pub(crate) struct North {
 pub(crate) struct Switch {
     uuid: Uuid,
     ports: BTreeSet<Uuid>,
-    qos: BTreeMap<Uuid, qos::Rule>,
+    qos: Vec<Owned>,
 }
 
 /// A pod's logical switch port.
@@ -88,7 +89,7 @@ impl North {
         for (&uuid, record) in replica.table(SWITCH)? {
             let ports = record.get("ports")?;
             let name = record.get("name")?;
-            let qos = qos::decode(replica, record.get("qos_rules")?)?;
+            let qos = qos::decode(replica, uuid, record.get("qos_rules")?)?;
             north.switches.insert(name, Switch { uuid, ports, qos });
         }
         for (&uuid, record) in replica.table(PORT)? {
@@ -129,15 +130,15 @@ impl North {
     }
 
     /// How the QoS rows differ from the limits that the ports record.
-    pub(crate) fn qos_differences(&self) -> impl Iterator<Item = qos::Difference> + '_ {
-        self.switches.values().filter_map(|switch| {
+    pub(crate) fn qos_differences(&self) -> impl Iterator<Item = Operation> + '_ {
+        self.switches.values().flat_map(|switch| {
             let ports = self.ports.iter();
             let ports = ports.filter(|(_, row)| switch.ports.contains(&row.uuid));
             let wanted = ports.flat_map(|(name, row)| {
                 let limits = row.limits.iter();
-                limits.map(|(direction, rate)| qos::Rule::new(name, *direction, *rate))
+                limits.map(|(direction, rate)| qos::limit(switch.uuid, name, *direction, *rate))
             });
-            qos::Difference::of(switch.uuid, &switch.qos, wanted.collect())
+            rows::diff(switch.qos.clone(), wanted)
         })
     }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use agent_core::COMPONENT;
+use agent_core::ports::{LOCKED, NETWORK, ROLE};
 use cni_protocol::Sandbox;
 use model::address::{InterfaceAddr, Mac};
 use model::user_network::CUDN_PREFIX;
@@ -14,10 +15,8 @@ use ovsdb::{Condition, Datum};
 
 const PODS: &str = "pods";
 const NAMESPACE: &str = "namespace";
-const NETWORK: &str = "k8s.ovn.org/network";
 const POD_NAME: &str = "noverlay.io/pod-name";
 const POD_UID: &str = "noverlay.io/pod-uid";
-const ROLE: &str = "noverlay.io/role";
 const CONTAINER_ID: &str = "noverlay.io/container-id";
 const IFNAME: &str = "noverlay.io/ifname";
 const ADDRESSES: &str = "noverlay.io/addresses";
@@ -36,7 +35,7 @@ impl Role {
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Primary => "primary",
-            Self::InfrastructureLocked => "infrastructure-locked",
+            Self::InfrastructureLocked => LOCKED,
         }
     }
 }

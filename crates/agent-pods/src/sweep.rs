@@ -39,7 +39,7 @@ enum Pass {
 
 /// Runs a pass after each event, and again until one is complete.
 pub(crate) async fn run(node: Arc<Node>, mut links: PodLinkWatcher, mut check: Check) {
-    let mut resync = Resync::default();
+    let (mut resync, mut admit) = (Resync::default(), node.admit.subscribe());
     let (mut north, mut switch) = (node.north.watch(), node.switch.watch());
     let (mut networks, mut retry) = (node.networks.clone(), PAUSE);
     loop {
@@ -58,6 +58,7 @@ pub(crate) async fn run(node: Arc<Node>, mut links: PodLinkWatcher, mut check: C
                 Ok(()) = north.changed() => {}
                 Ok(()) = switch.changed() => {}
                 Ok(()) = networks.changed() => {}
+                Ok(()) = admit.changed() => {}
                 () = resync.due() => {}
             }
         };
@@ -137,7 +138,9 @@ async fn isolate(node: &Node, networks: &Networks, records: &Records) -> Pass {
         records.north.locked().collect(),
     );
     let network = networks.default_network();
-    let is_open = network.is_some_and(|network| !isolation::is_applied(group, &locked, network));
+    let admit = *node.admit.borrow();
+    let is_open = network
+        .is_some_and(|network| !isolation::changes(group, locked, network, admit).is_empty());
     if (is_open || records.north.qos_differences().next().is_some())
         && let Err(error) = node.north.apply(north::Change::Isolate).await
     {

@@ -3,7 +3,9 @@
 //! They run before load balancing and have the lowest priorities, so they never override a NetworkPolicy or a network's isolation.
 
 use agent_core::COMPONENT;
-use ovsdb::{Condition, Datum, MonitorTable, Mutation, Operation, Row, Uuid};
+use agent_core::rows::{ACL_COLUMNS, Owned, acl};
+use model::numbers::acl::{SOURCE_RANGE_ALLOW, SOURCE_RANGE_DROP};
+use ovsdb::{Condition, Datum, MonitorTable, Record, Uuid};
 use plan_services::PodFilter;
 
 pub(crate) const ACL: &str = "ACL";
@@ -16,43 +18,34 @@ pub(crate) fn is_managed() -> Condition {
 }
 
 pub(crate) fn monitor() -> MonitorTable {
-    MonitorTable::new(ACL, &["direction", "priority", "match", "action"]).or(is_managed())
+    MonitorTable::new(ACL, &ACL_COLUMNS).or(is_managed())
 }
 
-/// Each ACL's priority and monitored columns.
-pub(crate) fn rows(filter: &PodFilter) -> impl Iterator<Item = (u8, Row)> {
-    let both = [(1, "drop", &filter.drop), (2, "allow", &filter.allow)];
-    both.into_iter().filter_map(|(priority, action, matches)| {
-        let row = Row::new()
-            .with("direction", "from-lport")
-            .with("priority", i64::from(priority))
-            .with("match", matches.as_deref()?)
-            .with("action", action);
-        Some((priority, row))
-    })
+/// The ACLs of one Service, each with its priority.
+pub(crate) fn wanted(
+    filter: &PodFilter,
+    switch: Uuid,
+    owner: &str,
+) -> impl Iterator<Item = (u8, Owned)> {
+    let both = [
+        (SOURCE_RANGE_DROP, "drop", &filter.drop),
+        (SOURCE_RANGE_ALLOW, "allow", &filter.allow),
+    ];
+    both.into_iter()
+        .filter_map(move |(priority, action, matches)| {
+            let row = acl("from-lport", priority.into(), matches.as_deref()?, action);
+            let row = row.with(
+                "external_ids",
+                Datum::map([MARKER, ("k8s.ovn.org/owner", owner)]),
+            );
+            Some((
+                priority,
+                Owned::new(ACL, row).under(SWITCH, Condition::uuid(switch), "acls"),
+            ))
+        })
 }
 
-pub(crate) fn insert(switch: Uuid, uuid: Uuid, row: Row, owner: &str) -> [Operation; 2] {
-    let ids = Datum::map([MARKER, ("k8s.ovn.org/owner", owner)]);
-    [
-        Operation::Insert {
-            table: ACL.into(),
-            id: uuid.into(),
-            row: row.with("external_ids", ids),
-        },
-        Operation::Mutate {
-            table: SWITCH.into(),
-            conditions: vec![Condition::uuid(switch)],
-            mutations: vec![Mutation::insert("acls", uuid)],
-        },
-    ]
-}
-
-/// The database deletes an ACL with its last reference.
-pub(crate) fn delete(uuid: Uuid) -> Operation {
-    Operation::Mutate {
-        table: SWITCH.into(),
-        conditions: vec![Condition::includes("acls", uuid)],
-        mutations: vec![Mutation::delete("acls", uuid)],
-    }
+/// An existing ACL, on whichever switch has it.
+pub(crate) fn found((uuid, record): (&Uuid, &Record)) -> Owned {
+    Owned::found(ACL, *uuid, record).under(SWITCH, Condition::includes("acls", *uuid), "acls")
 }

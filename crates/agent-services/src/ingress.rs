@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use agent_core::nft::Keeper;
 use agent_core::readiness::Check;
 use agent_core::resync::Resync;
 use host::nft::NftError;
@@ -149,6 +150,7 @@ impl Writer {
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
         let mut warned = WarnOnce::default();
         self.pending.wake.notified().await;
+        let mut keeper = Keeper::of(self.table.name);
         let (mut resync, mut compare_all) = (Resync::every(RESYNC), true);
         loop {
             // Read first: the changes that completed the state are then among those taken.
@@ -157,9 +159,9 @@ impl Writer {
             let addresses = filter::addresses(all(&self.current));
             let old_addresses = std::mem::replace(&mut self.addresses, addresses);
             let result = if self.take_routing() || compare_all {
-                check.during(self.sync_all(prune)).await
+                check.during(self.sync_all(&mut keeper, prune)).await
             } else {
-                self.update((&old, old_addresses), &new).await
+                self.update(&mut keeper, (&old, old_addresses), &new).await
             };
             if let Err(error) = result {
                 let message = format!(
@@ -178,6 +180,7 @@ impl Writer {
             check.record(None);
             compare_all = tokio::select! {
                 () = resync.due() => true,
+                () = keeper.disturbed() => true,
                 () = self.pending.wake.notified() => false,
             };
         }
@@ -216,11 +219,14 @@ impl Writer {
 
     async fn update(
         &self,
+        keeper: &mut Keeper,
         (old, mut old_elements): (&Exposures, Elements),
         new: &Exposures,
     ) -> Result<(), Error> {
         old_elements.extend(filter::elements(all(old)));
-        let filter = self.table.update(&old_elements, &self.elements(new)).await;
+        let filter = keeper
+            .write(self.table.update(&old_elements, &self.elements(new)))
+            .await;
         self.control
             .update(&self.bridge, &flows(old), &flows(new))
             .await?;
@@ -231,8 +237,10 @@ impl Writer {
         Ok(())
     }
 
-    async fn sync_all(&self, prune: bool) -> Result<(), Error> {
-        let filter = self.table.sync(&self.elements(&self.current), prune).await;
+    async fn sync_all(&self, keeper: &mut Keeper, prune: bool) -> Result<(), Error> {
+        let filter = keeper
+            .write(self.table.sync(&self.elements(&self.current), prune))
+            .await;
         let flows: Vec<Flow> = flows(&self.current).into_iter().collect();
         let wrote_flows = self
             .control

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use agent_core::rows::{self, Owned};
 use model::ObjectKey;
 use model::network::Network;
 use ovsdb::{
@@ -94,49 +95,28 @@ impl Batch {
         planned: Option<(&NodeNetwork, &PodFilter)>,
     ) -> Result<(), AccessError> {
         let id = ServiceId::new(key);
-        let mut existing: BTreeMap<&Uuid, &Record> = replica
-            .table(ACL)?
-            .range(id.uuid(0)..=id.uuid(u32::MAX))
-            .collect();
-        let switches = replica.table(groups::SWITCH)?;
-        if let Some((built, filter)) = planned {
-            let is_own = |switch: &Record| {
-                switch
-                    .get::<&str>("name")
+        let existing = replica.table(ACL)?.range(id.uuid(0)..=id.uuid(u32::MAX));
+        let mut switches = replica.table(groups::SWITCH)?.iter();
+        let mut wanted = Vec::new();
+        if let Some((built, filter)) = planned
+            && let Some((switch, _)) = switches.find(|(_, row)| {
+                row.get::<&str>("name")
                     .is_ok_and(|name| name == built.switch)
-            };
+            })
+        {
             let [high, low] = built.network.id.to_be_bytes();
-            for (priority, row) in acls::rows(filter) {
-                let uuid = id.uuid(u32::from_be_bytes([high, low, 0, priority]));
-                if let Some(record) = existing.remove(&uuid) {
-                    if row
-                        .columns()
-                        .all(|(name, value)| record.datum(name) == Some(value))
-                    {
-                        continue;
-                    }
-                    let (table, conditions) = (ACL.into(), vec![Condition::uuid(uuid)]);
-                    self.operations.push(Operation::Update {
-                        table,
-                        conditions,
-                        row,
-                    });
-                    self.touched.insert(uuid);
-                } else if let Some((switch, _)) = switches.iter().find(|(_, row)| is_own(row)) {
-                    self.operations
-                        .extend(acls::insert(*switch, uuid, row, &key.to_string()));
-                    self.touched.insert(uuid);
-                }
+            for (priority, acl) in acls::wanted(filter, *switch, &key.to_string()) {
+                wanted.push(acl.at(id.uuid(u32::from_be_bytes([high, low, 0, priority]))));
             }
         }
-        self.delete_acls(existing.into_keys());
+        self.replace_acls(existing.map(acls::found).collect(), wanted);
         Ok(())
     }
 
-    fn delete_acls<'a>(&mut self, rows: impl Iterator<Item = &'a Uuid>) {
-        for uuid in rows {
-            self.touched.insert(*uuid);
-            self.operations.push(acls::delete(*uuid));
+    fn replace_acls(&mut self, existing: Vec<Owned>, wanted: Vec<Owned>) {
+        for (uuid, operation) in rows::changes(existing, wanted) {
+            self.touched.insert(uuid);
+            self.operations.push(operation);
         }
     }
 
@@ -176,7 +156,8 @@ impl Batch {
         known: &BTreeSet<ServiceId>,
     ) -> Result<(), AccessError> {
         let is_orphan = |row: &&Uuid| !known.contains(&ServiceId::of_row(**row));
-        self.delete_acls(replica.table(ACL)?.keys().filter(is_orphan));
+        let surplus = replica.table(ACL)?.iter().filter(|(row, _)| is_orphan(row));
+        self.replace_acls(surplus.map(acls::found).collect(), Vec::new());
         let mut orphans = replica.table(LOAD_BALANCER)?.keys().filter(is_orphan);
         orphans.try_for_each(|uuid| self.delete(replica, *uuid))
     }

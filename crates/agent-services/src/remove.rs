@@ -73,6 +73,6 @@ fn deletions(replica: &Replica) -> Result<Transaction, AccessError> {
             transaction = transaction.delete(table, vec![Condition::uuid(*uuid)]);
         }
     }
-    let acls = replica.table(acls::ACL)?.keys().copied().map(acls::delete);
-    Ok(acls.fold(transaction, Transaction::push))
+    let acls = replica.table(acls::ACL)?.iter().map(acls::found);
+    Ok(agent_core::rows::diff(acls.collect(), []).fold(transaction, Transaction::push))
 }

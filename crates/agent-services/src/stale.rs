@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use agent_core::conntrack::{self, Filter, Tuple};
-use ovn::in_force::{self, Configured};
+use agent_core::sequence;
 use ovsdb::Client;
 use plan_services::Frontend;
 use telemetry::Chain;
@@ -34,7 +34,7 @@ pub(crate) fn flusher(north: Client, socket: PathBuf) -> (NewVips, impl Future<O
                     vips.append(&mut more);
                 }
                 // Before the flows are installed, the next packet would recreate the entry.
-                wait_for_flows(&north).await;
+                sequence::installed(&north).await;
                 flush(socket, &Vec::from_iter(vips.iter().map(filter))).await;
                 let filters = vips.iter().map(untranslated).collect();
                 drop(repeat.send((Instant::now() + REVALIDATION, filters)));
@@ -57,18 +57,6 @@ async fn flush(socket: &Path, filters: &[Filter]) {
             "UDP clients of new Services may not reach them: {}",
             Chain(&error)
         );
-    }
-}
-
-async fn wait_for_flows(north: &Client) {
-    let read = || -> Option<Configured> { north.with_replica(in_force::configured)?.ok()? };
-    let mut status = north.watch();
-    let target = read().map_or(0, |counters| counters.written);
-    // A recreated database counts from zero again.
-    while read().is_some_and(|now| now.in_force < target.min(now.written)) {
-        if status.changed().await.is_err() {
-            return;
-        }
     }
 }
 

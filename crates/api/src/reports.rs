@@ -11,3 +11,6 @@ pub use routes::{Narrow, condition, gaps, narrow_paths, readiness_causes, unused
 
 #[cfg(test)]
 mod tests;
+
+/// A node condition: present and False while locked pods lack the CNI plugin's nftables rules.
+pub const HOST_CLIENTS_MARKED: &str = "HostClientsMarked";

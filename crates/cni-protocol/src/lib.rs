@@ -25,6 +25,12 @@ pub const DEFAULT_SOCKET: &str = "/run/noverlay/cni.sock";
 /// The bit of the packet mark for the host's traffic that does not come from a system service, such as the kubelet. The plugin's
 /// rules set it, and the node-agent's ACLs test it.
 pub const UNTRUSTED_MARK_BIT: u8 = 21;
+/// The bit for the host's other traffic. The ACLs require it, so that nothing passes without the plugin's rules.
+pub const TRUSTED_MARK_BIT: u8 = 22;
+/// The nftables table with those rules, in family `inet`.
+pub const HOST_CLIENTS_TABLE: &str = "noverlay-host-clients";
+/// The comment of the rule that sets [`TRUSTED_MARK_BIT`]. Older plugins lack that rule.
+pub const TRUSTED_RULE: &str = "system-services";
 
 /// The maximum length of a message, in bytes.
 pub const MAX_MESSAGE: u64 = 1 << 20;

@@ -58,7 +58,7 @@ impl Slot {
     /// Its conntrack zone, above those that ovn-controller allocates.
     #[must_use]
     pub fn zone(self) -> u16 {
-        56_000 + self.0
+        crate::numbers::zone::EGRESS + self.0
     }
 }
 
@@ -157,6 +157,18 @@ pub struct TransitLink {
     pub subnets: Vec<Prefix>,
 }
 
+/// What a node reports about an address. It reports nothing about one that it could serve but does not hold.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Service {
+    /// The node holds it, and has found no obstacle.
+    Served,
+    /// Why this node cannot serve it. Another one may.
+    Unable(String),
+    /// What else has it. No node may announce it.
+    InUse(String),
+}
+
 /// EgressIPs by name.
 pub type Requests = BTreeMap<String, Request>;
 
@@ -176,6 +188,7 @@ pub struct Pod {
 impl Pod {
     /// The EgressIP that decides the pod's traffic of a family, and its exit. Without an exit, that traffic is dropped.
     ///
+    /// The oldest object that has an exit decides, so the others are its standbys.
     /// A pod keeps its address when other addresses move or are removed.
     #[must_use]
     pub fn exit<'a>(
@@ -188,18 +201,19 @@ impl Pod {
                 && request.selects_namespace(&self.namespace_labels)
                 && request.pods.matches(&self.labels)
         });
+        let exits = |request: &'a Request| {
+            request
+                .exits()
+                .filter(|exit| *exit.network == self.network && Family::of(exit.address) == family)
+        };
         let (name, request) = selecting.min_by_key(|(_, request)| {
             (
+                exits(request).next().is_none(),
                 request.addresses.iter().all(|ip| Family::of(*ip) != family),
                 request.created,
             )
         })?;
-        let exits = request
-            .exits()
-            .filter(|exit| *exit.network == self.network && Family::of(exit.address) == family);
-        Some((
-            name,
-            exits.max_by_key(|exit| hash::short(&format!("{} {}", exit.address, self.key))),
-        ))
+        let rank = |exit: &Exit<'_>| hash::short(&format!("{} {}", exit.address, self.key));
+        Some((name, exits(request).max_by_key(rank)))
     }
 }

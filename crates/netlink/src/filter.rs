@@ -5,6 +5,7 @@
 use netlink_sys::protocols::NETLINK_NETFILTER;
 use netlink_sys::{AsyncSocket, AsyncSocketExt, SocketAddr, TokioSocket};
 
+use crate::message;
 use crate::watch::WatchError;
 
 /// `NFNLGRP_NFTABLES`.
@@ -15,10 +16,49 @@ const DONT_WAIT: i32 = 0x40;
 /// So many datagrams are taken at once; a rule is one.
 const AT_ONCE: usize = 10_000;
 
+/// `NFT_MSG_NEWGEN` in `NFNL_SUBSYS_NFTABLES`, the last event of a transaction.
+const COMMITTED: u16 = 0x0a0f;
+/// The attribute with the table's name in all other events.
+const TABLE: u16 = 1;
+/// The size of `struct nfgenmsg`.
+const HEADER: usize = 4;
+
+/// Counts the transactions that concern a table. One transaction can span several datagrams.
+#[derive(Debug, Default)]
+struct Commits {
+    is_concerned: bool,
+    count: usize,
+}
+
+impl Commits {
+    fn add(&mut self, datagram: &[u8], table: Option<&str>) {
+        for event in message::messages(datagram) {
+            match event {
+                None => return self.lose(),
+                Some((COMMITTED, ..)) => {
+                    let counts = std::mem::take(&mut self.is_concerned);
+                    self.count = self.count.saturating_add(counts.into());
+                }
+                Some((_, _, payload)) => {
+                    let attributes = message::attributes(payload.get(HEADER..).unwrap_or_default());
+                    let name = attributes.flatten().find(|(kind, _)| *kind == TABLE);
+                    let name = name.and_then(|(_, name)| name.strip_suffix(&[0]));
+                    self.is_concerned |= table.is_none_or(|own| name == Some(own.as_bytes()));
+                }
+            }
+        }
+    }
+
+    fn lose(&mut self) {
+        self.count = usize::MAX;
+    }
+}
+
 /// The subscription.
 pub struct FilterWatcher {
     socket: TokioSocket,
     buffer: Vec<u8>,
+    commits: Commits,
 }
 
 impl FilterWatcher {
@@ -33,6 +73,7 @@ impl FilterWatcher {
             socket.socket_mut().add_membership(GROUP)?;
             Ok(Self {
                 socket,
+                commits: Commits::default(),
                 buffer: Vec::with_capacity(64 * 1024),
             })
         };
@@ -44,23 +85,36 @@ impl FilterWatcher {
     /// # Errors
     /// When the socket fails for good.
     pub async fn changed(&mut self) -> Result<(), WatchError> {
-        self.buffer.clear();
-        match self.socket.recv(&mut self.buffer).await {
-            Err(error) if error.raw_os_error() != Some(NO_BUFFERS) => {
-                return Err(WatchError(error));
-            }
-            Ok(()) | Err(_) => {}
-        }
-        for _ in 0..AT_ONCE {
+        self.committed(None).await
+    }
+
+    /// Waits for a transaction that changes `table`, or any table. Cancel-safe.
+    ///
+    /// # Errors
+    /// If the socket fails.
+    pub async fn committed(&mut self, table: Option<&str>) -> Result<(), WatchError> {
+        while self.take_commits(table) == 0 {
             self.buffer.clear();
-            let more = self.socket.socket_ref().recv(&mut self.buffer, DONT_WAIT);
-            match more {
-                Ok(length) if length > 0 => {}
-                Err(error) if error.raw_os_error() == Some(NO_BUFFERS) => {}
-                Ok(_) | Err(_) => break,
+            match self.socket.recv(&mut self.buffer).await {
+                Ok(()) => self.commits.add(&self.buffer, table),
+                Err(error) if error.raw_os_error() == Some(NO_BUFFERS) => self.commits.lose(),
+                Err(error) => return Err(WatchError(error)),
             }
         }
         Ok(())
+    }
+
+    /// The number of such transactions since the last call, without waiting. It is `usize::MAX` if events were lost.
+    pub fn take_commits(&mut self, table: Option<&str>) -> usize {
+        for _ in 0..AT_ONCE {
+            self.buffer.clear();
+            match self.socket.socket_ref().recv(&mut self.buffer, DONT_WAIT) {
+                Ok(length) if length > 0 => self.commits.add(&self.buffer, table),
+                Err(error) if error.raw_os_error() == Some(NO_BUFFERS) => self.commits.lose(),
+                Ok(_) | Err(_) => break,
+            }
+        }
+        std::mem::take(&mut self.commits.count)
     }
 }
 

@@ -28,8 +28,11 @@ pub(crate) struct Network {
     pub(crate) switch: String,
     pub(crate) router: String,
     pub(crate) router_port: String,
+    /// The peer of `router_port`.
+    pub(crate) switch_port: String,
     pub(crate) subnets: Vec<Prefix>,
-    pub(crate) join_subnets: Vec<Prefix>,
+    /// The join addresses in use.
+    pub(crate) join: Vec<Prefix>,
     /// The router's addresses on the transit switch. Empty without tunnels.
     pub(crate) transit: Vec<InterfaceAddr>,
     pub(crate) tunnel_mtu: u32,
@@ -71,7 +74,11 @@ impl Network {
             router: view.cluster_router().to_string(),
             router_port: view.switch_router_port(),
             subnets: view.share.network.prefixes().collect(),
-            join_subnets: view.share.network.join_subnets.clone(),
+            switch_port: match view.layer2() {
+                Some(_) => model::nb::stotr(&view.switch()),
+                None => model::nb::stor(&view.switch()),
+            },
+            join: join_addresses(view),
             transit: if has_transit {
                 view.transit(view.node.id)
             } else {
@@ -87,6 +94,16 @@ impl Network {
             .iter()
             .find(|own| Family::of(own.ip) == Family::of(address))
     }
+}
+
+/// A tenant chooses its join subnets, and could otherwise exempt any external range. The default network's are configured.
+fn join_addresses(view: NetworkView<'_>) -> Vec<Prefix> {
+    if view.name().is_default() {
+        return view.share.network.join_subnets.clone();
+    }
+    let remote = view.node.remotes.values().map(|remote| remote.id);
+    let addresses = remote.chain([view.node.id]).flat_map(|id| view.join_of(id));
+    addresses.map(|own| Prefix::host(own.ip)).collect()
 }
 
 /// The name includes the node, so that a move creates a new port binding.

@@ -5,13 +5,11 @@ use std::net::IpAddr;
 
 use model::egress::{Exit, Pod, Request, Requests};
 use model::nb::priority::{EGRESS_DROP, EGRESS_INTERNAL, EGRESS_REROUTE};
+use model::qos::Rule;
 use model::{Family, Mac, NetworkName, Prefix, hash};
 use plan_node::north::shared::node_ips;
 
 use crate::site::{Network, Site, port_name};
-
-/// Marks replies and exempt destinations. Unlike an `allow` policy, it leaves lower router policies in effect.
-const EXEMPT: i64 = 42;
 
 /// A row. `P` identifies a pod's switch port.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -110,19 +108,19 @@ fn confine<P>(
 ) -> Vec<Row<P>> {
     let group = format!("noverlay_egress_pods_{}", hash::fnv1a64(name.as_str()));
     let switch = || network.switch.clone();
-    let mut internal = [network.subnets.as_slice(), &network.join_subnets].concat();
+    let mut internal = [network.subnets.as_slice(), &network.join].concat();
     internal.extend(network.transit.iter().map(model::InterfaceAddr::subnet));
     let mut rows = vec![Row::Tracking { switch: switch() }];
     for family in BTreeSet::from_iter(network.subnets.iter().map(Prefix::family)) {
         let ip = family.ovn_protocol();
         let from = format!("{ip}.src == ${group}_{ip}");
         let to = |list: Vec<String>| format!("{from} && {ip}.dst == {{{}}}", list.join(", "));
-        let mark = |direction, priority, matches, mark| Row::Mark {
+        let mark = |rule: Rule| Row::Mark {
             switch: switch(),
-            direction,
-            priority,
-            matches,
-            mark,
+            direction: rule.direction,
+            priority: rule.priority,
+            matches: rule.matches,
+            mark: rule.mark.unwrap_or_default().into(),
         };
         let policy = |priority, matches, action| Row::Policy {
             router: network.router.clone(),
@@ -133,26 +131,12 @@ fn confine<P>(
         };
         let mut exempt = texts(&site.exempt, family);
         exempt.push(format!("${}", node_ips(family).id));
+        let port = &network.switch_port;
+        // Unlike an `allow` policy, a mark leaves lower router policies in effect.
         rows.extend([
-            mark(
-                "from-lport",
-                103,
-                format!("{from} && ct.trk && ct.rpl"),
-                EXEMPT,
-            ),
-            // This direction follows load balancing, so it sees a Service's endpoint.
-            mark("to-lport", 103, to(exempt), EXEMPT),
-            // The userspace datapath drops marked packets in tunnels.
-            mark(
-                "to-lport",
-                104,
-                format!(
-                    "outport == \"{}\" && {}",
-                    model::nb::stor(&network.switch),
-                    to(texts(&internal, family))
-                ),
-                0,
-            ),
+            mark(Rule::exempt(port, &format!("{from} && ct.trk && ct.rpl"))),
+            mark(Rule::exempt(port, &to(exempt))),
+            mark(Rule::unmarked(port, &to(texts(&internal, family)))),
             policy(EGRESS_INTERNAL, to(texts(&internal, family)), "allow"),
             policy(EGRESS_DROP, outbound(network, &group, family), "drop"),
         ]);

@@ -13,9 +13,39 @@ pub enum Fault {
     CniRequestsFailing,
 }
 
+/// A condition that a component adds to its node's report.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Condition {
+    /// The type.
+    pub kind: String,
+    /// The status.
+    pub is_true: bool,
+    /// The reason.
+    pub reason: &'static str,
+    /// The message.
+    pub message: String,
+}
+
+impl Condition {
+    /// A condition with these fields.
+    #[must_use]
+    pub fn new(kind: &str, is_true: bool, reason: &'static str, message: String) -> Self {
+        Self {
+            kind: kind.to_owned(),
+            is_true,
+            reason,
+            message,
+        }
+    }
+}
+
+/// Conditions by the common prefix of their types.
+pub type Conditions = BTreeMap<&'static str, Vec<Condition>>;
+
 /// The current faults and their messages. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Faults(Arc<Mutex<BTreeMap<Fault, String>>>);
+pub struct Faults(Arc<Mutex<BTreeMap<Fault, String>>>, Arc<Mutex<Conditions>>);
 
 impl Faults {
     /// Raises a fault, or clears it with `None`. Each new message causes an API write, so omit counters and times.
@@ -25,6 +55,21 @@ impl Faults {
             Some(message) => faults.insert(fault, message),
             None => faults.remove(&fault),
         };
+    }
+
+    /// Replaces the conditions whose types start with `prefix`.
+    pub fn set_conditions(&self, prefix: &'static str, conditions: Vec<Condition>) {
+        let mut all = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+        all.insert(prefix, conditions);
+    }
+
+    /// The current conditions. A prefix is absent until its component has reported.
+    #[must_use]
+    pub fn conditions(&self) -> Conditions {
+        self.1
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// The faults that are raised now.

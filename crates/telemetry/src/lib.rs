@@ -31,7 +31,7 @@ use tracing_subscriber::reload::{self, Handle};
 use tracing_subscriber::util::SubscriberInitExt;
 
 pub use self::deprecated::deprecated_aliases;
-pub use self::faults::{Fault, Faults};
+pub use self::faults::{Condition, Conditions, Fault, Faults};
 pub use self::readiness::Readiness;
 pub use self::secure::{Authorizer, CertificateError, CertificateFiles, Secure, Verdict};
 use self::secure::{MetricsListener, Transport};

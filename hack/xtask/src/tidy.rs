@@ -70,11 +70,13 @@ const ARROWS: &[(&str, &[&str])] = &[
     (
         "agent-core",
         &[
+            "host",
             "kube-edge",
             "model",
             "netlink",
             "ovsdb",
             "pod-network",
+            "reconcile",
             "telemetry",
         ],
     ),
@@ -105,6 +107,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "agent-policy",
             "api",
             "cni-protocol",
+            "host",
             "kube-edge",
             "model",
             "netlink",

@@ -59,6 +59,8 @@ pub(crate) struct Health {
     pub(crate) ovn: Option<OvnState>,
     /// What the components report without becoming unready.
     pub(crate) faults: BTreeMap<Fault, String>,
+    /// The conditions that they add.
+    pub(crate) conditions: telemetry::Conditions,
     /// `NB_Global.ipsec`.
     pub(crate) has_ipsec: bool,
 }

@@ -1,48 +1,37 @@
 //! Keeps the SNAT rules of `hostPort` in place. Without them, a host port lets local pods bypass ingress policies.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use agent_core::resync::Resync;
+use agent_core::Context;
+use agent_core::readiness::Check;
 use host::nft::elements::{BaseChain, ElementTable, Elements};
+use model::numbers::mark::PORTMAP;
 use pod_network::Networks;
 use pod_network::host_ports::{CHAIN, HOOK, TABLE, rules};
-use telemetry::{Chain, WarnOnce};
-use tokio::sync::watch;
 
-const PERIOD: Duration = Duration::from_secs(30);
+/// The table on a node with another Service proxy, where [`TABLE`] belongs to node-setup.
+pub(super) const GUARD: &str = "noverlay-host-port-guard";
 
-pub(super) async fn run(mut networks: watch::Receiver<Option<Arc<Networks>>>) {
-    let (mut resync, mut warned) = (Resync::every(PERIOD), WarnOnce::default());
-    loop {
-        let wanted = networks.borrow_and_update().as_deref().map(table);
-        if let Some(table) = wanted {
-            match table.sync(&Elements::new(), true).await {
-                Ok(_) => warned.clear(&()),
-                Err(error) => {
-                    warned.warn(
-                        (),
-                        format!("cannot write table inet {TABLE}: {}", Chain(&error)),
-                    );
-                }
-            }
-        }
-        tokio::select! {
-            Ok(()) = networks.changed() => {}
-            () = resync.due() => {}
-        }
-    }
-}
-
-fn table(networks: &Networks) -> ElementTable {
-    let addresses = networks.bridge_addresses.iter();
-    ElementTable {
-        name: TABLE,
-        sets: Vec::new(),
-        chains: vec![BaseChain {
+/// With another proxy, the rules match only what portmap would masquerade, so that the proxy can preserve client addresses.
+pub(super) fn run(context: &Context, has_services: bool) -> impl Future<Output = ()> + use<> {
+    let (name, scope) = if has_services {
+        (TABLE, String::new())
+    } else {
+        (GUARD, format!("meta mark & {PORTMAP:#x} != 0 "))
+    };
+    let plan = move |networks: &Arc<Networks>| {
+        let rules = networks
+            .bridge_addresses
+            .iter()
+            .flat_map(|address| rules(address.ip));
+        let chains = vec![BaseChain {
             name: CHAIN,
             hook: HOOK,
-            rules: addresses.flat_map(|address| rules(address.ip)).collect(),
-        }],
-    }
+            rules: rules.map(|rule| format!("{scope}{rule}")).collect(),
+        }];
+        let sets = Vec::new();
+        (ElementTable { name, sets, chains }, Elements::new())
+    };
+    let check = Check::new("host-ports", &context.readiness);
+    agent_core::nft::keep(name, context.networks.clone(), plan, check)
 }

@@ -286,6 +286,9 @@ impl<'e, 'a> Examination<'e, 'a> {
                 self.add(cause, &condition.message, &[]);
             }
         }
+        if let Some(condition) = self.node.failed(reports::HOST_CLIENTS_MARKED) {
+            self.push(Finding::reported(condition), &[]);
+        }
         let explains_requests = is_explained || self.has(Cause::PodsNotServed);
         if let Some(finding) = self.node.failed(PODS_ATTACHABLE).map(Finding::reported)
             && !(explains_requests && finding.kind() == Cause::CniRequestsFailing)

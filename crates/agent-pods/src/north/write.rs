@@ -19,6 +19,7 @@ use super::{North, PORT, SWITCH, Switch, remote};
 use crate::allocator::{Allocator, capacity};
 use crate::bandwidth::Limits;
 use crate::database::{Outcomes, Schema};
+use crate::isolation::Admit;
 use crate::layer2::plan::RemotePorts;
 use crate::port::{Port, Role};
 use crate::{isolation, layout};
@@ -49,6 +50,8 @@ pub(crate) enum Change {
 pub(crate) struct Writer {
     networks: watch::Receiver<Option<Arc<Networks>>>,
     allocators: BTreeMap<NetworkName, Allocator>,
+    /// What locked ports admit, once that is known.
+    pub(crate) admit: watch::Sender<Option<Admit>>,
 }
 
 impl Writer {
@@ -57,6 +60,7 @@ impl Writer {
         Self {
             networks,
             allocators,
+            admit: watch::Sender::default(),
         }
     }
 }
@@ -90,7 +94,7 @@ impl Schema for Writer {
             remote: Vec::new(),
         };
         let outcomes = changes.iter().map(|change| batch.add(change)).collect();
-        (batch.transaction(), outcomes)
+        (batch.transaction(*self.admit.borrow()), outcomes)
     }
 }
 
@@ -226,7 +230,7 @@ impl<'a> Batch<'a> {
         Ok(())
     }
 
-    fn transaction(self) -> Option<Transaction> {
+    fn transaction(self, admit: Option<Admit>) -> Option<Transaction> {
         let mut transaction = Transaction::new("OVN_Northbound").comment("noverlay: pods");
         for switch in self.view.switches.values() {
             transaction = self.change_ports(transaction, switch);
@@ -243,11 +247,13 @@ impl<'a> Batch<'a> {
             let kept = self.view.locked().filter(|id| !self.removals.contains(id));
             let locked = kept.chain(inserts.map(|new| new.uuid)).collect();
             let group = self.view.group.as_ref();
-            transaction = isolation::ensure(transaction, group, &locked, network);
+            let changes = isolation::changes(group, locked, network, admit);
+            transaction = isolation::apply(transaction, group, changes);
         }
-        for difference in self.view.qos_differences() {
-            transaction = difference.apply(transaction);
-        }
+        transaction = self
+            .view
+            .qos_differences()
+            .fold(transaction, Transaction::push);
         for difference in self.remote {
             transaction = difference.apply(transaction);
         }

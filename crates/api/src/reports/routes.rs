@@ -118,7 +118,7 @@ pub fn readiness_causes(status: &NodeRoutesStatus) -> BTreeSet<Cause> {
 fn cause_of_check(check: &str) -> Cause {
     match check {
         "egress-ip" | "egress-node" => Cause::EgressIpsNotProgrammed,
-        "pods" | "layer2-ports" => Cause::PodsNotServed,
+        "pods" | "host-ports" | "layer2-ports" => Cause::PodsNotServed,
         "services" | "node-ports" => Cause::ServicesNotProgrammed,
         "network-policy" => Cause::NetworkPoliciesNotProgrammed,
         _ => Cause::NotReady,

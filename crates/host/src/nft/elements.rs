@@ -10,6 +10,30 @@ use super::{NO_TABLE, NftError, run};
 /// Elements by set name and key, spelled as `nft --numeric` lists them. The value is empty in a set.
 pub type Elements = BTreeMap<(String, String), String>;
 
+const INET: &str = "inet";
+
+/// Lists a table. The text is empty if the table does not exist.
+///
+/// # Errors
+/// If nft cannot be run or fails.
+pub async fn listing(family: &str, name: &str) -> Result<String, NftError> {
+    match run(&["--numeric", "list", "table", family, name], None).await {
+        Err(NftError::Failed(message)) if message.contains(NO_TABLE) => Ok(String::new()),
+        listing => listing,
+    }
+}
+
+/// Deletes a table. Returns whether it existed.
+///
+/// # Errors
+/// If nft cannot be run or rejects the change.
+pub async fn delete(family: &str, name: &str) -> Result<bool, NftError> {
+    match run(&["delete", "table", family, name], None).await {
+        Err(NftError::Failed(message)) if message.contains(NO_TABLE) => Ok(false),
+        result => result.map(|_| true),
+    }
+}
+
 /// The definition of a table.
 #[derive(Debug, Clone)]
 pub struct ElementTable {
@@ -39,16 +63,31 @@ impl ElementTable {
     /// # Errors
     /// If nft cannot be run or rejects the change.
     pub async fn sync(&self, wanted: &Elements, prune: bool) -> Result<bool, NftError> {
-        let listing = self.list().await?;
+        self.sync_in(INET, wanted, prune).await
+    }
+
+    /// [`Self::sync`] for a table of any family.
+    ///
+    /// # Errors
+    /// If nft cannot be run or rejects the change.
+    pub async fn sync_in(
+        &self,
+        family: &str,
+        wanted: &Elements,
+        prune: bool,
+    ) -> Result<bool, NftError> {
+        let listing = listing(family, self.name).await?;
         let rules: usize = self.chains.iter().map(|chain| chain.rules.len()).sum();
-        let script = if listing.matches(&self.version()).count() == rules {
+        let is_defined =
+            listing.matches(&self.version()).count() == rules && !listing.contains("flags dormant");
+        let script = if is_defined {
             let mut current = parse(&listing);
             current.retain(|id, _| prune || wanted.contains_key(id));
-            self.changes(&current, wanted)
+            self.changes(family, &current, wanted)
         } else {
-            self.definition() + &self.changes(&Elements::new(), wanted)
+            self.definition(family) + &self.changes(family, &Elements::new(), wanted)
         };
-        self.write(script).await
+        self.write(family, script).await
     }
 
     /// Replaces the elements `old` with `new`, and leaves all others alone. Returns whether it wrote anything.
@@ -56,7 +95,7 @@ impl ElementTable {
     /// # Errors
     /// If nft cannot be run or rejects the change, for example because an old element is missing.
     pub async fn update(&self, old: &Elements, new: &Elements) -> Result<bool, NftError> {
-        self.write(self.changes(old, new)).await
+        self.write(INET, self.changes(INET, old, new)).await
     }
 
     /// Deletes the table. Returns whether it existed.
@@ -64,10 +103,7 @@ impl ElementTable {
     /// # Errors
     /// If nft cannot be run or rejects the change.
     pub async fn delete(&self) -> Result<bool, NftError> {
-        match run(&["delete", "table", "inet", self.name], None).await {
-            Err(NftError::Failed(message)) if message.contains(NO_TABLE) => Ok(false),
-            result => result.map(|_| true),
-        }
+        delete(INET, self.name).await
     }
 
     /// Deletes the table if [`Self::sync`] wrote it, with any definition. Returns whether it did.
@@ -75,22 +111,15 @@ impl ElementTable {
     /// # Errors
     /// If nft cannot be run or rejects the change.
     pub async fn delete_if_synced(&self) -> Result<bool, NftError> {
-        Ok(self.list().await?.contains(" comment \"") && self.delete().await?)
+        Ok(listing(INET, self.name).await?.contains(" comment \"") && self.delete().await?)
     }
 
-    async fn list(&self) -> Result<String, NftError> {
-        match run(&["--numeric", "list", "table", "inet", self.name], None).await {
-            Err(NftError::Failed(message)) if message.contains(NO_TABLE) => Ok(String::new()),
-            listing => listing,
-        }
-    }
-
-    async fn write(&self, script: String) -> Result<bool, NftError> {
+    async fn write(&self, family: &str, script: String) -> Result<bool, NftError> {
         if script.is_empty() {
             return Ok(false);
         }
         // The listing keeps nft from reading other tables (see `confined`), and --terse from reading elements.
-        let script = format!("{script}list table inet {}\n", self.name);
+        let script = format!("{script}list table {family} {}\n", self.name);
         run(&["--terse", "-f", "-"], Some(script)).await?;
         Ok(true)
     }
@@ -105,12 +134,12 @@ impl ElementTable {
         format!("comment \"{}\"", model::hash::short(&text))
     }
 
-    fn definition(&self) -> String {
+    fn definition(&self, family: &str) -> String {
         let (name, version) = (self.name, self.version());
         let mut lines = vec![
-            format!("add table inet {name}"),
-            format!("delete table inet {name}"),
-            format!("table inet {name} {{"),
+            format!("add table {family} {name}"),
+            format!("delete table {family} {name}"),
+            format!("table {family} {name} {{"),
         ];
         lines.extend(self.sets.iter().cloned());
         for chain in &self.chains {
@@ -121,7 +150,7 @@ impl ElementTable {
         lines.join("\n") + "\n}\n"
     }
 
-    fn changes(&self, old: &Elements, new: &Elements) -> String {
+    fn changes(&self, family: &str, old: &Elements, new: &Elements) -> String {
         let mut script = String::new();
         for (verb, from, other) in [("delete", old, new), ("add", new, old)] {
             let mut by_set: BTreeMap<&str, String> = BTreeMap::new();
@@ -140,7 +169,7 @@ impl ElementTable {
             for (set, list) in by_set {
                 let _ = writeln!(
                     script,
-                    "{verb} element inet {} {set} {{ {list}}}",
+                    "{verb} element {family} {} {set} {{ {list}}}",
                     self.name
                 );
             }
@@ -207,9 +236,9 @@ mod tests {
         let old = elements(&[("m", "a", "1"), ("m", "b", "2")]);
         let new = elements(&[("m", "a", "3"), ("m", "b", "2"), ("s", "c", "")]);
         assert_eq!(
-            table.changes(&old, &new),
+            table.changes(INET, &old, &new),
             "delete element inet t m { a, }\nadd element inet t m { a : 3, }\nadd element inet t s { c, }\n"
         );
-        assert_eq!(table.changes(&new, &new), "");
+        assert_eq!(table.changes(INET, &new, &new), "");
     }
 }

@@ -247,6 +247,16 @@ catalog! {
         "Check that the node-agent can watch EgressIPs. Its /readyz has the error.";
     EgressIpNotAssigned = "EgressIpNotAssigned", Node, Snat, PodNetwork, "an-egressip-does-not-work",
         "Correct the EgressIP, or provide a node for it, as the message says.";
+    EgressIpInUse = "EgressIpInUse", Node, Snat, PodNetwork, "an-egressip-does-not-work",
+        "Choose an unused address, or remove it from its other holder.";
+    EgressIpNotServed = "EgressIpNotServed", Node, Snat, PodNetwork, "an-egressip-does-not-work",
+        "Repair the egress node as the message says, or label a healthy node with k8s.ovn.org/egress-assignable.";
+    EgressIpHeldTwice = "EgressIpHeldTwice", Node, Snat, PodNetwork, "an-egressip-does-not-work",
+        "Restore the former egress node's agents and their access to the API server, or shut that node down.";
+    HostClientRulesMissing = "HostClientRulesMissing", NewPods, Network, PodNetwork, "the-kubelet-cannot-probe-a-pod",
+        "Install nft on the host, and start any pod of a user-defined network on the node.";
+    UnknownClientsDenied = "UnknownClientsDenied", NewPods, Network, PodNetwork, NODE_DOWN,
+        "Restore the node-agent. It admits the new pods when it has read their labels.";
     PodAddressesExhausted = "PodAddressesExhausted", NewPods, Network, PodNetwork, "pod-addresses-are-exhausted",
         "Move pods to other nodes, and keep the kubelet's maxPods below the size of the node's subnet.";
     CniRequestsFailing = "CniRequestsFailing", NewPods, Network, PodNetwork, "a-pod-does-not-start",

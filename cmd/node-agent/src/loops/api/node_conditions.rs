@@ -49,8 +49,34 @@ pub(super) fn conditions(
     [agent, ovn]
         .into_iter()
         .chain(pods)
+        .chain(of_components(health, existing))
         .chain([ready])
         .collect()
+}
+
+/// Until a restarted agent is ready, the conditions of a component that has not reported stay as they are.
+fn of_components(health: &Health, existing: &[Condition]) -> Vec<Condition> {
+    let kept = existing.iter().filter(|c| {
+        health.agent != Some(AgentState::Ready)
+            && ![AGENT_READY, OVN_APPLIED, PODS_ATTACHABLE, READY].contains(&c.type_.as_str())
+            && !health
+                .conditions
+                .keys()
+                .any(|prefix| c.type_.starts_with(prefix))
+    });
+    let current = health.conditions.values().flatten().map(|now| {
+        let before = existing.iter().find(|c| c.type_ == now.kind);
+        let status = if now.is_true { "True" } else { "False" };
+        stated(
+            &now.kind,
+            before,
+            (status, (now.reason, ""), now.message.clone()),
+        )
+        .0
+    });
+    let mut all = Vec::from_iter(current.chain(kept.cloned()));
+    all.sort_by(|a, b| a.type_.cmp(&b.type_));
+    all
 }
 
 /// The checks that `AgentReady` is about.
@@ -216,6 +242,19 @@ mod tests {
         let written = conditions(&stalled, &[], &[]);
         assert_eq!(conditions(&Health::default(), &[], &written), written);
         assert_eq!(conditions(&stalled, &[], &written), written);
+    }
+
+    #[test]
+    fn a_components_condition_survives_a_restart_until_it_reports() {
+        let mut now = health(AgentState::Ready, OvnState::Applied);
+        let own = telemetry::Condition::new("Own-1", false, "Broken", String::new());
+        now.conditions.insert("Own-", vec![own]);
+        let written = conditions(&now, &[], &[]);
+        assert_eq!(written[2].reason, "Broken");
+        let mut starting = Health::default();
+        assert_eq!(conditions(&starting, &[], &written), written);
+        starting.conditions.insert("Own-", Vec::new());
+        assert_eq!(conditions(&starting, &[], &written).len(), 3);
     }
 
     #[test]

@@ -1,0 +1,87 @@
+//! The packet marks, conntrack zones and priorities that components share on a node.
+//!
+//! Invariant: no two uses overlap within a table, and `docs/reference/numbers.md` lists all of them.
+//! Add each new number to the list in `numbers/tests.rs`, which checks both. That list also has the numbers of other modules.
+
+#[cfg(test)]
+mod tests;
+
+/// Packet marks.
+pub mod mark {
+    /// Replies and exempt destinations of a pod with an EgressIP.
+    pub const EGRESS_EXEMPT: u32 = 42;
+    /// The host's own connections to local pods through a Service, which NetworkPolicies admit.
+    pub const OWN_NODE: u32 = 0x3f8;
+    /// Load-balanced packets that need SNAT and have had no reply.
+    pub const UNANSWERED: u32 = 0x3f9;
+    /// A user-defined network's mark is this plus its ID.
+    pub const NETWORKS: u32 = 0x1000;
+    /// The bit with which the portmap plugin asks for masquerading.
+    pub const PORTMAP: u32 = 0x2000;
+    /// The bit for host traffic that may not reach a locked `eth0`.
+    pub const UNTRUSTED_CLIENT: u32 = 1 << 21;
+    /// The bit for host traffic that may.
+    pub const TRUSTED_CLIENT: u32 = 1 << 22;
+}
+
+/// Conntrack zones.
+pub mod zone {
+    /// An egress device's zone is this plus its slot.
+    pub const EGRESS: u16 = 56_000;
+    /// Connections of the node's address on the external bridge.
+    pub const NODE: u16 = 64_000;
+    /// From the host to OVN.
+    pub const HOST: u16 = 64_001;
+    /// From OVN to the host.
+    pub const OVN: u16 = 64_002;
+}
+
+/// Priorities of router policies, in addition to [`crate::nb::priority`].
+pub mod policy {
+    /// On the gateway router, sets [`super::mark::UNANSWERED`].
+    pub const MARK_UNANSWERED: i64 = 10;
+    /// On the gateway router, sets [`super::mark::OWN_NODE`].
+    pub const MARK_OWN_NODE: i64 = 11;
+    /// A route of the host has this priority plus its prefix length.
+    pub const HOST_ROUTES: i64 = 700;
+    /// Leads pods to their own node's addresses.
+    pub const OWN_HOST: i64 = 1004;
+    /// Adopt mode: drops pod traffic that would otherwise use a tunnel.
+    pub const NO_TUNNEL: i64 = 1009;
+}
+
+/// Priorities of ACLs that are not a policy's.
+pub mod acl {
+    /// Drops traffic for a load-balancer IP that has source ranges.
+    pub const SOURCE_RANGE_DROP: u8 = 1;
+    /// Admits those ranges.
+    pub const SOURCE_RANGE_ALLOW: u8 = 2;
+    /// Isolates advertised networks from each other.
+    pub const NETWORK_ISOLATION: i64 = 1050;
+    /// Adopt mode: closes the direct path.
+    pub const DIRECT_DROP: i64 = 1190;
+    /// Adopt mode: opens it for pods.
+    pub const DIRECT_ALLOW: i64 = 1191;
+    /// Closes a locked `eth0`.
+    pub const LOCKED_DROP: i64 = 1500;
+    /// Opens it for the kubelet.
+    pub const LOCKED_ALLOW: i64 = 1501;
+}
+
+/// Priorities of [`crate::qos`] rules.
+pub mod qos {
+    /// Sets [`super::mark::EGRESS_EXEMPT`].
+    pub const EXEMPT: i64 = 103;
+    /// Leaves traffic within the pod's network unmarked.
+    pub const UNMARKED: i64 = 104;
+    /// Bandwidth limits.
+    pub const LIMIT: i64 = 1000;
+}
+
+/// Preferences of ip rules, in addition to those in [`crate::kernel`] and [`crate::steering`].
+pub mod rule {
+    /// Packets from an egress device.
+    pub const EGRESS_DEVICE: u32 = 27;
+    /// Packets with an egress device's mark.
+    pub const EGRESS_MARK: u32 = 28;
+}
