@@ -45,7 +45,7 @@ class Checker:
         self.world = site.world()
         self.faults = known.faults(site)
         self.excluded: dict[str, list[Prediction]] = defaultdict(list)
-        self.candidates = []
+        self.candidates: list[Prediction] = []
         for item in cases.specified(self.world, population.slots):
             cause = next((c for c, applies in self.faults.items() if applies(self.world, item)), "")
             (self.excluded[cause] if cause else self.candidates).append(item)
@@ -63,7 +63,7 @@ class Checker:
         return cases.cover(self.candidates, cases.sample_keys, self.random)
 
     def _requests(self, items: Sequence[Prediction], run: str) -> dict[str, list[Request]]:
-        requests = defaultdict(list)
+        requests: dict[str, list[Request]] = defaultdict(list)
         for number, item in enumerate(items):
             timeout, case = SILENCE if item.verdict == DROP else TIMEOUT, item.case
             request = f"{run}{number}", item.address, item.port, case.protocol, case.size, timeout

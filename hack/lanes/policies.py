@@ -41,7 +41,7 @@ class Side(NamedTuple):
         """The kind of policy that denies the connection, if any."""
         for firewall in self.applicable(FIREWALL) if not self.peer.namespace else []:
             rules = (r for r in firewall["egress"] if self._matches(r | {"to": [r["to"]]}))
-            if next(rules, {}).get("type") == "Deny":
+            if next((rule["type"] for rule in rules), "") == "Deny":
                 return FIREWALL
         if (verdict := self._tier("Admin", ADMIN)) is not None:
             return verdict
@@ -73,7 +73,7 @@ class Side(NamedTuple):
                 server = self.pod if self.direction == "ingress" else self.peer
                 return bool(server.namespace) and NAMED_PORTS[name] == (self.protocol, self.port)
             case {"protocol": protocol, "port": first}:
-                last = term.get("endPort", first)
+                last = term.get("endPort") or first
                 return bool(protocol == self.protocol and first <= self.port <= last)
             case {"portNumber": inner}:
                 return self._is_port(inner)

@@ -52,7 +52,11 @@ def parse_arguments() -> argparse.Namespace:
     test.add_argument("scenario", choices=lanes.SCENARIOS)
     test.add_argument("--keep", action="store_true", help="leave the machines running")
     add("prepare", help="only fill the caches").add_argument(
-        "--release", action="store_true", help="also build the release that `test upgrade` installs"
+        "--release",
+        nargs="?",
+        const=scenarios.RELEASE,
+        metavar="COMMIT",
+        help="also build a release (default: the one that `test upgrade` installs)",
     )
     # argparse would take a client's leading options for its own.
     return parser.parse_args(sys.argv[1:2] if set(sys.argv[1:2]) & set(CLIENTS) else None)
@@ -114,7 +118,7 @@ def main() -> None:
             cluster.prepare()
             images.current()
             if arguments.release:
-                images.released(scenarios.RELEASE)
+                images.released(arguments.release)
 
 
 if __name__ == "__main__":

@@ -50,6 +50,12 @@ def parse_arguments() -> argparse.Namespace:
         metavar="SHARD",
         help="the named shards; without names, those that --list shows as due",
     )
+    tier.add_argument(
+        "--lanes",
+        nargs="*",
+        metavar="LANE",
+        help="every feature together against the oracle: the named lanes, or all",
+    )
     tier.add_argument("--all", action="store_true", help="the gate and every shard (hours)")
     parser.add_argument("--list", action="store_true", help="list the shards and run nothing")
     parser.add_argument("--json", action="store_true", help="with --list: the names as JSON")
@@ -125,7 +131,7 @@ def run_shard(runner: Runner, shard: Group, tests: Sequence[Test], commit: str |
     started = time.monotonic()
     passed = runner.group(shard, tests)
     seconds = round(time.monotonic() - started)
-    if seconds > SHARD_BUDGET_SECONDS:
+    if seconds > SHARD_BUDGET_SECONDS and not shard.name.startswith(tiers.LANE):
         runner.step(f"{shard.name} took longer than 20 minutes; split it if the machine was idle")
     if not passed:
         runner.step(f"{shard.name} FAILED after {seconds} s; to repeat it: {repeat}")
@@ -194,6 +200,8 @@ def main() -> int:
         shards = [config.shard(name) for name in arguments.long]
         shards = shards or ledger.due(config.shards, shard_histories(config))
         print("==> test: shards:", *(shard.name for shard in shards), flush=True)
+    if arguments.lanes is not None:
+        stages, shards = [], config.lanes(arguments.lanes)
     option = "--for-quick" if arguments.quick else "--for-gate"
     if run(["hack/tools", option], CHECKOUT, os.environ) != 0:
         return 1

@@ -7,6 +7,9 @@ from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
 from typing import Any, NamedTuple
 
+# Lanes are the shards with this prefix.
+LANE = "lane-"
+
 
 class UsageError(Exception):
     """A mistake in the arguments or in a file of the test runner."""
@@ -70,6 +73,13 @@ class Tiers:
                 return shard
         allowed = ", ".join(shard.name for shard in self.shards)
         raise UsageError(f"unknown shard {name!r}; allowed: {allowed}")
+
+    def lanes(self, names: Sequence[str]) -> list[Group]:
+        """The named lanes, or all of them."""
+        known = {s.name.removeprefix(LANE): s for s in self.shards if s.name.startswith(LANE)}
+        if unknown := [name for name in names if name not in known]:
+            raise UsageError(f"unknown lane {unknown[0]!r}; allowed: {', '.join(known)}")
+        return [known[name] for name in names or known]
 
 
 def parse(text: str) -> Tiers:
