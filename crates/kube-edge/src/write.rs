@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::Poll;
 
-use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::core::{ApiResource, DynamicObject};
 use kube::{Api, Resource};
 use model::ObjectKey;
@@ -233,6 +233,38 @@ impl Writer {
         let call = api.patch_metadata(&key.name, &params, &patch);
         let done = self.call("apply", &resource.kind, key, call).await;
         self.ended(&resource, Outcome::Applied, done.map(drop))
+    }
+
+    /// Creates an object unless it exists, and returns whether it did. An existing object is never changed.
+    ///
+    /// # Errors
+    /// If the API server rejects the read or the write, or does not respond.
+    pub async fn create_if_absent<K>(
+        &self,
+        key: &ObjectKey,
+        fields: Value,
+    ) -> Result<bool, WriteError>
+    where
+        K: Resource<DynamicType = ()>,
+    {
+        let (api, resource) = self.api::<K>(key);
+        // The read must not count as a write.
+        let reader = Self::new(self.client.clone(), self.manager);
+        let read = api.get_metadata(&key.name);
+        match reader.call("read", &resource.kind, key, read).await {
+            Err(error) if error.code() == Some(404) => {}
+            other => return other.map(|_| false),
+        }
+        let object = DynamicObject::new(&key.name, &resource).data(fields);
+        let params = PostParams {
+            field_manager: Some(self.manager.to_owned()),
+            ..PostParams::default()
+        };
+        let call = api.create(&params, &object);
+        match self.call("create", &resource.kind, key, call).await {
+            Err(error) if error.is_conflict() => Ok(false),
+            other => self.ended(&resource, Outcome::Applied, other.map(|_| true)),
+        }
     }
 
     /// Passes an apply through validation and admission without storing it. The observer is not called.

@@ -55,6 +55,9 @@ impl FrrConfiguration {
 /// Bytes of the longest password of a session that FRR takes (`PEER_PASSWORD_MAXLEN`, the kernel's limit for TCP MD5).
 pub const LONGEST_PASSWORD: usize = 80;
 
+/// The Secret that the cluster-manager creates for `[bgp-managed] generate-password`.
+pub const GENERATED_SECRET: &str = "noverlay-generated-bgp";
+
 /// `spec.raw`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Raw {

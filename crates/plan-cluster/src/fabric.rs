@@ -8,6 +8,7 @@ pub mod awaited;
 pub mod inferred;
 pub(crate) mod layer2;
 pub mod members;
+mod password;
 pub mod roles;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -177,6 +178,7 @@ fn managed_plan(world: &World) -> Plan {
         return Plan::default();
     };
     let (settings, refused) = as_number::in_force(world, settings);
+    let settings = password::in_effect(world, settings);
     let networks = managed_networks(world);
     let labelled: BTreeSet<String> = managed_cudns(world).map(|cudn| cudn.name.clone()).collect();
     let default = networks.iter().filter(|network| network.name.is_default());

@@ -6,6 +6,7 @@
 
 use std::fmt::Write as _;
 
+use model::frr::GENERATED_SECRET;
 use model::network::{MissingRoute, Routing, Transport};
 
 use crate::{AutoTopology, Daemon, Managed, Profile, Settings, SettingsError, Topology};
@@ -232,8 +233,12 @@ fn fabric(managed: &Managed, text: &mut String) {
             managed.auto.reflectors_above, managed.auto.full_mesh_below
         )
     };
-    let secret = managed.password_secret.as_ref();
-    let secret = secret.map(|name| format!("password-secret = \"{name}\"\n"));
+    let secret = managed.password_secret.as_deref();
+    let secret = secret.map(|name| match name {
+        // An earlier release would apply this name to a running fabric, and never create the Secret.
+        GENERATED_SECRET => "generate-password = true\n".to_owned(),
+        _ => format!("password-secret = \"{name}\"\n"),
+    });
     // A string takes no more than there is memory for.
     let _ = write!(
         text,

@@ -7,6 +7,7 @@ resources:
 - ../../crds
 - namespaces.yaml
 - frr-agent.yaml
+- generated-password.yaml
 patches:
 - path: node-agent.yaml
 configMapGenerator:

@@ -2,6 +2,8 @@
 //! In: their plan. Out: the objects, or their absence. Invariant: none waits for another.
 //! Not here: the nodes' objects (`advertisement`).
 
+mod password;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -35,11 +37,17 @@ impl ClusterReconciler {
         let left_out = i64::try_from(left_out.count()).unwrap_or(i64::MAX);
         self.clients.metrics.nodes_left_out.set(left_out);
         let subject = Key::Fabric;
+        // Without the Secret, nodes load none of the sessions and report why.
+        let failure = password::ensure_secret(&self.clients.writer, plan.settings.as_ref()).await;
+        let problems: Vec<_> = plan.problems.iter().chain(&failure).cloned().collect();
         let done = self.bases(&subject, plan.base.as_ref()).await;
         let jobs = self.managed_advertisements(&plan.advertisements);
         let done = done.and(self.write_all::<RouteAdvertisements>(&subject, jobs).await);
-        self.tell_problems(Key::Fabric, &plan.problems);
-        self.report_on_nodes("fabric", plan.problems.clone(), world);
+        self.tell_problems(Key::Fabric, &problems);
+        self.report_on_nodes("fabric", problems, world);
+        if failure.is_some() {
+            return Action::Requeue;
+        }
         done.action()
     }
 

@@ -8,6 +8,24 @@ fn read(text: &str) -> Settings {
 }
 
 #[test]
+fn a_named_secret_takes_precedence_over_a_generated_password() {
+    for (keys, expected) in [
+        ("", None),
+        ("generate-password = false", None),
+        ("generate-password = true", Some(GENERATED_SECRET)),
+        (
+            "generate-password = true\npassword-secret = \"own\"",
+            Some("own"),
+        ),
+    ] {
+        let settings = read(&format!("{RUNNING}{keys}\n"));
+        assert_eq!(settings.managed.password_secret.as_deref(), expected);
+        assert_eq!(settings.warnings, Vec::<String>::new());
+        assert!(!settings.network_in_force().contains(GENERATED_SECRET));
+    }
+}
+
+#[test]
 fn allow_unencrypted_is_reloaded_and_also_applies_with_geneve() {
     let running = read("");
     assert!(!running.allow_unencrypted);
@@ -290,6 +308,7 @@ fn what_is_in_force_is_read_as_it_was_written() {
             RUNNING.replace("full-mesh", "route-reflector")
         ),
         format!("{RUNNING}bfd-interval = 2000\n"),
+        format!("{RUNNING}generate-password = true\n"),
         RUNNING.replace("full-mesh", "auto"),
         format!(
             "{}auto-reflectors-above = 5\nauto-full-mesh-below = 4\n",

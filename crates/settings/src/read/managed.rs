@@ -3,6 +3,7 @@
 //! Not here: which networks are routed by it (`read`).
 
 use model::Asn;
+use model::frr::GENERATED_SECRET;
 use model::network::{NoOverlay, Routing, Transport};
 
 use super::{BOOL, Keys, is_dns_label, is_dns_subdomain};
@@ -57,11 +58,7 @@ impl Keys<'_> {
             )?
             .unwrap_or(Profile::Resilient);
         let bfd_interval = bfd_interval(&mut self.0)?;
-        let password_secret = self.0.text(SECTION, "password-secret")?;
-        if let Some(name) = password_secret.as_deref().filter(|n| !is_dns_subdomain(n)) {
-            let why = "invalid password-secret: must be the name of a Secret (lower-case letters, digits, dashes, dots; at most 253)";
-            return Err(self.0.wrong(SECTION, "password-secret", name, why));
-        }
+        let password_secret = password_secret(&mut self.0)?;
         let managed = |options: NoOverlay| options.routing == Routing::Managed;
         if topology.is_none() && transport.no_overlay().is_some_and(managed) {
             let why = "topology is required when routing=managed; allowed: \"full-mesh\", \"route-reflector\", \"auto\"";
@@ -77,6 +74,18 @@ impl Keys<'_> {
             password_secret,
         })
     }
+}
+
+/// `password-secret` takes precedence over `generate-password`.
+fn password_secret(r: &mut Reader<'_>) -> Result<Option<String>, SettingsError> {
+    const SECTION: &str = "bgp-managed";
+    let named = r.text(SECTION, "password-secret")?;
+    if let Some(name) = named.as_deref().filter(|n| !is_dns_subdomain(n)) {
+        let why = "invalid password-secret: must be the name of a Secret (lower-case letters, digits, dashes, dots; at most 253)";
+        return Err(r.wrong(SECTION, "password-secret", name, why));
+    }
+    let generates = r.word(SECTION, "generate-password", BOOL)?.unwrap_or(false);
+    Ok(named.or_else(|| generates.then(|| GENERATED_SECRET.to_owned())))
 }
 
 /// The range is the one that FRR and the FRRConfiguration schema accept.

@@ -84,6 +84,7 @@ fn configured(account: &str, resource: &str, text: &str) -> String {
         ("cluster-manager", "networks" | "configmaps") => {
             format!("{text}\n[openshift]\nenable = true\n")
         }
+        ("cluster-manager", "secrets") => format!("{text}\n[bgp-managed]\ngenerate-password\n"),
         ("node-agent", "events") => format!("{text}\n[limits]\nmax-imported-routes = 1\n"),
         ("node-agent", "clusteruserdefinednetworks") => text.replace(
             "topology = build\nnetworks = own",
@@ -161,6 +162,9 @@ fn idle_rules(lab: &Standing, account: &str, node: &str, daemon: &str) -> Vec<St
                 && account != "cluster-manager"
             {
                 must(&["delete", reports, "--all", "-A", "--wait=false"]);
+            }
+            if (account, resource) == ("cluster-manager", "secrets") {
+                must(&["delete", "frrconfigurations", "--all", "-A"]);
             }
             std::fs::write(&file, configured(account, resource, &text)).unwrap();
             lab.daemon("start", node, daemon);

@@ -27,6 +27,9 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ("cluster-manager", "patch configmaps"),
     ("cluster-manager", "list networks.operator.openshift.io"),
     ("cluster-manager", "watch networks.operator.openshift.io"),
+    // [bgp-managed] generate-password: denied::.
+    ("cluster-manager", "get secrets"),
+    ("cluster-manager", "create secrets"),
     // With route reflectors: test/kube, topology::.
     ("cluster-manager", "get frrnodestates.frrk8s.metallb.io"),
     // Of what is reported again and again: test/kube, faults::events::.
