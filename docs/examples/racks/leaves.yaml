@@ -16,6 +16,7 @@ spec:
       # For dual stack, add a second neighbor with the leaf's IPv6 address.
       - address: 172.30.1.254
         asn: 65001
+        passwordSecret: {name: leaves}
         bfdProfile: leaf
         connectTime: 2s
         enableGracefulRestart: true
@@ -37,6 +38,7 @@ spec:
       neighbors:
       - address: 172.30.2.254
         asn: 65002
+        passwordSecret: {name: leaves}
         bfdProfile: leaf
         connectTime: 2s
         enableGracefulRestart: true

@@ -30,7 +30,7 @@ fn run(lab: &Standing, block: &str) {
     }
     let (directory, tools) = (lab.dir(""), lab.record("/places/tools"));
     let script = format!(
-        "exec 2>&1; cd {}; export PATH={tools}:$PATH KUBECONFIG=underlay/admin.kubeconfig KUBECACHEDIR=underlay/kubectl-cache; set -x\n{block}",
+        "exec 2>&1; cd {}; export BGP_PASSWORD=CHANGE-ME PATH={tools}:$PATH KUBECONFIG=underlay/admin.kubeconfig KUBECACHEDIR=underlay/kubectl-cache; set -x\n{block}",
         directory.display()
     );
     println!("{}", shell(lab, "underlay", &script));
@@ -55,10 +55,14 @@ fn configure_leaf(lab: &Standing) {
     let script = format!(
         "{vtysh} -c configure -c 'router bgp' -c 'no bgp listen range 172.30.1.0/24 peer-group NODES-ipv4'
         {vtysh} -f ../../docs/examples/racks/leaf1.conf
+        {vtysh} -c configure -c 'ip prefix-list FROM-NODES seq 20 permit 10.128.0.0/16 ge 24 le 24'
         # A busy machine needs slow BFD.
         {vtysh} -c configure -c 'router bgp' -c 'neighbor NODES bfd profile lab'"
     );
     shell(lab, "leaf1", &script);
+    let password = "-c configure -c 'router bgp' -c 'neighbor NODES-ipv4 password CHANGE-ME'";
+    let vtysh = vtysh.replace("/leaf1/", "/leaf2/");
+    shell(lab, "leaf2", &format!("{vtysh} {password}"));
 }
 
 #[test]
