@@ -3,7 +3,7 @@
 //! `spec.healthCheckNodePort` also needs a ready endpoint on this node. On port 10256, `/healthz` also fails while the node is being
 //! deleted, and `/livez` does not.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -32,8 +32,8 @@ const CONDITIONS: [&str; 3] = ["services", "node-ports", "flows"];
 const RETRY: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_REQUEST_BYTES: usize = 8192;
-/// Per port. Further clients wait in the listen queue, so they cannot use up the agent's file descriptors.
-const MAX_CONNECTIONS: usize = 32;
+/// Per port. One more closes the oldest, so idle clients neither delay a check nor use up the agent's file descriptors.
+const MAX_CONNECTIONS: usize = 64;
 
 type Reply = http::Result<Response<String>>;
 
@@ -157,14 +157,32 @@ async fn accept(
     respond: impl Fn(&str) -> Reply + Clone + Send + 'static,
 ) -> io::Result<std::convert::Infallible> {
     let listener = listen(port)?;
-    let mut connections = JoinSet::new();
+    let mut connections = Connections::default();
     loop {
         let (stream, _) = listener.accept().await?;
         connections.spawn(answer(stream, respond.clone()));
-        // This also collects finished connections.
-        if connections.len() >= MAX_CONNECTIONS {
-            connections.join_next().await;
+        // In a burst, requests that have already arrived are answered before later connections can displace them.
+        tokio::task::yield_now().await;
+    }
+}
+
+/// The open connections of one port. Dropping this closes them.
+#[derive(Default)]
+struct Connections {
+    tasks: JoinSet<()>,
+    oldest_first: VecDeque<AbortHandle>,
+}
+
+impl Connections {
+    fn spawn(&mut self, connection: impl Future<Output = ()> + Send + 'static) {
+        while self.tasks.try_join_next().is_some() {}
+        self.oldest_first.retain(|task| !task.is_finished());
+        if self.oldest_first.len() >= MAX_CONNECTIONS
+            && let Some(oldest) = self.oldest_first.pop_front()
+        {
+            oldest.abort();
         }
+        self.oldest_first.push_back(self.tasks.spawn(connection));
     }
 }
 
@@ -239,6 +257,29 @@ mod tests {
         let mut reply = String::new();
         client.read_to_string(&mut reply).await.unwrap();
         reply
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn idle_connections_are_closed_and_do_not_delay_a_check() {
+        let start = Instant::now();
+        let mut connections = Connections::default();
+        let mut clients = Vec::new();
+        for _ in 0..2 * MAX_CONNECTIONS {
+            let (client, server) = tokio::io::duplex(1024);
+            let respond = |_: &str| response(&ObjectKey::new("shop", "web"), 1, true);
+            connections.spawn(answer(server, respond));
+            clients.push(client);
+        }
+        for (index, mut client) in clients.into_iter().enumerate().rev() {
+            let is_open = index >= MAX_CONNECTIONS;
+            if is_open {
+                client.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
+            }
+            let mut reply = String::new();
+            client.read_to_string(&mut reply).await.unwrap();
+            assert_eq!(reply.starts_with("HTTP/1.1 200"), is_open, "{index}");
+        }
+        assert_eq!(start.elapsed(), Duration::ZERO);
     }
 
     #[test]
