@@ -6,6 +6,7 @@
 mod configuration;
 pub mod crds;
 mod kubeadm;
+mod open_files;
 mod review;
 mod sole;
 mod tasks;
@@ -55,6 +56,9 @@ where
     let settings = settings::load(config, daemon).map_err(StartError::Settings)?;
     telemetry::init_logging(&settings.logging.level, settings.logging.text);
     end_on_panic();
+    if let Err(error) = open_files::raise_limit() {
+        tracing::warn!(%error, "cannot raise the limit of open files");
+    }
     for warning in &settings.warnings {
         tracing::warn!("{warning}");
     }
