@@ -14,7 +14,9 @@ mod note;
 
 use std::time::Duration;
 
+use frr::compare::{Difference, compare};
 use frr::config::NodeConfig;
+use frr_edge::show::Running;
 use frr_edge::{CheckError, Frr, Refusal, ReloadError, VersionError, refusal};
 use model::{NodeName, hash};
 use telemetry::Chain;
@@ -24,6 +26,9 @@ use crate::metrics::Metrics;
 use crate::mgmtd;
 use failure::{Failure, remember};
 use note::{Note, fresh};
+
+/// How often one load repeats its reload while the result keeps changing.
+const REPEATED_RELOADS: usize = 3;
 
 /// What came of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,6 +74,8 @@ pub(crate) struct Applier {
     incompatible: Option<String>,
     /// It was logged that bfdd does not run.
     unwatched: bool,
+    /// The differences from frr.conf that a second reload did not remove, such as abbreviations in raw configuration.
+    lasting: Vec<Difference>,
 }
 
 impl Applier {
@@ -83,6 +90,7 @@ impl Applier {
             unclear: None,
             incompatible: None,
             unwatched: false,
+            lasting: Vec::new(),
         }
     }
 
@@ -286,12 +294,13 @@ impl Applier {
     }
 
     /// Brings frr.conf, which holds `text`, into the daemons. They run `loaded`, if that is known.
+    /// Returns the result of [`Self::settle`].
     async fn reload(
-        &self,
+        &mut self,
         text: &str,
         loaded: Option<String>,
         daemons: &str,
-    ) -> Result<(), ReloadError> {
+    ) -> Result<Option<Running>, ReloadError> {
         let _reload = self.mgmtd.reload().await;
         let fresh = self.note().map(|note| fresh(&note.daemons, daemons));
         // The reload tool does not give bgpd a filter that another daemon already has, so the others are filled afterwards.
@@ -305,7 +314,41 @@ impl Applier {
         }
         let reloaded = self.frr.reload().await;
         let filled = self.frr.fill(&after).await;
-        reloaded.and(filled.map_err(Into::into))
+        reloaded?;
+        filled?;
+        self.settle(text).await
+    }
+
+    /// Reverts what others changed during a reload, which would otherwise be recorded as its result.
+    /// Returns what FRR then runs, or `None` if FRR or frr.conf keeps changing.
+    async fn settle(&mut self, text: &str) -> Result<Option<Running>, ReloadError> {
+        let mut previous = Vec::new();
+        for _ in 0..REPEATED_RELOADS {
+            // The digests come first, so that a change which the comparison misses makes them differ later.
+            let running = self.frr.running().await;
+            if !running.silent.is_empty() {
+                return Ok(Some(running));
+            }
+            let shown = match self.frr.running_config().await {
+                Ok(shown) => shown,
+                Err(error) => {
+                    tracing::warn!(error = %Chain(&error), "cannot compare FRR with frr.conf");
+                    return Ok(Some(running));
+                }
+            };
+            let found = compare(&shown, text);
+            if found == previous || found.iter().all(|one| self.lasting.contains(one)) {
+                self.lasting = found;
+                return Ok(Some(running));
+            }
+            if self.frr.config().as_deref() != Some(text) {
+                break;
+            }
+            tracing::info!("FRR differs from frr.conf after the reload, reloading again");
+            previous = found;
+            self.frr.reload().await?;
+        }
+        Ok(None)
     }
 
     async fn load(
@@ -321,19 +364,20 @@ impl Applier {
         let seconds = timer.stop_and_record();
         // What FRR took may be another's text.
         let ours = self.frr.config().is_some_and(|t| t == text);
-        if ours && matches!(outcome, Ok(()) | Err(ReloadError::Refused(_))) {
+        if ours && matches!(outcome, Ok(_) | Err(ReloadError::Refused(_))) {
             self.keep(text).await;
         }
         let why = match outcome {
-            Ok(()) if ours => {
+            Ok(Some(running)) if ours => {
                 tracing::info!(seconds, "FRR loaded its configuration");
                 self.metrics.reloads.with_label_values(&["success"]).inc();
                 self.unloaded = None;
-                self.write_note(digest, daemons).await;
+                self.write_note(digest, daemons, running).await;
                 self.metrics.held_since(self.frr.loaded_at());
                 return Outcome::Holds;
             }
-            Ok(()) => "another process modified frr.conf during the reload".to_owned(),
+            Ok(None) if ours => "another process keeps changing FRR's configuration".to_owned(),
+            Ok(_) => "another process modified frr.conf during the reload".to_owned(),
             Err(ReloadError::Refused(lines)) => format!(
                 "FRR rejected {}; the rest of the configuration is applied",
                 attributed(config, &lines)
@@ -351,8 +395,7 @@ impl Applier {
         remember(&mut self.unloaded, digest, daemons, why, false)
     }
 
-    async fn write_note(&self, text: String, daemons: String) {
-        let running = self.frr.running().await;
+    async fn write_note(&self, text: String, daemons: String, running: Running) {
         let noted = if let Some(error) = running.silent.values().next() {
             Err(Chain(error).to_string())
         } else {

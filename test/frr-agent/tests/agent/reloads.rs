@@ -82,6 +82,28 @@ subprocess.run(['vtysh', '--vty_socket', {sockets:?}, '--config_dir', os.path.di
     peer_learns(&fixture, "10.2.0.0/24");
 }
 
+#[test]
+fn manual_changes_around_a_reload_are_reverted() {
+    if lacks_tools() {
+        return;
+    }
+    let mut fixture = Fixture::start("");
+    fixture.own_tool();
+    let line = "bgp always-compare-med";
+    let (sockets, done) = (fixture.frr.dir().to_owned(), fixture.frr.dir().join("done"));
+    fixture.tool_after(&format!(
+        "import os, subprocess, sys
+if '--reload' in sys.argv and not os.path.exists({done:?}):
+    subprocess.run([sys.executable, '/usr/lib/frr/frr-reload.py'] + sys.argv[1:])
+    subprocess.run(['vtysh', '--vty_socket', {sockets:?}, '-d', 'bgpd', '-c', 'configure', '-c', 'router bgp 64512', '-c', {line:?}], check=True)
+    sys.exit(os.mkdir({done:?}))"
+    ));
+    advertise(&fixture, "10.2.0.0/24");
+    fixture.start_agent();
+    fixture.loads("network 10.2.0.0/24");
+    assert!(done.exists() && !fixture.bgpd_has(line));
+}
+
 fn neighbors(fixture: &Fixture, count: u8, asn: u32) {
     let neighbor = |n| format!("{{address: 10.22.0.{n}, asn: {asn}, password: s3cret-{n}}}");
     let neighbors: Vec<String> = (1..=count).map(neighbor).collect();
