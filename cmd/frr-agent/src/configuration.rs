@@ -87,8 +87,8 @@ impl ConfigurationReconciler {
 
     async fn configuration(&mut self) -> Action {
         if self.stands_aside() {
-            // The watch of FRRNodeState tells when that is over.
-            return Action::AwaitChange;
+            // The report loop requests a pass when that ends, but it can miss a brief change.
+            return Action::Requeue;
         }
         self.read_bootstrap_file().await;
         if !self.caches.ready() {

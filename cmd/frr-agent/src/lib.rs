@@ -312,7 +312,8 @@ async fn follow_running(frr: Frr, mgmtd: mgmtd::Access, configuration: WorkQueue
             PROBE
         };
         let silent: Vec<String> = running.silent.into_keys().collect();
-        let now = (running.digests, silent);
+        // A manual change that is repeated right after its repair gives the same digests as the last reading.
+        let now = (running.digests, silent, frr.loaded_at());
         // The first reading may already include a manual change.
         if before.replace(now.clone()) != Some(now) {
             configuration.enqueue(Configuration);

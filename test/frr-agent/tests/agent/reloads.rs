@@ -102,6 +102,18 @@ if '--reload' in sys.argv and not os.path.exists({done:?}):
     fixture.start_agent();
     fixture.loads("network 10.2.0.0/24");
     assert!(done.exists() && !fixture.bgpd_has(line));
+    // The second change follows the repair of the first before the agent's next poll.
+    let change = format!("configure\nrouter bgp 64512\n{line}");
+    let note = fixture.folder().join("frr.conf.loaded");
+    let loaded_at = || note.metadata().unwrap().modified().unwrap();
+    for _ in 0..2 {
+        let before = loaded_at();
+        fixture.frr.vtysh(&change).unwrap();
+        until("a repair", 90, || {
+            (loaded_at() != before).then_some(()).ok_or(String::new())
+        });
+        assert!(!fixture.bgpd_has(line));
+    }
 }
 
 fn neighbors(fixture: &Fixture, count: u8, asn: u32) {
