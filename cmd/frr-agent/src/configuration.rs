@@ -17,6 +17,7 @@ use crate::beside::{self, Beside};
 use crate::bootstrap::{self, Bootstrap};
 use crate::caches::Caches;
 use crate::key::{Configuration, Report};
+use crate::merged::{self, Merged};
 use crate::metrics::Metrics;
 use crate::report::{Board, FAILED, SUCCESS, Said};
 use crate::secrets::Secrets;
@@ -32,6 +33,7 @@ pub(crate) struct ConfigurationReconciler {
     bootstrap: Result<Option<Bootstrap>, String>,
     /// Nothing was saved when the agent started, and no object of the cluster has been applied since.
     is_bootstrapping: bool,
+    merged: Merged,
     caches: Caches,
     secrets: Secrets,
     applier: Applier,
@@ -64,6 +66,7 @@ impl ConfigurationReconciler {
             bootstrap_file,
             bootstrap: Ok(None),
             is_bootstrapping: shared.frr.loaded().is_none() && shared.frr.kept().is_none(),
+            merged: Merged::new(shared.frr.clone()),
             caches: shared.caches.clone(),
             secrets: Secrets::new(shared.client.clone(), &shared.namespace, queue.clone()),
             applier: Applier::new(
@@ -97,7 +100,7 @@ impl ConfigurationReconciler {
         }
         self.readiness.set("caches", true);
         let key = ObjectKey::new("", self.node.as_str());
-        let Some(node) = self.caches.node.get(&key).map(|e| e.value) else {
+        let Some((node, uid)) = self.caches.node.get(&key).map(|e| (e.value, e.uid)) else {
             tracing::warn!(node = %self.node, "the Node object does not exist; keeping the last good configuration");
             self.metrics.behind(true);
             self.reports.enqueue(Report);
@@ -112,6 +115,7 @@ impl ConfigurationReconciler {
                 self.metrics.conflicts(problems.len());
                 self.metrics.behind(true);
                 let conversion = failed(&problems, "keeping the last good configuration");
+                self.reinstate_merged(&uid).await;
                 (conversion, self.restore().await)
             }
             Wanted::Config(config, left_out) => {
@@ -120,7 +124,7 @@ impl ConfigurationReconciler {
                     self.apply_bootstrap().await;
                 }
                 self.metrics.conflicts(left_out.len());
-                let outcome = self.applier.apply(&frr::render(&config), &config).await;
+                let outcome = self.apply_merged(&config, &uid).await;
                 self.metrics.behind(outcome != Outcome::Holds);
                 let conversion = if left_out.is_empty() {
                     SUCCESS.to_owned()
@@ -137,6 +141,36 @@ impl ConfigurationReconciler {
         });
         self.reports.enqueue(Report);
         Action::Done
+    }
+
+    async fn apply_merged(&mut self, config: &NodeConfig, node_uid: &str) -> Outcome {
+        let text = frr::render(config);
+        let outcome = self.applier.apply(&text, config).await;
+        if let Some(owner) = self.merged_owner(node_uid)
+            && !self.merged.save(&owner, &text).await
+            && matches!(outcome, Outcome::Failed { again: None, .. })
+            && self.reinstate_merged(node_uid).await
+        {
+            // That pass fails again, and loads the last good configuration.
+            self.queue.enqueue(Configuration);
+        }
+        outcome
+    }
+
+    fn merged_owner(&self, node_uid: &str) -> Option<String> {
+        let config = &self.bootstrap.as_ref().ok()?.as_ref()?.config;
+        Some(merged::owner(node_uid, &frr::render(config)))
+    }
+
+    /// Undoes a start from the bootstrap file, which has no pod routes. Returns whether there was one.
+    async fn reinstate_merged(&mut self, node_uid: &str) -> bool {
+        let Some(owner) = self.merged_owner(node_uid) else {
+            return false;
+        };
+        self.merged.reinstate(&owner).await.unwrap_or_else(|error| {
+            tracing::warn!("cannot restore the configuration from before the reboot: {error:#}");
+            false
+        })
     }
 
     /// Nothing is known that could be applied: FRR is to run what it ran last.

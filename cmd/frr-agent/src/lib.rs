@@ -18,6 +18,7 @@ mod configuration;
 mod key;
 mod liveness;
 mod lost_routes;
+mod merged;
 mod metrics;
 mod mgmtd;
 mod report;

@@ -81,9 +81,11 @@ fn saving_the_file_replaces_the_last_good_configuration_only_if_it_is_valid() {
     }
     let mut fixture = Fixture::start("");
     fixture.peer_with("", "");
+    write_file(&fixture, OWN);
     fixture.start_agent();
-    fixture.state_says("lastReloadResult", "success", 30);
+    fixture.loads(&format!("network {PODS}"));
     fixture.kill_agent();
+    fixture.object("conflict", "  bgp: {routers: [{asn: 64999}]}");
     let frr = frr_edge::Frr::new(fixture.frr.dir().into(), fixture.folder().join("frr.conf"));
     let runtime = tokio::runtime::Runtime::new().unwrap();
     for (prefix, is_valid) in [("198.18.0.1/33", false), (OWN, true)] {
@@ -101,4 +103,6 @@ fn saving_the_file_replaces_the_last_good_configuration_only_if_it_is_valid() {
     fixture.bgpd_loses(&format!("network {PODS}"), 60);
     peer_learns(&fixture, &[OWN]);
     fixture.signal_api("CONT");
+    fixture.state_says("lastConversionResult", "64999", 60);
+    assert!(fixture.bgpd_has(&format!("network {PODS}")));
 }
