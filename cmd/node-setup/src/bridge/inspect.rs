@@ -53,6 +53,7 @@ fn uplink(options: &Options) -> Result<Uplink> {
     let dns = resolver::settings(&options.host, &uplink.name).err();
     let problems = [
         uplink.lease(),
+        uplink.transient_address(&options.node_ips),
         uplink
             .missing_default_route(&routes, node.is_ipv6())
             .filter(|_| options.uplink.is_none()),

@@ -148,3 +148,27 @@ fn a_record_without_a_kind_describes_a_moved_uplink() {
         record(Datapath::Kernel)
     );
 }
+
+#[test]
+fn virtual_and_slaac_addresses_are_reported() {
+    for (ip, length, dynamic, expected) in [
+        ("192.0.2.9", 24, false, Some("virtual IP")),
+        ("203.0.113.9", 32, false, Some("virtual IP")),
+        ("fd00::9", 64, true, Some("SLAAC")),
+        ("203.0.113.9", 24, false, None),
+        ("fd00::9", 64, false, None),
+    ] {
+        let mut uplink = record(Datapath::Kernel).uplink;
+        let address =
+            json!({"local": ip, "prefixlen": length, "scope": "global", "dynamic": dynamic});
+        uplink.addresses.push(from_value(address).unwrap());
+        let problem = uplink.transient_address(&["192.0.2.1".parse().unwrap()]);
+        assert_eq!(problem.is_some(), expected.is_some(), "{ip}/{length}");
+        if let Some((problem, word)) = problem.zip(expected) {
+            assert!(
+                problem.starts_with(ip) && problem.contains(word),
+                "{problem}"
+            );
+        }
+    }
+}

@@ -69,7 +69,7 @@ pub(crate) struct Options {
     /// Create the bridge without an uplink, and leave the node's interfaces alone. Needs `allow-no-uplink` in noverlay.conf.
     #[arg(long, conflicts_with = "uplink")]
     no_uplink: bool,
-    /// Move the uplink even if that may break its DHCP lease, the host's DNS or the pods' egress.
+    /// Move the uplink even if that may break its DHCP lease, a SLAAC address, a virtual IP, the host's DNS or the pods' egress.
     #[arg(long)]
     force_move: bool,
     /// A directory that has the same path on the host. With it, a systemd unit removes the bridge if this container is killed.

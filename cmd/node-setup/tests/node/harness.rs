@@ -145,6 +145,7 @@ impl Node {
         let mut command = Command::new(env!("CARGO_BIN_EXE_node-setup"));
         command
             .args("openvswitch --node n1 --node-ips 192.0.2.1 --datapath userspace".split(' '))
+            .args(["--node-ips", "192.0.2.7"])
             .args(arguments.split_whitespace())
             .stderr(File::create(directory.join("log")).unwrap())
             .process_group(0);
