@@ -1,7 +1,7 @@
 //! Asks bgpd whether it has the kernel's BGP routes to pods.
 //!
 //! After a restart, zebra keeps the old routes for minutes. They answer probes, but expire unless bgpd learns them again. A route
-//! that the running bgpd has had once stays in the kernel only while bgpd has it, so it is not checked again.
+//! also becomes stale if its peer restarts, so confirmed routes are checked again in turn.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -17,6 +17,8 @@ use tokio::time::Instant;
 /// The limits of the pause between rounds. Within them, lookups take a tenth of the time, so that bgpd can converge.
 const SHORTEST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+/// How many confirmed routes a round checks again. This bounds the load on bgpd in a large cluster.
+const RECHECKS: usize = 100;
 
 /// The routes of one network.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +30,7 @@ pub(super) struct Request {
 
 pub(super) type Requests = BTreeMap<NetworkName, Request>;
 
-/// The routes that the running bgpd has had. Initially there are none.
+/// The routes that the running bgpd had from a live session when it was last asked. Initially there are none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Confirmed {
     /// FRR's sockets are inaccessible or have never existed, so the kernel is trusted.
@@ -44,7 +46,7 @@ impl Confirmed {
         self.is_unavailable || routes.is_some_and(|routes| routes.contains(route))
     }
 
-    async fn refresh(&mut self, frr: &Frr, requests: &Requests) {
+    async fn refresh(&mut self, frr: &Frr, requests: &Requests, round: usize) {
         let instance = frr.instance();
         if instance != self.instance {
             self.routes.clear();
@@ -60,7 +62,7 @@ impl Confirmed {
         }
         self.is_unavailable = self.instance.is_empty();
         // A bgpd that is only busy still has its routes.
-        if let Err(VtyError::Io { source, .. }) = self.ask(frr, requests).await {
+        if let Err(VtyError::Io { source, .. }) = self.ask(frr, requests, round).await {
             self.is_unavailable |= source.kind() == ErrorKind::PermissionDenied;
             if says_gone(&source) {
                 self.routes.clear();
@@ -69,18 +71,29 @@ impl Confirmed {
     }
 
     /// Stops at the first query without an answer.
-    async fn ask(&mut self, frr: &Frr, requests: &Requests) -> Result<(), VtyError> {
+    async fn ask(&mut self, frr: &Frr, requests: &Requests, round: usize) -> Result<(), VtyError> {
         frr.greet_bgpd().await?;
+        let total: usize = requests.values().map(|request| request.routes.len()).sum();
+        let rounds = total.div_ceil(RECHECKS).max(1);
+        let mut turns = (0..rounds).cycle();
         for (name, request) in requests {
             let confirmed = self.routes.entry(name.clone()).or_default();
-            for route in &request.routes - &*confirmed {
+            for &route in &request.routes {
+                if turns.next() != Some(round % rounds) && confirmed.contains(&route) {
+                    continue;
+                }
                 match frr.has_route(request.vrf.as_deref(), &route).await {
-                    Ok(has_route) => confirmed.extend(has_route.then_some(route)),
+                    Ok(true) => {
+                        confirmed.insert(route);
+                        continue;
+                    }
+                    Ok(false) => {}
                     Err(ShowError::Vty(error)) if !matches!(error, VtyError::Refused { .. }) => {
                         return Err(error);
                     }
                     Err(error) => tracing::debug!(%route, %error, "cannot look up a route in bgpd"),
                 }
+                confirmed.remove(&route);
             }
         }
         Ok(())
@@ -94,13 +107,13 @@ pub(super) async fn run(
     answers: watch::Sender<Confirmed>,
 ) {
     let mut confirmed = Confirmed::default();
-    loop {
+    for round in (0..usize::MAX).cycle() {
         let requested = requests.borrow_and_update().clone();
         let began = Instant::now();
         if requested.is_empty() {
             confirmed = Confirmed::default();
         } else {
-            confirmed.refresh(&frr, &requested).await;
+            confirmed.refresh(&frr, &requested, round).await;
         }
         answers.send_if_modified(|old| std::mem::replace(old, confirmed.clone()) != confirmed);
         if !requested.is_empty() {
@@ -169,19 +182,29 @@ mod tests {
         };
         let name = NetworkName::from("red");
         let requests = [(name.clone(), request)].into();
-        confirmed.refresh(&frr, &requests).await;
+        confirmed.refresh(&frr, &requests, 0).await;
         routes.map(|route| confirmed.contains(&name, &route))
     }
 
     #[tokio::test]
-    async fn only_unconfirmed_routes_are_looked_up_again() {
-        let (directory, mut confirmed) = (tempfile::tempdir().unwrap(), Confirmed::default());
+    async fn routes_that_became_stale_lose_their_confirmation_in_turn() {
+        let directory = tempfile::tempdir().unwrap();
         let (_bgpd, lookups) = start_bgpd(directory.path(), LEARNED);
-        for count in [2, 3] {
-            let found = refreshed(&mut confirmed, directory.path()).await;
-            assert_eq!(found, [true, false]);
-            assert_eq!(lookups.lock().unwrap().len(), count);
-        }
+        let frr = Frr::new(directory.path().into(), directory.path().join("frr.conf"));
+        let route = |n| format!("10.128.{n}.0/24").parse::<Prefix>().unwrap();
+        let routes: BTreeSet<Prefix> = (0..2 * RECHECKS).map(route).collect();
+        let name = NetworkName::from("red");
+        let mut confirmed = Confirmed {
+            is_unavailable: false,
+            instance: frr.instance(),
+            routes: [(name.clone(), routes.clone())].into(),
+        };
+        let vrf = Some("red".to_owned());
+        let requests = [(name.clone(), Request { vrf, routes })].into();
+        confirmed.refresh(&frr, &requests, 0).await;
+        assert_eq!(lookups.lock().unwrap().len(), RECHECKS);
+        confirmed.refresh(&frr, &requests, 1).await;
+        assert_eq!(confirmed.routes[&name], BTreeSet::from([route(2)]));
     }
 
     #[tokio::test]
