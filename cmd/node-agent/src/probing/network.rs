@@ -36,6 +36,8 @@ pub(super) struct Network {
     pub(super) expiring: Arc<BTreeSet<Prefix>>,
     /// The subnets that are probed along the pods' route.
     unverified: BTreeSet<Prefix>,
+    /// See [`targets::narrow`].
+    narrow: BTreeSet<Prefix>,
     has_tunnel: bool,
     /// The socket, or why there is none.
     socket: Result<PacketSocket, String>,
@@ -61,6 +63,7 @@ impl Network {
             source_is_broadcast: false,
             renewed: None,
             announced: None,
+            narrow: BTreeSet::new(),
             is_dirty: true,
         }
     }
@@ -120,13 +123,15 @@ impl Network {
         let before = std::mem::take(&mut self.unverified);
         self.unverified =
             targets::unverified(&self.plan, &self.routes, verdicts, is_stalled, &before);
-        (self.unverified != before).then(|| self.targets())
+        let was_narrow = std::mem::replace(&mut self.narrow, targets::narrow(&self.plan, verdicts));
+        (self.unverified != before || self.narrow != was_narrow).then(|| self.targets())
     }
 
     fn targets(&self) -> BTreeMap<Key, Option<Cause>> {
         let targets = targets::all(&self.plan, &self.routes, &self.unverified);
         let blocked = |key| self.obstacle(key).map(|_| Cause::CannotProbe);
-        let tunnels = targets::tunnels(&self.plan, &self.unverified).filter(|_| self.has_tunnel);
+        let skipped = &self.unverified - &self.narrow;
+        let tunnels = targets::tunnels(&self.plan, &skipped).filter(|_| self.has_tunnel);
         targets
             .chain(tunnels.map(|key| (key, None)))
             .map(|(key, cause)| (key, cause.or_else(|| blocked(key))))

@@ -129,10 +129,12 @@ impl NetworkResults {
         mut tunnels: BTreeMap<Prefix, Verdict>,
         pods: &BTreeMap<Prefix, Verdict>,
     ) {
-        tunnels.extend(
-            pods.iter()
-                .filter(|(subnet, _)| fallback.tunneled.contains(*subnet)),
-        );
+        for (subnet, verdict) in pods {
+            // The tunnel's own probe is better evidence, because the peer may still reply to this one through the underlay.
+            if fallback.tunneled.contains(subnet) {
+                tunnels.entry(*subnet).or_insert(*verdict);
+            }
+        }
         let unused = self.verdicts.iter().filter(|((subnet, _), verdict)| {
             **verdict == Verdict::Working && fallback.tunneled.contains(subnet)
         });

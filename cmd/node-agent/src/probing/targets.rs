@@ -9,7 +9,7 @@ use model::Prefix;
 use model::path::PodPath;
 use plan_node::probing::{NetworkProbes, Routing};
 use probes::reach::needs_probe;
-use probes::{Cause, Key, Kind, Verdicts};
+use probes::{Cause, Key, Kind, Verdict, Verdicts};
 
 use super::confirmation::Request;
 use crate::loops::import::report::PeerRoutes;
@@ -111,11 +111,19 @@ pub(super) fn tunnels<'a>(
         .map(|subnet| (*subnet, Kind::Tunnel))
 }
 
+/// The subnets whose underlay loses only large packets, if the network has a fallback. Pods may use either path to them, so the tunnel
+/// needs its own probe. That goes to the peer's transit port, which replies through the tunnel.
+pub(super) fn narrow(plan: &NetworkProbes, verdicts: &Verdicts) -> BTreeSet<Prefix> {
+    let narrow = verdicts.iter().filter(|(_, verdict)| {
+        plan.fallback.is_some() && **verdict == Verdict::Failed(Cause::LargePacketsLost)
+    });
+    narrow.map(|((subnet, _), _)| *subnet).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use model::NodeName;
     use model::path::PathPreference;
-    use probes::Verdict;
 
     use super::*;
     use crate::loops::import::report::Override;

@@ -126,12 +126,7 @@ fn choose(
         };
         let is_routed = uses_underlay(underlay, tunnel, is_drained || role == Role::Preferred)
             .unwrap_or(was_routed);
-        // An underlay that passes some packets is better than a dead tunnel.
-        let is_impaired = matches!(
-            verdict,
-            Some(Verdict::Held | Verdict::Failed(Cause::LargePacketsLost))
-        );
-        let is_routed = is_routed || is_impaired && (was_routed || tunnel == Some(false));
+        let is_routed = is_routed || uses_impaired_underlay(verdict, tunnel, was_routed);
         routed.extend(is_routed.then_some(*subnet));
         let is_answering = matches!(verdict, Some(Verdict::Working | Verdict::Held));
         let (is_done, why) = match role {
@@ -162,6 +157,19 @@ fn choose(
     (routed, waiting)
 }
 
+/// An underlay that passes some packets is better than a dead tunnel.
+fn uses_impaired_underlay(
+    verdict: Option<&Verdict>,
+    tunnel: Option<bool>,
+    was_routed: bool,
+) -> bool {
+    match verdict {
+        Some(Verdict::Held) => was_routed || tunnel == Some(false),
+        Some(Verdict::Failed(Cause::LargePacketsLost)) => tunnel.map_or(was_routed, |works| !works),
+        _ => false,
+    }
+}
+
 /// A probe that cannot be sent is no evidence.
 fn usable(verdict: Option<&Verdict>) -> Option<bool> {
     verdict
@@ -186,6 +194,21 @@ fn uses_underlay(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_underlay_that_loses_large_packets_is_used_only_until_the_tunnel_works() {
+        let narrow = Verdict::Failed(Cause::LargePacketsLost);
+        let mut is_routed = false;
+        for (tunnel, expected) in [
+            (None, false),
+            (Some(false), true),
+            (None, true),
+            (Some(true), false),
+        ] {
+            is_routed = uses_impaired_underlay(Some(&narrow), tunnel, is_routed);
+            assert_eq!(is_routed, expected, "{tunnel:?}");
+        }
+    }
 
     #[test]
     fn traffic_leaves_a_working_path_only_for_a_preferred_one_that_answers() {
