@@ -12,6 +12,9 @@ pub const ORIGINAL: &str = "noverlay.io/original-transport";
 /// The annotation that reports what a change of the default network waits for.
 pub const PROGRESS: &str = "noverlay.io/transport-change";
 
+/// Ends a node's report on a standby step if all its traffic that a drain affects uses the tunnels. `noverlay status` relies on it.
+pub const DRAINED: &str = "is reached through the tunnel during a drain";
+
 /// When pod traffic uses the tunnels.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use api::node_routes::{MODE_BUILD, OVN_APPLIED};
+use api::node_routes::{MODE_BUILD, OVN_APPLIED, TunnelStep};
 use model::Cause;
 use model::node::Node;
+use model::tunneling::{DRAINED, Role, Step};
 
 use super::Finding;
 use crate::snapshot::Snapshot;
@@ -39,7 +40,7 @@ pub(super) fn findings(snapshot: &Snapshot) -> Vec<Finding> {
     drained.iter().map(finding).collect()
 }
 
-/// A node that tunnels fewer subnets than the drain requires.
+/// A node that has not confirmed the drain, or whose probes show fewer working tunnels than it requires.
 fn still_routing<'a>(snapshot: &'a Snapshot, drained: &[Node]) -> Option<&'a str> {
     let nodes = snapshot.nodes.iter().map(api::decode_node);
     let live: BTreeSet<String> = nodes
@@ -70,12 +71,43 @@ fn still_routing<'a>(snapshot: &'a Snapshot, drained: &[Node]) -> Option<&'a str
             } else {
                 subnets.min(network.expected)
             };
-            network
-                .paths
-                .as_ref()
-                .map_or(0, |paths| paths.tunnel - paths.unreachable)
-                < needed
+            let mut steps = report.status.iter().flat_map(|status| &status.tunnels);
+            let is_unconfirmed = steps.any(|step| step.network == network.name && !confirms(step));
+            let tunneled = network.paths.as_ref().map_or(0, |paths| paths.tunnel) - unreachable;
+            tunneled < needed || (needed > 0 && is_unconfirmed)
         });
         (is_routing || is_stalled).then_some(name)
     })
+}
+
+/// The counts alone do not show this, because they include the tunnels to other nodes.
+fn confirms(report: &TunnelStep) -> bool {
+    match &report.waiting {
+        Some(why) => why.ends_with(DRAINED),
+        None => Step::parse(&report.step).is_some_and(|step| step.role == Role::Preferred),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tunnel_to_another_node_does_not_confirm_a_drain() {
+        let drained = "10.128.1.0/24 of n1 is reached through the tunnel during a drain";
+        let other = "10.128.3.0/24 of n3 does not answer through the underlay";
+        for (step, waiting, expected) in [
+            ("standby/1", Some(drained), true),
+            ("standby/1", Some(other), false),
+            ("standby/1", None, false),
+            ("preferred/1", None, true),
+        ] {
+            let report = TunnelStep {
+                network: "default".to_owned(),
+                step: step.to_owned(),
+                waiting: waiting.map(str::to_owned),
+            };
+            assert_eq!(confirms(&report), expected, "{report:?}");
+        }
+    }
 }

@@ -6,11 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::tunneling::{Role, Step};
+use model::tunneling::{DRAINED, Role, Step};
 use model::{NetworkName, NodeName, Prefix};
 use probes::{Cause, Verdict, Verdicts};
 
 use crate::snapshot::{NetworkView, Share, Snapshot};
+
+const NOT_DRAINED: &str = "still uses the underlay, although a node is drained";
 
 /// What the Northbound database does with a network's remote subnets.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -112,7 +114,7 @@ fn choose(
         .get(view.name())
         .cloned()
         .unwrap_or_default();
-    let (mut routed, mut waiting) = (BTreeSet::new(), None);
+    let (mut routed, mut waiting) = (BTreeSet::new(), Vec::new());
     for (subnet, node) in &view.share.remote_subnets {
         let is_drained = [node, &view.node.name]
             .iter()
@@ -134,7 +136,8 @@ fn choose(
                 tunnel == Some(true),
                 "does not answer through the tunnel (UDP port 6081)",
             ),
-            Role::Standby if is_drained => (false, "is reached through the tunnel during a drain"),
+            Role::Standby if is_drained && is_routed => (false, NOT_DRAINED),
+            Role::Standby if is_drained => (false, DRAINED),
             Role::Standby if is_answering && results.expiring.contains(subnet) => (
                 false,
                 "answers through the underlay, but bgpd (`[frr] vty-socket`) does not have its route",
@@ -151,10 +154,21 @@ fn choose(
             .any(|own| own.family() == subnet.family());
         let is_down = evidence.unready.contains(node) && ![underlay, tunnel].contains(&Some(true));
         if !is_done && has_family && !is_down {
-            waiting.get_or_insert_with(|| format!("{subnet} of {node} {why}"));
+            waiting.push((subnet, node, why));
         }
     }
-    (routed, waiting)
+    let first = waiting.into_iter().min_by_key(|(.., why)| rank(why));
+    let text = first.map(|(subnet, node, why)| format!("{subnet} of {node} {why}"));
+    (routed, text)
+}
+
+/// The report names one subnet. An unfinished drain comes first, and then a finished one.
+fn rank(why: &str) -> u8 {
+    match why {
+        NOT_DRAINED => 0,
+        DRAINED => 1,
+        _ => 2,
+    }
 }
 
 /// An underlay that passes some packets is better than a dead tunnel.
