@@ -5,7 +5,9 @@
 
 use api::node_routes::{AGENT_READY, BUILT, NetworkRoutes, WITHIN_LIMITS};
 use model::gap::Absence;
-use model::{Cause, Family, Prefix};
+use model::gateway::GatewayMode;
+use model::{Cause, Family, Prefix, bypass};
+use settings::Settings;
 
 use super::Section;
 use super::answer::{Step, StepName, listed};
@@ -42,6 +44,12 @@ impl Table {
             Self::Ovn => absence != Absence::Kernel,
         }
     }
+}
+
+/// Whether the default network's pod traffic takes the bypass router, which copies the gateway router's routes or forwards to it.
+fn has_bypass_router(settings: &Settings) -> bool {
+    let gateway = &settings.gateway;
+    gateway.pod_bypass && gateway.mode == GatewayMode::Shared && settings.pod_network.services
 }
 
 impl Walk<'_> {
@@ -127,6 +135,20 @@ impl Walk<'_> {
         let (rows, command) = if self.context.is_adopt_mode {
             let command = "ovn-nbctl --columns=name,addresses list address_set";
             (format!("a reroute policy on {from}"), command.to_owned())
+        } else if self.context.network.name.is_default()
+            && self
+                .context
+                .snapshot
+                .settings
+                .as_ref()
+                .is_some_and(has_bypass_router)
+        {
+            let copy = bypass::ROUTER;
+            let command = format!("ovn-nbctl lr-route-list {router} -- lr-route-list {copy}");
+            (
+                format!("a route on {router}, which {copy} follows,"),
+                command,
+            )
         } else {
             let command = format!("ovn-nbctl lr-route-list {router}");
             (format!("a route on {router}"), command)
@@ -178,5 +200,20 @@ impl Walk<'_> {
             Some(format!("{} reports {}", end.name, condition.reason))
         });
         reasons.into_iter().flatten().next()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_overlay_with_a_shared_gateway_has_a_bypass_router() {
+        let cni = include_str!("../../../../manifests/overlays/cni/noverlay.conf");
+        let routed = include_str!("../../../../manifests/overlays/cni-routed/noverlay.conf");
+        for (text, expected) in [(cni, true), (routed, false), ("", false)] {
+            let read = settings::parse_for("a.conf", text, settings::Daemon::NodeAgent).unwrap();
+            assert_eq!(has_bypass_router(&read), expected);
+        }
     }
 }
