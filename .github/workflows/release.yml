@@ -23,7 +23,7 @@ jobs:
     steps:
       - name: git, curl and certificates for the steps below
         run: apt-get update && apt-get install -y --no-install-recommends git curl ca-certificates gcc g++ libc6-dev python3
-      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false, fetch-depth: 0}
       - name: Rust, as rust-toolchain.toml says
         run: |
@@ -32,7 +32,7 @@ jobs:
           "$HOME/.cargo/bin/rustup" toolchain install
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: hack/release release
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: {name: 'part-${{ matrix.runner }}', path: release, if-no-files-found: error}
   publish:
     needs: build
@@ -43,13 +43,13 @@ jobs:
       id-token: write
       attestations: write
     steps:
-      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false, fetch-depth: 0}
       # Outside the checkout, which must be clean.
-      - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with: {pattern: 'part-*', path: '${{ runner.temp }}/parts'}
       - run: NOVERLAY_REGISTRY="ghcr.io/${GITHUB_REPOSITORY,,}" hack/release --merge release "$RUNNER_TEMP"/parts/*
-      - uses: actions/attest-build-provenance@e8998f949152b193b063cb0ec769d69d929409be # v2.4.0
+      - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
         with: {subject-path: 'release/*'}
       # By digest: what the manifests name is what was built.
       - name: images into the registry

@@ -4,7 +4,7 @@ runs:
   using: composite
   steps:
     # hack/tools builds kube-apiserver and kubectl with Go if the cache does not have them.
-    - uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
+    - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
       with: {go-version-file: hack/tools.d/etcd/go.mod, cache: false}
     - name: Install the Rust version of rust-toolchain.toml
       shell: bash
@@ -15,12 +15,12 @@ runs:
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
         # Incremental state would triple the size of the cache.
         echo CARGO_INCREMENTAL=0 >> "$GITHUB_ENV"
-    - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+    - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
       with:
         path: ~/.cache/noverlay/tools
         key: noverlay-tools-${{ hashFiles('hack/tools', 'hack/debian', 'hack/tools.d/**') }}
     # No restore-keys: a new lock file starts an empty cache, so it cannot grow without limit.
-    - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+    - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
       if: inputs.build-cache == 'true'
       with:
         path: |
