@@ -6,8 +6,10 @@
 mod direct_macs;
 mod discovered;
 mod host_routes;
+mod machine;
 mod no_uplink;
 mod node_addresses;
+mod nodes;
 mod not_yet;
 mod remotes;
 mod routed_links;
@@ -25,13 +27,13 @@ use model::discovery::{Contradiction, Parameters};
 use model::gateway::{BgpDefault, GatewayMode};
 use model::kernel::LinkFact;
 use model::names::{NetworkName, NodeName};
-use model::network::{Network, Topology};
-use model::node::{Fact, NODE_IDS, Node, NodeSubnets};
+use model::network::Network;
+use model::node::{Node, NodeSubnets};
 use model::ovs::BridgeFact;
 use model::problem::Problem;
 use model::route::ForeignRoute;
 
-use crate::claims::{self, Claims};
+use crate::claims::Claims;
 use crate::mtu::HostMtus;
 use crate::snapshot::{
     GatewayView, Machine, NetworkShare, NodeView, PodBypass, RemoteNode, Share, Snapshot, Standing,
@@ -338,218 +340,11 @@ impl Memory {
         self.row_owners = facts.row_owners.take().or(self.row_owners.take());
     }
 
-    fn note_nodes(&mut self, facts: &mut Facts) -> Option<NotYet> {
-        let Some(mut nodes) = facts.nodes.take() else {
-            return self.nodes.is_none().then_some(NotYet::Nodes);
-        };
-        self.mtus.note(&self.config.node, &nodes);
-        let own = nodes.iter().find(|node| node.name == self.config.node);
-        let missing = own.is_none();
-        if let Some(own) = own {
-            self.own = Some(Arc::clone(own));
-            self.release = facts.release.take();
-        }
-        self.keep_readable(&mut nodes);
-        self.nodes = Some(nodes);
-        missing.then(|| NotYet::NoNode(self.config.node.clone()))
-    }
-
-    /// A Node whose annotation cannot be read has the subnets it had: its pods run, and their routes must not lose what
-    /// retains them.
-    fn keep_readable(&mut self, nodes: &mut [Arc<Node>]) {
-        let mut readable = BTreeMap::new();
-        self.unreadable.clear();
-        for node in nodes {
-            let last = self.readable.remove(&node.name);
-            match &node.subnets {
-                Fact::Known(subnets) => drop(readable.insert(node.name.clone(), subnets.clone())),
-                Fact::Absent => {}
-                Fact::Malformed(why) => {
-                    if node.name != self.config.node {
-                        let subject = format!("Node/{}", node.name);
-                        let text = format!("{why}; the previous value stays in effect");
-                        self.unreadable
-                            .push(Problem::new(subject, SUBNETS_MALFORMED, text));
-                    }
-                    if let Some(subnets) = last {
-                        Arc::make_mut(node).subnets = Fact::Known(subnets.clone());
-                        readable.insert(node.name.clone(), subnets);
-                    }
-                }
-            }
-        }
-        self.readable = readable;
-    }
-
-    /// The other nodes as tunnels lead to them; `chassis` is the system-id that was read now.
-    fn note_remotes(&mut self, chassis: Option<&String>) {
-        let Some(nodes) = &self.nodes else {
-            return;
-        };
-        let own = self.own.as_deref();
-        let before = self.gateway.as_ref().map(|gateway| &gateway.chassis);
-        let own = remotes::Own {
-            id: own.and_then(|own| own.node_id.known().copied()).or(self.id),
-            chassis: chassis.into_iter().chain(before).cloned().collect(),
-            addresses: own
-                .map(|own| own.internal_ips.as_slice())
-                .unwrap_or_default()
-                .iter()
-                .chain(self.encap_ips().into_iter().flatten())
-                .copied()
-                .collect(),
-        };
-        let others = nodes.iter().map(Arc::as_ref);
-        let others = others.filter(|node: &&Node| node.name != self.config.node);
-        let others: Vec<&Node> = others.collect();
-        (self.remotes, self.refused) = remotes::evaluate(&own, &others, &self.remotes);
-    }
-
-    /// Links without the bridge are no news: it is about to come back, or everything else is lost too.
-    fn note_links(&mut self, facts: &mut Facts) -> Option<NotYet> {
-        let links = match std::mem::replace(&mut facts.links, Ok(Vec::new())) {
-            Ok(links) => links,
-            Err(error) => return Some(NotYet::Links(error)),
-        };
-        if !links.iter().any(|link| link.name == self.config.bridge) {
-            return Some(NotYet::NoBridge(self.config.bridge.clone()));
-        }
-        self.links = Some(links);
-        None
-    }
-
-    fn machine(&self, networks: &[Network], usable: impl Fn(&InterfaceAddr) -> bool) -> Machine {
-        let config = &self.config;
-        let links = || self.links.iter().flatten();
-        let bridge = links().find(|link| link.name == config.bridge);
-        let addresses = bridge.into_iter().flat_map(|link| &link.addresses);
-        let mut bridge_addresses: Vec<InterfaceAddr> =
-            addresses.copied().filter(|a| usable(a)).collect();
-        // The Node's InternalIPs first: the first of a family is what the gateway router shares.
-        let own = self.own.as_ref().map(|own| own.internal_ips.as_slice());
-        let own = own.unwrap_or_default();
-        bridge_addresses.sort_by_key(|a| (!own.contains(&a.ip), *a));
-        let host_cidrs = self.host_addresses(own);
-        let nodes = self.nodes.as_deref();
-        // What is built of other networks stays other networks', also where the own annotation does not say so now.
-        let built = self.shares.values().map(|share| &share.network.name);
-        let mut built: Vec<(&NetworkName, &[Prefix])> = built
-            .filter_map(|name| Some((name, self.subnets.get(name)?.as_slice())))
-            .collect();
-        // Of a layer-2 network no annotation says anything, and each node has all of it. One that stays out of main may have
-        // any addresses, also those of the physical network.
-        let segments = networks.iter().filter(|n| n.topology == Topology::Layer2);
-        let segments = segments.filter(|n| n.advertised.default_vrf);
-        let segments: Vec<(&NetworkName, Vec<Prefix>)> = segments
-            .map(|n| (&n.name, n.prefixes().collect()))
-            .collect();
-        built.extend(segments.iter().map(|(name, all)| (*name, all.as_slice())));
-        let private = claims::private(networks);
-        let claims_of = |network: &Network| {
-            let claims = claims::evaluate_without(network, nodes?, &built, &private);
-            Some((network.name.clone(), claims))
-        };
-        Machine {
-            name: config.node.clone(),
-            encap_ips: self
-                .encap_ips()
-                .cloned()
-                .unwrap_or_default()
-                .into_iter()
-                .collect(),
-            bridge: config.bridge.clone(),
-            host_cidrs: host_cidrs.copied().filter(|a| usable(a)).collect(),
-            links: self.links.clone(),
-            direct_macs: self.direct_macs(&bridge_addresses),
-            bridge_addresses,
-            gateway: None,
-            ports: self.ports.clone(),
-            mode: config.mode,
-            bgp_default: config.bgp_default,
-            release: self.release.clone(),
-            claims: networks.iter().filter_map(claims_of).collect(),
-            underlay_ready: self.underlay_ready(),
-            reported: self.reported(),
-            discovered: self.discovered.clone(),
-        }
-    }
-
-    /// What a Node says that is gone without its object decides nothing between networks.
-    fn reported(&self) -> BTreeSet<NetworkName> {
-        let nodes = self.nodes.iter().flatten();
-        let live = nodes.filter(|node| node.ready != Some(false));
-        let networks = live.flat_map(|node| node.underlay_ready.keys());
-        networks.cloned().collect()
-    }
-
-    fn underlay_ready(&self) -> BTreeMap<NodeName, NodeSubnets> {
-        let nodes = self.nodes.iter().flatten();
-        let ready = nodes.filter(|node| !node.underlay_ready.is_empty());
-        ready
-            .map(|node| (node.name.clone(), node.underlay_ready.clone()))
-            .collect()
-    }
-
-    fn gateway_of(&self, facts: &Facts, machine: &Machine) -> Result<GatewayView, NotYet> {
-        // The Node says which of the bridge's addresses comes first.
-        if self.own.is_none() {
-            return Err(NotYet::NoNode(self.config.node.clone()));
-        }
-        let name = &self.config.bridge;
-        let mac = machine.bridge_link().and_then(|link| link.mac);
-        let mac = mac.ok_or_else(|| NotYet::NoBridge(name.clone()))?;
-        let is_routed = self.lacks_uplink(machine);
-        if machine.bridge_addresses.is_empty() && !is_routed {
-            return Err(NotYet::NoAddress(name.clone()));
-        }
-        let physical_network = facts.physical_networks.get(name);
-        let gateway = GatewayView {
-            bridge: name.clone(),
-            mac,
-            addresses: machine.bridge_addresses.clone(),
-            next_hops: self.config.next_hops.clone(),
-            chassis: facts.chassis.clone().ok_or(NotYet::NoChassis)?,
-            physical_network: physical_network
-                .cloned()
-                .ok_or_else(|| NotYet::NoMapping(name.clone()))?,
-            host_interface: None,
-            routed_links: if self.config.beside {
-                self.routed_link_names()
-            } else {
-                Vec::new()
-            },
-        };
-        if is_routed {
-            self.through_host(gateway, machine)
-        } else {
-            Ok(gateway)
-        }
-    }
-
     /// Where tunnels end here, or why none does.
     fn encap_ips(&self) -> Result<&BTreeSet<IpAddr>, &str> {
         let unread = "the local Open vSwitch database cannot be read yet";
         let noted = self.encap_ips.as_ref().ok_or(unread)?;
         noted.as_ref().map_err(String::as_str)
-    }
-
-    fn note_id(&mut self) -> Option<NotYet> {
-        let own = self.own.as_ref()?;
-        match &own.node_id {
-            Fact::Known(id) if !NODE_IDS.contains(id) => {
-                let (first, last) = (NODE_IDS.start(), NODE_IDS.end());
-                let message = format!("node id {id} is not allowed; allowed: {first} to {last}");
-                let subject = format!("Node/{}", own.name);
-                let problem = Problem::new(subject, "NodeIdOutOfRange", message);
-                Some(NotYet::Unsound(problem))
-            }
-            Fact::Known(id) => {
-                self.id = Some(*id);
-                None
-            }
-            Fact::Absent => Some(NotYet::Waiting(own.name.clone(), "node id".to_owned())),
-            Fact::Malformed(why) => Some(NotYet::Malformed(own.name.clone(), why.clone())),
-        }
     }
 
     fn node_view(
@@ -623,9 +418,6 @@ impl Memory {
         found.into_iter().collect()
     }
 }
-
-/// Reason of a problem: an annotation of another Node cannot be read.
-const SUBNETS_MALFORMED: &str = "NodeSubnetsMalformed";
 
 /// Whether the node has a network of users, or may have one.
 fn has_users(facts: &Facts, undeclared: &Undeclared) -> bool {
