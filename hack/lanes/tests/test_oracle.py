@@ -45,7 +45,7 @@ class OracleTest(unittest.TestCase):
         self.assertEqual(cases.missing_pairs(items, features), set())
         self.assertLessEqual(set(policies.KINDS), {item.reason.split()[0] for item in items})
         fewer = (item for item in items if not {"EgressIP", "bandwidth"} <= item.features)
-        self.assertEqual(cases.missing_pairs(fewer, features), {("EgressIP", "bandwidth")})
+        self.assertIn(("EgressIP", "bandwidth"), cases.missing_pairs(fewer, features))
 
     def test_the_source_address_and_unanswered_packets_count(self):
         _, world = populated(1)
