@@ -33,6 +33,8 @@ use crate::inputs::Inputs;
 use crate::north::{self, GLOBAL, Tracker};
 use crate::report::Reporter;
 
+/// The pods that one namespace's selectors examine before the other namespaces' changes are written.
+const TURN: usize = 1_000_000;
 const CONNECTION: &str = "a connection to the Northbound database";
 const REMOTE_PODS: &str = "the API server to list the pods of other nodes";
 /// No event shows that a refused kind has turned out to have no CRD.
@@ -96,7 +98,7 @@ impl Controller {
             inputs: Inputs::watch(&context.kube, &context.node, &wake),
             wake,
             requests,
-            planner: Planner::default(),
+            planner: Planner::default().with_turns(TURN),
             has_probe_sources: false,
             subnets: BTreeMap::new(),
             networks: None,
@@ -250,6 +252,10 @@ impl Controller {
             return Ok(());
         };
         let mut transaction = transaction?;
+        if !self.planner.unfinished().is_empty() {
+            self.wake.notify_one();
+            tokio::task::yield_now().await;
+        }
         let retry_at = self.failure.as_ref().map(|failure| failure.retry_at);
         if retry_at > Some(Instant::now()) {
             return Ok(());
@@ -258,6 +264,7 @@ impl Controller {
         let is_planned = |request: &Request| {
             self.tracker.has_ports(&request.ports)
                 && self.unlisted.is_none()
+                && !self.planner.unfinished().contains(&request.key.namespace)
                 && !self.tracker.holds(&request.key.namespace)
                 // Cluster-scoped policies also select pods in namespaces that have no rows.
                 && !self.tracker.holds("")

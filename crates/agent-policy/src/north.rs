@@ -262,6 +262,7 @@ impl Tracker {
             .keys()
             .filter(|name| !self.sets.dirty.contains(*name));
         let mut unchanged = Vec::new();
+        let in_use = hold::sets_in_use(planner, replica.table(ACL)?);
         for name in self.sets.dirty.iter().chain(partial) {
             let actual = self.sets.row(replica.table(ADDRESS_SET)?, name);
             let changed = self.addresses.get(name);
@@ -276,7 +277,9 @@ impl Tracker {
                 _ => Extent::All,
             };
             let desired = planner.address_sets().get(name);
-            if !is_complete && desired.is_some() != actual.is_some() {
+            if !is_complete && desired.is_some() != actual.is_some()
+                || desired.is_none() && in_use.contains(name.as_str())
+            {
                 self.sets.postponed.insert(name.clone());
                 continue;
             }
@@ -293,8 +296,8 @@ impl Tracker {
         for name in &self.groups.dirty {
             let actual = self.groups.row(replica.table(PORT_GROUP)?, name);
             let desired = planner.port_groups().get(name);
-            let namespace = hold::namespace_of(desired, actual.map(|(_, row)| row));
-            if namespace.is_some_and(|namespace| self.holds(namespace)) {
+            let policy = hold::policy_of(desired, actual.map(|(_, row)| row));
+            if policy.is_some_and(|key| self.holds(&key.namespace) || planner.is_unfinished(&key)) {
                 self.groups.postponed.insert(name.clone());
                 continue;
             }

@@ -58,6 +58,10 @@ pub(crate) struct PeerIndex {
     pub(crate) acquired: usize,
     /// Above this number, the policy gets no more sets and must be rejected.
     pub(crate) allowance: usize,
+    /// How many more pods new sets may examine, if that is limited.
+    pub(crate) effort: Option<usize>,
+    /// Whether a set was refused because no effort was left.
+    pub(crate) is_interrupted: bool,
 }
 
 /// The pods that list each address. After an address is reused, its previous pod may still list it.
@@ -240,6 +244,10 @@ impl PeerIndex {
             return BTreeMap::new();
         }
         let existing = self.groups.get_mut(scope).and_then(|g| g.remove(filter));
+        if existing.is_none() && self.effort == Some(0) {
+            self.is_interrupted = true;
+            return BTreeMap::new();
+        }
         let mut group = existing.unwrap_or_else(|| self.fill(scope, filter));
         group.users.insert(user.clone());
         let names = group.names.clone();
@@ -274,12 +282,14 @@ impl PeerIndex {
         let namespaces: Vec<&str> = match scope {
             Scope::Named(name) => vec![name],
             Scope::Matching(_) => (self.pods.namespaces())
+                .inspect(|_| self.effort = self.effort.map(|left| left.saturating_sub(1)))
                 .filter(|name| scope.contains(name, self.namespaces.get(*name)))
                 .collect(),
         };
         let pods = namespaces
             .iter()
             .flat_map(|name| self.pods.in_namespace(name));
+        let pods = pods.inspect(|_| self.effort = self.effort.map(|left| left.saturating_sub(1)));
         for pod in pods.filter(|pod| filter.selector.matches(&pod.labels)) {
             for address in self.claims.owned(pod) {
                 self.sets.update(filter, &mut group, pod, address, true);

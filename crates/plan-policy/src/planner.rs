@@ -2,6 +2,7 @@
 
 mod admin;
 mod hairpin;
+mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -33,6 +34,7 @@ pub struct Planner {
     applied: BTreeMap<ObjectKey, Applied>,
     groups: BTreeMap<String, PortGroup>,
     budget: Budget,
+    turns: turns::Turns,
     ranking: Ranking,
 }
 
@@ -242,6 +244,7 @@ impl Planner {
         let mut policies = std::mem::take(&mut self.stale);
         policies.append(&mut self.index.sets.stale_policies);
         policies.extend(self.stale_hairpins());
+        self.turns.begin();
         let mut port_groups = BTreeSet::new();
         let mut relieved = BTreeSet::new();
         // Policies that are in effect have the first claim on the budget.
@@ -249,7 +252,7 @@ impl Planner {
             .iter()
             .partition(|key| self.applied.get(key).is_some_and(|a| a.excess.is_none()));
         for key in old.into_iter().chain(new) {
-            if self.replan(key, &mut port_groups) {
+            if self.replan_in_turn(key, &mut port_groups) {
                 relieved.insert(key.namespace.clone());
             }
         }
@@ -258,7 +261,7 @@ impl Planner {
             .flat_map(|name| in_namespace(&self.applied, name));
         let rejected = neighbors.filter(|(_, applied)| applied.excess.is_some());
         for key in Vec::from_iter(rejected.map(|(key, _)| key.clone())) {
-            self.replan(&key, &mut port_groups);
+            self.replan_in_turn(&key, &mut port_groups);
             policies.insert(key);
         }
         let sets = std::mem::take(&mut self.index.sets.changed);

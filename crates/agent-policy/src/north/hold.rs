@@ -6,6 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::ObjectKey;
 use ovsdb::{Record, Uuid};
 use plan_policy::{Planner, PortGroup};
 
@@ -19,11 +20,7 @@ pub(super) fn namespaces(
     rows: &BTreeMap<Uuid, Record>,
 ) -> BTreeSet<String> {
     let waiting = planner.groups_with_peers().filter(|(name, group)| {
-        let words = group
-            .acls
-            .iter()
-            .flat_map(|acl| acl.matches.split([' ', ',', '{', '}']));
-        let mut used = words.filter_map(|word| word.strip_prefix('$'));
+        let mut used = group.acls.iter().flat_map(|acl| sets_of(&acl.matches));
         !groups.by_name.contains_key(*name)
             || planner.has_unresolved_port(&group.policy)
             || used.any(|set| !sets.by_name.contains_key(set))
@@ -36,7 +33,7 @@ pub(super) fn namespaces(
     let existing = groups
         .by_uuid
         .keys()
-        .filter_map(|uuid| namespace_of(None, rows.get(uuid)));
+        .filter_map(|uuid| Some(stored_policy(rows.get(uuid)?)?.0));
     let all = BTreeSet::from_iter(planned.chain(existing));
     if !held.is_empty() && all.contains("") {
         held = all;
@@ -44,15 +41,35 @@ pub(super) fn namespaces(
     held.into_iter().map(str::to_owned).collect()
 }
 
-/// The namespace of a planned or existing port group.
-pub(super) fn namespace_of<'a>(
-    desired: Option<&'a PortGroup>,
-    actual: Option<&'a Record>,
-) -> Option<&'a str> {
-    if let Some(group) = desired {
-        return Some(&group.policy.namespace);
-    }
-    let ids: Ids<'_> = actual?.get("external_ids").ok()?;
-    let parts = ids.get(diff::POLICY)?.split_once('/');
-    Some(parts.map_or("", |(namespace, _)| namespace))
+fn sets_of(matches: &str) -> impl Iterator<Item = &str> {
+    matches
+        .split([' ', ',', '{', '}'])
+        .filter_map(|word| word.strip_prefix('$'))
+}
+
+/// The address sets that must stay while a namespace is unfinished, and therefore keeps its previous ACLs.
+pub(super) fn sets_in_use<'a>(
+    planner: &Planner,
+    acls: &'a BTreeMap<Uuid, Record>,
+) -> BTreeSet<&'a str> {
+    let rows = acls
+        .values()
+        .take_while(|_| !planner.unfinished().is_empty());
+    rows.flat_map(|row| row.get::<&str>("match"))
+        .flat_map(sets_of)
+        .collect()
+}
+
+/// The policy of a planned or existing port group.
+pub(super) fn policy_of(desired: Option<&PortGroup>, actual: Option<&Record>) -> Option<ObjectKey> {
+    let stored = || stored_policy(actual?).map(|(namespace, name)| ObjectKey::new(namespace, name));
+    desired.map(|group| group.policy.clone()).or_else(stored)
+}
+
+fn stored_policy(row: &Record) -> Option<(&str, &str)> {
+    let policy = row
+        .get::<Ids<'_>>("external_ids")
+        .ok()?
+        .remove(diff::POLICY)?;
+    Some(policy.split_once('/').unwrap_or(("", policy)))
 }
