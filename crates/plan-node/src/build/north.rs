@@ -30,6 +30,8 @@ pub fn plan(view: NetworkView<'_>) -> Rows {
         rows.extend(host_routes::plan(view));
         rows.extend(marks::plan(view));
         rows.extend(super::untracked::rows(view));
+    } else if view.node.has_load_balancers() {
+        rows.extend(marks::plan(view));
     }
     // A Geneve network gets them one step early, or its first probes of the underlay would be answered through the tunnel.
     if view.share.network.tunneling.step.is_some() && view.layer2().is_none() {
