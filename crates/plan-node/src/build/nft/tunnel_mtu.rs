@@ -9,6 +9,7 @@ use model::nft::{AddressSet, Chain, Hook, Ruleset};
 use super::nft_family;
 use crate::snapshot::{NetworkView, NodeView};
 
+const FRAGMENTS: &str = "noverlay-node-port-fragments";
 const CHAIN: &str = "noverlay-tunnel-mtu";
 
 pub(super) fn plan(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
@@ -55,4 +56,21 @@ pub(super) fn plan(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
         .chains
         .insert(CHAIN.to_owned(), Chain { hook, rules });
     ruleset
+        .chains
+        .insert(FRAGMENTS.to_owned(), allow_fragments());
+    ruleset
+}
+
+/// Without the errors, the host cannot learn that a datagram is too large. IPv4 lets the other node fragment it instead.
+fn allow_fragments() -> Chain {
+    let hook = Some(Hook {
+        kind: "filter",
+        hook: "output",
+        priority: 0,
+    });
+    let rule = "udp dport 30000-32767 ip daddr @noverlay-tunnel-peers-v4 ip frag-off set 0x0";
+    Chain {
+        hook,
+        rules: vec![rule.to_owned()],
+    }
 }
