@@ -131,7 +131,8 @@ impl World {
             self.log(&snapshot, &declared, &mut told);
             self.tell_paths(&snapshot);
             let outcome = self.plan_adopted(&snapshot, overlays.unwrap_or_default());
-            let outcome = outcome.unwrap_or_else(|| self.plan_built(&snapshot));
+            let mut outcome = outcome.unwrap_or_else(|| self.plan_built(&snapshot));
+            memory.copy_host_routes(&snapshot, &mut outcome.plan.kernel);
             let again = outcome.again;
             let next = self.planned(&snapshot, schema, &declared, &mut told, outcome);
             let next = Arc::new(Planned { tunnels, ..next });

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use model::address::{Family, Prefix};
-use model::kernel::{LinkFact, PROTOCOL};
+use model::kernel::{LinkFact, PROTOCOL, RouteTarget};
 use model::names::is_management_device;
 use model::route::{ForeignRoute, KernelRoute, PROTOCOL_BGP, RouteKind};
 
@@ -57,20 +57,7 @@ impl HostPaths {
         internal: &[Prefix],
     ) -> Self {
         let learned = routes.iter().filter(|found| found.protocol == PROTOCOL_BGP);
-        let routes = routes
-            .iter()
-            .filter(|found| ![PROTOCOL, PROTOCOL_BGP].contains(&found.protocol));
-        let mut routes: Vec<&KernelRoute> = routes.map(|found| &found.route).collect();
-        routes.retain(|route| {
-            let prefix = route.prefix;
-            route.kind != RouteKind::Other
-                && !prefix.is_default()
-                && is_routable(prefix.network())
-                && !internal.iter().any(|range| range.contains(&prefix))
-        });
-        routes.sort_by_key(|route| (route.prefix, route.metric));
-        routes.dedup_by_key(|route| route.prefix);
-        routes.sort_by_key(|route| route.paths.iter().any(|path| path.gateway.is_some()));
+        let routes = own_routes(routes, internal);
         let mut exits = routes
             .iter()
             .filter_map(|route| Some((route.prefix, exit(route, links, bridge)?)));
@@ -93,6 +80,63 @@ impl HostPaths {
             skipped: exits.count() + exceptions.len(),
         }
     }
+}
+
+/// The best route to each prefix, apart from BGP's and the default route. Connected networks come first.
+fn own_routes<'a>(routes: &'a [ForeignRoute], internal: &[Prefix]) -> Vec<&'a KernelRoute> {
+    let routes = routes
+        .iter()
+        .filter(|found| ![PROTOCOL, PROTOCOL_BGP].contains(&found.protocol));
+    let mut routes: Vec<&KernelRoute> = routes.map(|found| &found.route).collect();
+    routes.retain(|route| {
+        let prefix = route.prefix;
+        route.kind != RouteKind::Other
+            && !prefix.is_default()
+            && is_routable(prefix.network())
+            && !internal.iter().any(|range| range.contains(&prefix))
+    });
+    routes.sort_by_key(|route| (route.prefix, route.metric));
+    routes.dedup_by_key(|route| route.prefix);
+    routes.sort_by_key(|route| route.paths.iter().any(|path| path.gateway.is_some()));
+    routes
+}
+
+/// Those of them that another table can have too. The kernel would refuse a next hop outside its link's subnets.
+pub(crate) fn for_vrfs(
+    links: &[LinkFact],
+    bridge: &str,
+    routes: &[ForeignRoute],
+    internal: &[Prefix],
+) -> Vec<(Prefix, RouteTarget)> {
+    let copy = |route: &KernelRoute| {
+        let path = route
+            .paths
+            .iter()
+            .next()
+            .filter(|_| route.kind == RouteKind::Unicast)?;
+        let link = links.iter().find(|link| link.index == path.oif)?;
+        let is_on_link = |ip: IpAddr| {
+            Family::of(ip) == route.prefix.family()
+                && (!is_routable(ip)
+                    || link
+                        .addresses
+                        .iter()
+                        .any(|own| own.subnet().contains_ip(ip)))
+        };
+        let target = RouteTarget::Device {
+            device: Some(link.name.clone()),
+            via: path.gateway,
+            source: None,
+            mtu: None,
+        };
+        (exit(route, links, bridge)? == Exit::Host && path.gateway.is_none_or(is_on_link))
+            .then_some((route.prefix, target))
+    };
+    own_routes(routes, internal)
+        .into_iter()
+        .filter_map(copy)
+        .take(MAX_ROUTES)
+        .collect()
 }
 
 fn unpublished(links: &[LinkFact], bridge: &str) -> BTreeSet<IpAddr> {

@@ -2,18 +2,55 @@
 
 use model::address::Prefix;
 use model::gateway::GatewayMode;
+use model::kernel::{Entries, KernelEntry, KernelKey, MAIN_METRIC};
 use model::network::Network;
 use model::problem::Problem;
 use model::route::ForeignRoute;
 
 use super::Memory;
 use crate::host_paths::{HostPaths, MAX_ROUTES};
+use crate::snapshot::Snapshot;
 
 impl Memory {
-    /// Sets the routes of the main table that BGP did not install, and those of BGP within them. Only shared gateway mode uses them.
+    /// Sets the routes of the main table that BGP did not install, and those of BGP within them.
     pub fn set_host_routes(&mut self, routes: Vec<ForeignRoute>) {
-        if self.config.mode == GatewayMode::Shared {
-            self.host_routes = routes;
+        self.host_routes = routes;
+    }
+
+    /// Adds the host's routes to the planned VRFs that import BGP's routes from the main table, on a node without an uplink.
+    ///
+    /// Lookups in such a VRF continue in the main table, but an imported default route would end them first.
+    pub fn copy_host_routes(&self, snapshot: &Snapshot, entries: &mut Entries) {
+        let Some((node, links)) = snapshot
+            .node
+            .as_ref()
+            .filter(|node| !node.gateway.has_uplink())
+            .zip(self.links.as_ref())
+        else {
+            return;
+        };
+        let networks = Vec::from_iter(snapshot.here().map(|(_, view)| view.share.network.clone()));
+        let internal = [self.internal_ranges(&networks), node.service_cidrs.clone()].concat();
+        let routes =
+            crate::host_paths::for_vrfs(links, &self.config.bridge, &self.host_routes, &internal);
+        let importing = snapshot
+            .here()
+            .filter(|(_, view)| view.share.network.advertised.default_vrf);
+        for vrf in importing.filter_map(|(_, view)| view.share.vrf.as_ref()) {
+            if entries.contains_key(&KernelKey::Vrf {
+                device: vrf.device.clone(),
+            }) {
+                for (to, target) in &routes {
+                    let key = KernelKey::Route {
+                        table: vrf.table,
+                        to: *to,
+                        metric: MAIN_METRIC,
+                    };
+                    entries
+                        .entry(key)
+                        .or_insert_with(|| KernelEntry::Route(target.clone()));
+                }
+            }
         }
     }
 
@@ -37,7 +74,12 @@ impl Memory {
         };
         let mut internal = self.internal_ranges(networks);
         internal.extend(service_cidrs);
-        HostPaths::new(links, &self.config.bridge, &self.host_routes, &internal)
+        let routes = if self.config.mode == GatewayMode::Shared {
+            self.host_routes.as_slice()
+        } else {
+            &[]
+        };
+        HostPaths::new(links, &self.config.bridge, routes, &internal)
     }
 
     pub(super) fn skipped_routes(&self) -> Option<Problem> {
