@@ -19,7 +19,8 @@ use crate::planned::{FactsChanged, NodeEntry};
 
 /// Whether the plan depends on the host's routes.
 pub(crate) fn follows_routes(settings: &Settings) -> bool {
-    settings.pod_network.services && settings.gateway.mode == GatewayMode::Shared
+    settings.pod_network.services
+        && (settings.gateway.mode == GatewayMode::Shared || settings.gateway.allow_no_uplink)
 }
 
 pub(crate) struct ServiceFacts {
@@ -114,6 +115,8 @@ pub(crate) fn underlay(snapshot: &Snapshot, nodes: &Cache<NodeEntry>) -> Option<
             .collect()
     });
     underlay.links = view.gateway.routed_links.iter().cloned().collect();
+    // Older versions of OVN would SNAT the replies.
+    underlay.vrfs_use_host_routes = !view.gateway.has_uplink() && view.nat_has_match;
     Some(underlay)
 }
 

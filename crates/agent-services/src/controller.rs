@@ -17,6 +17,7 @@ use plan_services::{Claims, Cluster, HostPlan, Plan};
 use pod_network::Networks;
 use reconcile::Backoff;
 use telemetry::{Chain, WarnOnce};
+use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::Instant;
 
 use crate::caches::Caches;
@@ -77,6 +78,8 @@ pub(crate) struct Controller {
     /// The Services whose network or pods are not known yet.
     held: BTreeSet<ObjectKey>,
     is_attached: bool,
+    /// The rows whose session affinity must end.
+    expired: BTreeSet<Uuid>,
 }
 
 impl Controller {
@@ -105,10 +108,16 @@ impl Controller {
             written: BTreeSet::new(),
             held: BTreeSet::new(),
             is_attached: false,
+            expired: BTreeSet::new(),
         }
     }
 
-    pub(crate) async fn run(mut self, mut check: Check, mut underlay: UnderlayReceiver) {
+    pub(crate) async fn run(
+        mut self,
+        mut check: Check,
+        mut underlay: UnderlayReceiver,
+        mut expired: UnboundedReceiver<Uuid>,
+    ) {
         let mut status = self.north.watch();
         let mut networks = self.context.networks.clone();
         let mut node = self.node.clone();
@@ -151,6 +160,7 @@ impl Controller {
                     Ok(()) = status.changed() => {}
                     Ok(()) = networks.changed() => {}
                     Ok(()) = node.changed() => {}
+                    Some(row) = expired.recv() => self.expired.extend([row]),
                     Ok(()) = underlay.changed() => {}
                     // This catches edits that coincided with a write to the same row.
                     () = resync.due() => self.synced = None,
@@ -199,6 +209,7 @@ impl Controller {
                 self.metrics.synced("all", started.elapsed());
             }
         }
+        self.end_affinity().await?;
         self.synced = Some(Arc::clone(networks));
         let rows = self.read(|replica| Ok(replica.table(LOAD_BALANCER)?.len()))?;
         let services = self.caches.services.with(BTreeMap::len);
@@ -218,6 +229,17 @@ impl Controller {
         };
         self.state = state;
         true
+    }
+
+    async fn end_affinity(&mut self) -> Result<(), Error> {
+        let mut rows = std::mem::take(&mut self.expired);
+        let transaction = self.read(|replica| crate::affinity::rotate(replica, &rows))?;
+        if !transaction.is_empty() {
+            self.transact(&transaction.comment("noverlay: session affinity expired"))
+                .await?;
+            self.written.append(&mut rows);
+        }
+        Ok(())
     }
 
     fn batch(&self) -> Batch {

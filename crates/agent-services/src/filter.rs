@@ -75,6 +75,7 @@ impl Rules {
         self.sets.extend([
             format!("map targets-{v} {{ typeof {key} : {ip} daddr . th dport; }}"),
             format!("map host-targets-{v} {{ typeof {key} : {ip} daddr . th dport; }}"),
+            format!("map tenant-targets-{v} {{ typeof {key} : {ip} daddr . th dport; }}"),
             format!("map spread-{v} {{ typeof {random} : {ip} daddr . th dport; }}"),
             format!("map sticky-{v} {{ typeof {ip} saddr . {key} : {ip} daddr . th dport; }}"),
             format!("map marks-{v} {{ typeof {key} : meta mark; }}"),
@@ -99,14 +100,30 @@ impl Rules {
             format!("meta l4proto {{ tcp, udp, sctp }} dnat {ip} to {key} map @{map}-{v}")
         };
         self.translate.extend([
+            // A tenant's VRF has no route back to the pods of other networks.
+            format!(
+                "iifname != \"ovn-k8s-mp*\" {}",
+                dnat(&key, "tenant-targets")
+            ),
             dnat(&random, "spread"),
             dnat(&by_client, "sticky"),
             dnat(&key, "targets"),
         ]);
         self.translate_own
             .extend([dnat(&key, "host-targets"), dnat(&key, "targets")]);
-        // Other traffic for an external address would return to the router that sent it, and loop. Traffic from OVN also enters
-        // and leaves through one interface, but has a masquerade address.
+    }
+
+    /// Other traffic for an external address would return to the fabric that sent it, and loop. Traffic from OVN also enters
+    /// and leaves through one interface, but has a masquerade address.
+    fn drop_loops(&mut self, family: Family, routing: &Routing) {
+        let (ip, v) = (
+            if family == Family::V4 { "ip" } else { "ip6" },
+            family.version(),
+        );
+        // A multihomed node can return it through a different uplink.
+        self.untranslated.extend(routing.uplinks.iter().map(|link| {
+            format!("iifname \"{link}\" {ip} daddr @addresses-{v} ct state new ct status & dnat == 0 fib daddr type != local drop")
+        }));
         let subnets = routing
             .masquerade_subnets
             .iter()
@@ -115,20 +132,6 @@ impl Rules {
             format!("{ip} daddr @addresses-{v} {ip} saddr != {subnet} ct state new ct status & dnat == 0 fib daddr type != local fib daddr . iif oif exists drop")
         }));
     }
-}
-
-/// A multihomed node can also return an external address's other traffic to the fabric through a different uplink.
-fn between_uplinks(family: Family, links: &[String]) -> Vec<String> {
-    let (ip, v) = (
-        if family == Family::V4 { "ip" } else { "ip6" },
-        family.version(),
-    );
-    let rule = |link| {
-        format!(
-            "iifname \"{link}\" {ip} daddr @addresses-{v} ct state new ct status & dnat == 0 fib daddr type != local drop"
-        )
-    };
-    links.iter().map(rule).collect()
 }
 
 /// The address whose last bits are `slot`.
@@ -149,9 +152,7 @@ pub(crate) fn table(routing: &Routing) -> ElementTable {
     };
     for family in Family::ALL {
         rules.add(family, routing);
-        rules
-            .untranslated
-            .extend(between_uplinks(family, &routing.uplinks));
+        rules.drop_loops(family, routing);
     }
     // A client chooses its segment size for the route to the frontend, which can have a larger MTU than that to the cluster IP.
     rules
@@ -251,6 +252,9 @@ pub(crate) fn elements<'a>(exposures: impl Iterator<Item = &'a Exposure>) -> Ele
         }
         if let Some(mark) = exposure.mark {
             add("marks", &key, format!("{mark:#010x}"));
+            if let Some(vip) = exposure.keeps_client {
+                add("tenant-targets", &key, target(vip));
+            }
         }
         if exposure.via_management_port {
             add("local", &key, String::new());

@@ -273,7 +273,7 @@ fn flows(exposures: &Exposures) -> BTreeSet<Flow> {
 type UdpTarget = (
     SocketAddr,
     SocketAddr,
-    Option<SocketAddr>,
+    [Option<SocketAddr>; 2],
     Box<[SocketAddr]>,
 );
 
@@ -283,7 +283,7 @@ fn udp_targets(exposures: &Exposures) -> BTreeSet<UdpTarget> {
         (
             e.frontend.address(),
             e.target,
-            e.host_target,
+            [e.host_target, e.keeps_client],
             e.spread.clone(),
         )
     })

@@ -12,6 +12,7 @@
 //! ```
 
 mod acls;
+mod affinity;
 mod caches;
 mod controller;
 pub mod decode;
@@ -99,10 +100,12 @@ pub fn start_with_underlay(
         .ovs_rundir
         .join(format!("{INTEGRATION_BRIDGE}.mgmt"));
     let control = BridgeControl::new(options.ovs_rundir);
-    let (ingress, writer) = Ingress::new(control, options.bridge, metrics.clone());
+    let (ingress, writer) = Ingress::new(control.clone(), options.bridge, metrics.clone());
     let problems = problems::Problems::new(context);
     let north = context.connect_north(controller::monitor());
     let (new_vips, flusher) = stale::flusher(north.clone(), socket);
+    let (sender, expired) = tokio::sync::mpsc::unbounded_channel();
+    let affinity = affinity::watch(north.clone(), control, sender);
     let proxy = health::Proxy::new(&context.readiness, &node);
     let controller = Controller::new(
         context,
@@ -113,7 +116,7 @@ pub fn start_with_underlay(
     let services = Check::new("services", &context.readiness);
     let node_ports = Check::new("node-ports", &context.readiness);
     let host = async move {
-        tokio::join!(writer.run(node_ports), flusher, proxy.serve());
+        tokio::join!(writer.run(node_ports), flusher, affinity, proxy.serve());
     };
-    Ok((controller.run(services, underlay), host))
+    Ok((controller.run(services, underlay, expired), host))
 }

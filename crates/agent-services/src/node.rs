@@ -27,6 +27,8 @@ pub struct Underlay {
     pub nodes: Vec<std::sync::Arc<model::node::addresses::NodeAddresses>>,
     /// The uplinks of a node that has its address on a loopback device.
     pub links: Vec<String>,
+    /// See [`plan_services::NodePorts::vrfs_use_host_routes`].
+    pub vrfs_use_host_routes: bool,
 }
 
 /// Like [`NodeReceiver`].

@@ -30,6 +30,7 @@ impl Tracker {
                 underlay,
                 revision: None,
             };
+            self.ports.vrfs_use_host_routes = self.underlay.vrfs_use_host_routes;
         }
         let revision = services.revision();
         if self.revision.replace(revision) == Some(revision) {

@@ -120,13 +120,21 @@ impl BridgeControl {
     /// When the bridge cannot be asked.
     pub async fn serves(&self, bridge: &str, uplink: u32) -> Result<bool, FlowError> {
         let filter = format!("cookie={COOKIE:#x}/-1,in_port={uplink}");
-        let (code, said) = self
-            .run("dump-flows", bridge, &[&filter], String::new())
-            .await?;
-        if code != 0 {
-            return Err(failed("dump-flows", bridge, said));
+        Ok(self.dump(bridge, &filter).await?.contains("actions="))
+    }
+
+    /// The flows that match `filter`, with their counters, one per line.
+    ///
+    /// # Errors
+    /// If the bridge cannot be reached.
+    pub async fn dump(&self, bridge: &str, filter: &str) -> Result<String, FlowError> {
+        match self
+            .run("dump-flows", bridge, &[filter], String::new())
+            .await?
+        {
+            (0, flows) => Ok(flows),
+            (_, said) => Err(failed("dump-flows", bridge, said)),
         }
-        Ok(said.contains("actions="))
     }
 
     /// Makes the bridge hold exactly these flows, in one bundle.

@@ -9,6 +9,9 @@ use pod_network::Networks;
 use crate::backends::Backends;
 use crate::input::{DEFAULT_AFFINITY, Protocol, Service};
 
+/// The option with the seconds after which the node-agent ends an idle row's affinity. OVN ignores it.
+pub const IDLE_TIMEOUT: &str = "noverlay_idle_timeout";
+
 /// The offset in the masquerade subnet of the source address of a pod that reaches itself.
 const HAIRPIN: u128 = 5;
 
@@ -200,13 +203,13 @@ fn options(
     options
 }
 
-/// OVN's own affinity costs each client its first connection, because OVN drops the packet that it learns from. It is therefore
-/// used only if the Service asks for a short timeout, and only on the switch. Otherwise the client's address is hashed.
+/// The client's address is hashed. OVN's own affinity drops the packet that it learns from, and its retransmissions.
 fn set_affinity(row: &mut LoadBalancer, timeout: Option<u32>) {
     match (timeout, row.role) {
         (None, _) => {}
         (Some(seconds @ ..DEFAULT_AFFINITY), Role::Switch) => {
-            row.options.insert("affinity_timeout", seconds.to_string());
+            row.options.insert(IDLE_TIMEOUT, seconds.to_string());
+            row.selection_fields = &["eth_src", "ip_src"];
         }
         // `ip_src` covers only IPv4, and a pod's MAC address identifies it in both families. For traffic that the host
         // forwards, the bridge puts a hash of the client's address there.

@@ -49,7 +49,8 @@ pub struct Exposure {
     /// Whether forwarded traffic enters through the management port, which keeps its source address. In shared gateway
     /// mode, this applies only to clients that the host reaches through another interface than the bridge.
     pub via_management_port: bool,
-    /// The target, if any, for which other forwarded traffic enters through the bridge without SNAT.
+    /// The target, if any, for which other forwarded traffic enters through the bridge without SNAT. With a `mark`, it
+    /// enters through that network's management port instead.
     pub keeps_client: Option<SocketAddr>,
     /// The packet mark that selects a user-defined network.
     pub mark: Option<u32>,
@@ -75,11 +76,14 @@ impl Exposure {
             Family::V6 => ("6", "ipv6"),
         };
         let protocol = format!("{}{suffix}", protocol.name());
-        let keep = self.keeps_client.map(|target| {
-            let (ip, port) = (target.ip(), target.port());
-            let matches = format!("{protocol},{FROM_HOST},{fields}_dst={ip},tp_dst={port}");
-            Flow::new(FRONTEND_TABLE, 101, matches, KEEP_CLIENT)
-        });
+        let keep = self
+            .keeps_client
+            .filter(|_| self.mark.is_none())
+            .map(|target| {
+                let (ip, port) = (target.ip(), target.port());
+                let matches = format!("{protocol},{FROM_HOST},{fields}_dst={ip},tp_dst={port}");
+                Flow::new(FRONTEND_TABLE, 101, matches, KEEP_CLIENT)
+            });
         let forwarded = hash.into_iter().flatten().chain(keep);
         let Some(network_id) = self.direct else {
             return forwarded.collect();

@@ -25,7 +25,7 @@ mod plan;
 mod sources;
 
 pub use backends::{keep_positions, select_backends, select_backends_in_zone};
-pub use balancers::{LoadBalancer, Placement, Role};
+pub use balancers::{IDLE_TIMEOUT, LoadBalancer, Placement, Role};
 pub use claims::Claims;
 pub use cluster::Cluster;
 pub use frontends::Frontend;

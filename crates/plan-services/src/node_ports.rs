@@ -33,6 +33,8 @@ pub struct NodePorts {
     pub(crate) cover: Vec<Prefix>,
     /// The same index for the default network's subnets, in which EndpointSlices list pods.
     subnets: PrefixMap<usize>,
+    /// Whether replies that leave a user-defined network through its VRF reach every client of this node.
+    pub vrfs_use_host_routes: bool,
     owners: BTreeMap<(Family, Protocol, u16), ObjectKey>,
     excess: BTreeSet<ObjectKey>,
 }

@@ -271,20 +271,54 @@ impl Planner<'_> {
             let on_router = Some(self.for_router(port.protocol, &selection.cluster));
             self.vips.add(port.protocol, from_host, None, on_router);
         }
+        let through_vrf = self.through_vrf(port, Family::of(cluster_ip), &selection);
         for (frontend, kind) in frontends {
             let mut exposure = self.expose(*frontend, *kind, &selection, (external, from_host));
-            exposure.keeps_client = keeps_client.then_some(external);
+            exposure.keeps_client = keeps_client.then_some(external).or(through_vrf);
             self.plan.host.exposures.push(exposure);
         }
+    }
+
+    /// Adds the VIP at which a user-defined network's management port receives the clients of a `Local` Service.
+    ///
+    /// Replies leave through the network's VRF, so it must continue in the host's routes.
+    fn through_vrf(
+        &mut self,
+        port: &Port,
+        family: Family,
+        selection: &Selection,
+    ) -> Option<SocketAddr> {
+        let network = &self.network.network;
+        let is_possible = self.node_ports.vrfs_use_host_routes
+            && self.inputs.service.external_policy == TrafficPolicy::Local
+            && !network.name.is_default()
+            && (network.advertised.default_vrf || !network.advertised.own_vrf)
+            && !selection.local.is_empty()
+            && selection
+                .local
+                .iter()
+                .all(|backend| network.holds(&model::Prefix::host(backend.ip())));
+        let subnet = self
+            .inputs
+            .networks
+            .masquerade_subnets
+            .iter()
+            .find(|subnet| subnet.family() == family)?;
+        let vip = SocketAddr::new(
+            subnet.nth(Reserved::HostLocal as u128)?,
+            port.node_port.filter(|_| is_possible)?,
+        );
+        self.vips
+            .insert(port.protocol, Role::Switch, vip, selection.local.clone());
+        Some(vip)
     }
 
     /// Whether the host forwards clients on the uplink to pods that must see their addresses. In shared gateway mode, pods reply
     /// to them through the gateway router, so the requests must enter there.
     fn forwards_from_uplink(&self, frontends: &[(Frontend, Kind)], selection: &Selection) -> bool {
         let on_host = |backend: &SocketAddr| self.is_left_to_host(backend);
-        let needs_host = |(frontend, kind): &(Frontend, Kind)| {
-            self.arrives_on_uplink(frontend.ip) && !self.can_bypass_host(frontend, *kind)
-        };
+        let needs_host =
+            |(frontend, kind): &(Frontend, Kind)| !self.can_bypass_host(frontend, *kind);
         self.inputs.networks.gateway_mode == GatewayMode::Shared
             && self.uses_management_port()
             && !selection.local.iter().all(on_host)

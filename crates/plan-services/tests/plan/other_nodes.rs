@@ -91,3 +91,23 @@ fn the_router_skips_the_bgp_port_of_a_host() {
             .contains(&"TCP Router 10.96.0.5:80 {10.128.2.3:179}".to_owned())
     );
 }
+
+#[test]
+fn a_tenants_local_service_keeps_clients_only_if_its_vrf_can_answer_them() {
+    let mut case = Case::node_port(&[ready("10.128.1.3")]);
+    case.slices[0].endpoints[0].pod = Some("a".into());
+    (case.key, case.pods) = (
+        ObjectKey::new("tenant", "web"),
+        [("a", ips(&["10.20.1.7"]))].into(),
+    );
+    case.service.external_policy = TrafficPolicy::Local;
+    case.networks.gateway_mode = model::gateway::GatewayMode::Local;
+    assert_eq!(case.plan().host.exposures[0].keeps_client, None);
+    case.node_ports.vrfs_use_host_routes = true;
+    let vip = case.plan().host.exposures[0].keeps_client.unwrap();
+    assert!(
+        case.vips()
+            .contains(&format!("TCP Switch {vip} {{10.20.1.7:8080}}"))
+    );
+    assert!(case.flows().is_empty());
+}

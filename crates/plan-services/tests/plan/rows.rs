@@ -105,13 +105,13 @@ fn vips_without_backends_are_never_in_a_row_with_snat() {
 }
 
 #[test]
-fn affinity_hashes_the_client_unless_the_timeout_is_short() {
+fn affinity_hashes_the_client_and_records_a_short_timeout() {
     let settings = |seconds| -> Vec<String> {
         let mut case = Case::cluster_ip(&[ready("10.128.2.3")]);
         case.service.affinity = Some(seconds);
         let rows = case.plan().load_balancers;
         let line = |row: &plan_services::LoadBalancer| {
-            let timeout = row.options.get("affinity_timeout");
+            let timeout = row.options.get(plan_services::IDLE_TIMEOUT);
             format!("{:?} {:?} {timeout:?}", row.role, row.selection_fields)
         };
         rows.iter().map(line).collect()
@@ -121,7 +121,10 @@ fn affinity_hashes_the_client_unless_the_timeout_is_short() {
         settings(DEFAULT_AFFINITY),
         [r#"Switch ["eth_src", "ip_src"] None"#, router]
     );
-    assert_eq!(settings(10), [r#"Switch [] Some("10")"#, router]);
+    assert_eq!(
+        settings(10),
+        [r#"Switch ["eth_src", "ip_src"] Some("10")"#, router]
+    );
 }
 
 #[test]

@@ -1,0 +1,176 @@
+//! Ends the session affinity of this node's pods once none of them has connected to a Service for its timeout.
+//!
+//! The switch hashes each pod to a position in the list of backends, so rotating that list moves all of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use host::BridgeControl;
+use model::ovs::INTEGRATION_BRIDGE;
+use ovsdb::{AccessError, Client, Condition, Datum, Replica, Row, Transaction, Uuid};
+use plan_services::IDLE_TIMEOUT;
+use telemetry::{Chain, WarnOnce};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use crate::north::LOAD_BALANCER;
+
+/// After reading the counters, the task pauses at least this many times as long as that took.
+const SHARE: u32 = 4;
+
+/// The use of one row.
+#[derive(Debug, Default)]
+struct Activity {
+    connections: u64,
+    /// When a connection was last noticed, unless the affinity has ended since.
+    seen: Option<Instant>,
+}
+
+impl Activity {
+    fn expires(&mut self, connections: u64, timeout: Duration, now: Instant) -> bool {
+        // New flows count from zero again.
+        if std::mem::replace(&mut self.connections, connections) != connections && connections > 0 {
+            self.seen = Some(now);
+        }
+        self.seen.take_if(|seen| now - *seen >= timeout).is_some()
+    }
+}
+
+/// Sends the rows whose affinity has expired. It never ends.
+pub(crate) async fn watch(
+    north: Client,
+    control: BridgeControl,
+    expired: mpsc::UnboundedSender<Uuid>,
+) {
+    let (mut status, mut warned) = (north.watch(), WarnOnce::default());
+    let mut activity: BTreeMap<Uuid, Activity> = BTreeMap::new();
+    loop {
+        let started = Instant::now();
+        let rows = north.with_replica(expiring).unwrap_or_default();
+        activity.retain(|uuid, _| rows.contains_key(uuid));
+        let shortest = rows.values().map(|(timeout, _)| *timeout).min();
+        if shortest.is_some() {
+            match control.dump(INTEGRATION_BRIDGE, "ct_state=+new+trk").await {
+                Ok(flows) => {
+                    let mut counts: BTreeMap<SocketAddr, u64> = BTreeMap::new();
+                    for (vip, count) in flows.lines().filter_map(connections) {
+                        *counts.entry(vip).or_default() += count;
+                    }
+                    for (uuid, (timeout, vips)) in rows {
+                        let total = vips.iter().filter_map(|vip| counts.get(vip)).sum();
+                        if activity
+                            .entry(uuid)
+                            .or_default()
+                            .expires(total, timeout, started)
+                        {
+                            expired.send(uuid).ok();
+                        }
+                    }
+                }
+                Err(error) => {
+                    warned.warn(
+                        (),
+                        format!("session affinity cannot expire: {}", Chain(&error)),
+                    );
+                }
+            }
+        }
+        tokio::time::sleep((started.elapsed() * SHARE).max(Duration::from_secs(1))).await;
+        let next = started + shortest.map_or(agent_core::resync::PERIOD, |timeout| timeout / 10);
+        drop(tokio::time::timeout_at(next, status.changed()).await);
+    }
+}
+
+/// The timeout and VIPs of each row that has a timeout.
+fn expiring(replica: &Replica) -> BTreeMap<Uuid, (Duration, Vec<SocketAddr>)> {
+    let rows = replica.table(LOAD_BALANCER).into_iter().flatten();
+    let rows = rows.filter_map(|(uuid, row)| {
+        let column = |name| row.get::<BTreeMap<&str, &str>>(name).ok();
+        let seconds: u32 = column("options")?.get(IDLE_TIMEOUT)?.parse().ok()?;
+        Some((
+            *uuid,
+            (
+                Duration::from_secs(seconds.into()),
+                column("vips")?.keys().flat_map(|vip| vip.parse()).collect(),
+            ),
+        ))
+    });
+    rows.collect()
+}
+
+/// The VIP and packet count of a flow that balances new connections.
+fn connections(flow: &str) -> Option<(SocketAddr, u64)> {
+    let field = |name: &str| {
+        flow.split([' ', ','])
+            .find_map(|word| word.strip_prefix(name))
+    };
+    // The gateway router's flows have more flags.
+    field("ct_state=").filter(|state| *state == "+new+trk")?;
+    let ip = field("nw_dst=")
+        .or_else(|| field("ipv6_dst="))?
+        .parse()
+        .ok()?;
+    Some((
+        SocketAddr::new(ip, field("tp_dst=")?.parse().ok()?),
+        field("n_packets=")?.parse().ok()?,
+    ))
+}
+
+/// Moves each backend of these rows to another position. Later writes keep the new order.
+pub(crate) fn rotate(replica: &Replica, rows: &BTreeSet<Uuid>) -> Result<Transaction, AccessError> {
+    let (mut transaction, table) = (
+        Transaction::new(ovn::north::DATABASE),
+        replica.table(LOAD_BALANCER)?,
+    );
+    for (uuid, row) in rows.iter().filter_map(|uuid| table.get_key_value(uuid)) {
+        let vips: BTreeMap<&str, &str> = row.get("vips")?;
+        if vips.values().any(|backends| backends.contains(',')) {
+            let rotated = |all: &str| {
+                all.split_once(',')
+                    .map_or_else(|| all.to_owned(), |(first, rest)| format!("{rest},{first}"))
+            };
+            let vips = Datum::map(
+                vips.into_iter()
+                    .map(|(vip, backends)| (vip, rotated(backends))),
+            );
+            transaction = transaction.update(
+                LOAD_BALANCER,
+                vec![Condition::uuid(*uuid)],
+                Row::new().with("vips", vips),
+            );
+        }
+    }
+    Ok(transaction)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn affinity_ends_once_after_each_idle_timeout() {
+        let (mut activity, start) = (Activity::default(), Instant::now());
+        let samples = [
+            (0, 0),
+            (20, 0),
+            (21, 1),
+            (30, 2),
+            (39, 2),
+            (40, 2),
+            (41, 0),
+            (60, 0),
+            (61, 1),
+            (71, 1),
+            (90, 1),
+        ];
+        let ended = samples.into_iter().filter(|(second, count)| {
+            activity.expires(
+                *count,
+                Duration::from_secs(10),
+                start + Duration::from_secs(*second),
+            )
+        });
+        assert_eq!(Vec::from_iter(ended), [(40, 2), (71, 1)]);
+    }
+}
