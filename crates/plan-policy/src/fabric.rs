@@ -143,6 +143,11 @@ impl Fabric {
                     }),
             );
         };
+        // The broadcast address of a Layer 2 network is not known here.
+        let broadcast = network
+            .is_none()
+            .then(|| format!("outport == @{group} && eth.bcast && ip4"));
+        drop(Direction::Ingress, broadcast, "udp.dst", &FABRIC_UDP_PORTS);
         for family in Family::ALL {
             let field = format!("{}.dst", family.ovn_protocol());
             let in_family = |prefix: &Prefix| prefix.family() == family;
@@ -151,8 +156,8 @@ impl Fabric {
                 .iter()
                 .copied()
                 .chain(own.iter().copied().map(Prefix::host));
-            let ranges = self.ranges(network).filter(|range| in_family(&range.cidr));
-            let management = ranges.filter_map(|range| on_every_node(range, MANAGEMENT));
+            let ranges = || self.ranges(network).filter(|range| in_family(&range.cidr));
+            let management = ranges().filter_map(|range| on_every_node(range, MANAGEMENT));
             let hosts = one_of(
                 &field,
                 hosts
@@ -161,10 +166,15 @@ impl Fabric {
                     .chain(management),
             );
             let on_link = match family {
-                Family::V4 => "224.0.0.0/3",
-                Family::V6 => "{fe80::/10, ff00::/8}",
+                Family::V4 => one_of(
+                    &field,
+                    ranges()
+                        .filter_map(|range| on_every_node(range, u128::MAX))
+                        .chain(["224.0.0.0/3".to_owned()]),
+                ),
+                Family::V6 => one_of(&field, ["fe80::/10", "ff00::/8"]),
             };
-            let on_link = Some(format!("outport == @{group} && {field} == {on_link}"));
+            let on_link = on_link.map(|to| format!("outport == @{group} && {to}"));
             for (direction, to) in [(Direction::Egress, hosts), (Direction::Ingress, on_link)] {
                 drop(direction, to.clone(), "tcp.dst", &[BGP_PORT]);
                 drop(direction, to, "udp.dst", &FABRIC_UDP_PORTS);
@@ -251,7 +261,7 @@ mod tests {
     #[test]
     fn acls_stay_small_with_5000_nodes() {
         let acls = fabric(5000, &[]).acls(("group", &[]), None, &BTreeSet::new());
-        assert_eq!(acls.len(), 6);
+        assert_eq!(acls.len(), 7);
         assert!(
             acls.iter()
                 .all(|acl| acl.matches.split(',').count() < MAX_PREFIXES + 20)

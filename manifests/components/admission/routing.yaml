@@ -197,6 +197,12 @@ spec:
     messageExpression: "request.userInfo.username + ' may not change the routing of a namespace; grant the verb advertise on routeadvertisements'"
     reason: Forbidden
   - expression: >-
+      object.metadata.?labels[?'noverlay.io/bgp-speaker'].orValue('') != 'true' ||
+      (oldObject != null && oldObject.metadata.?labels[?'noverlay.io/bgp-speaker'].orValue('') == 'true') ||
+      authorizer.group('k8s.ovn.org').resource('routeadvertisements').check('advertise').allowed()
+    messageExpression: "request.userInfo.username + ' may not set the label noverlay.io/bgp-speaker; grant the verb advertise on routeadvertisements'"
+    reason: Forbidden
+  - expression: >-
       (oldObject != null && object.metadata.?annotations == oldObject.metadata.?annotations) ||
       object.metadata.?annotations[?'noverlay.io/advertised-subnets'].orValue('::/0').split(',').all(s, isCIDR(s.trim()))
     message: "annotation noverlay.io/advertised-subnets is invalid; allowed: comma-separated CIDRs"

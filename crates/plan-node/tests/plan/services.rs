@@ -483,3 +483,42 @@ fn the_host_tracks_pods_that_can_reach_its_ports_without_snat() {
         assert_eq!(chains.contains_key("noverlay-untracked"), snat);
     }
 }
+
+#[test]
+fn a_floating_address_never_comes_first_on_the_router_port() {
+    let mut views = with_load_balancers(GatewayMode::Shared);
+    views[0]
+        .node
+        .gateway
+        .addresses
+        .push("10.99.0.2/24".parse().unwrap());
+    let plan = planned(&views);
+    let rows = rows(&plan, "default");
+    let port = &rows[&RowKey::child(Table::RouterPort, "GR_n1", "rtoe-GR_n1")];
+    assert_eq!(
+        port["networks"],
+        Value::Set(["172.30.0.1/24", "fd00:30::1/64"].map(String::from).into())
+    );
+    assert!(rows.contains_key(&RowKey::child(
+        Table::StaticRoute,
+        "GR_n1",
+        nb::route_id("", "10.99.0.0/24", "", "rtoe-GR_n1")
+    )));
+}
+
+#[test]
+fn only_a_vrf_with_its_own_links_gets_an_input_filter() {
+    let mut views = with_load_balancers(GatewayMode::Local);
+    assert!(
+        !planned(&views)
+            .nft
+            .chains
+            .contains_key("noverlay-vrf-input")
+    );
+    views[1].share.network.advertised.own_vrf = true;
+    let rules = &planned(&views).nft.chains["noverlay-vrf-input"].rules;
+    assert!(
+        rules[0].contains("meta sdifname != \"ovn-k8s-mp1\" tcp dport != { 179,"),
+        "{rules:?}"
+    );
+}

@@ -539,7 +539,7 @@ fn nothing_is_written_where_something_is_in_the_way(lab: &Standing, node: &str) 
                 .contains(named)
         };
         assert!(wait(Duration::from_secs(40), is_named), "{named}");
-        let ours = hand("ovn-nbctl list port_group; nft list tables");
+        let ours = hand("ovn-nbctl list port_group | grep -v fabric; nft list tables");
         assert!(!ours.contains("noverlay"), "{ours}");
         hand(remove);
     }

@@ -439,3 +439,21 @@ fn a_firewall_with_a_dns_name_denies_only_external_addresses() {
         "no NetworkPolicy",
     );
 }
+
+#[test]
+fn the_fabric_guard_covers_all_node_addresses_unless_the_namespace_is_exempt() {
+    let mut cluster = cluster("build");
+    for node in ["172.30.0.2", "10.128.2.2"] {
+        expect(&cluster, ["app/p1", node], 179, Broken, "bgp-speaker=true");
+    }
+    expect(&cluster, PODS, 179, Healthy, "pass");
+    cluster
+        .objects
+        .retain(|object| object["kind"] != "Namespace");
+    let metadata = json!({"name": "app", "labels": {"noverlay.io/bgp-speaker": "true"}});
+    cluster
+        .objects
+        .push(json!({"kind": "Namespace", "metadata": metadata}));
+    let answer = ask(&cluster.snapshot(), ["app/p1", "172.30.0.2"], 179, Tcp);
+    assert_eq!(json!(answer.unwrap())["connection"]["verdict"], "Allowed");
+}

@@ -13,7 +13,7 @@ const CHAIN: &str = "noverlay-vrf-input";
 const CLOSED: [&str; 3] = [
     "tcp dport != { 179, 10256, 30000-32767 }",
     "udp dport != { 68, 546, 3784, 3785, 4784 }",
-    "meta l4proto 132",
+    "sctp dport != 0",
 ];
 
 pub(super) fn plan(views: &[NetworkView<'_>], links: &[LinkFact]) -> Ruleset {
