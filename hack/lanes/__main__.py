@@ -55,6 +55,7 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
         populate(site, population)
     check = Checker(site, population, arguments.patience)
     applies = {
+        "password": not (arguments.from_release or site.is_adopted),
         "upgrade": arguments.from_release,
         "policies": site.has_features,
         "mistakes": not site.is_adopted,

@@ -11,8 +11,9 @@ from machinelab import host
 
 from . import policies
 from .checks import Checker
-from .oracle import PASS
+from .oracle import PASS, SPEAKER_LABEL
 from .population import BALANCERS, NODES, Population, crd, egress_ip, having
+from .probe import VXLAN
 from .site import Site, routes
 
 ASSIGNABLE = "k8s.ovn.org/egress-assignable"
@@ -69,11 +70,26 @@ def _streams_use(check: Checker, path: str) -> None:
     host.until(f"the streams to use the {path}", attempt, check.patience)
 
 
+def _passwords(site: Site) -> set[bool]:
+    return {
+        "passwordSecret" in neighbor
+        for item in site.get("frrconfigurations -A")
+        for router in item["spec"]["bgp"]["routers"]
+        for neighbor in router.get("neighbors", [])
+    }
+
+
+def password(check: Checker) -> None:
+    host.require(_passwords(check.site) == {True}, "a BGP session has no password")
+
+
 def upgrade(check: Checker) -> None:
     check.status("Healthy")
+    before = _passwords(check.site)
     with check.guarded("the upgrade", only_if_right=True), check.streaming("the upgrade"):
         check.site.upgrade()
         check.status("Healthy")
+    host.require(_passwords(check.site) == before, "the upgrade changed the BGP passwords")
 
 
 def flush(check: Checker) -> None:
@@ -92,10 +108,13 @@ def restarts(check: Checker) -> None:
 
 
 def new_policies(check: Checker) -> None:
-    for generation in (1, 0):
+    drawn = [item for item in check.candidates if item.case.port > 8083]
+    fabric = [item for item in check.candidates if item.case.port == VXLAN]
+    for generation, label in ((1, "=true"), (0, "-")):
         check.site.apply(check.population.policies(generation))
-        drawn = [item for item in check.candidates if item.case.port > 8083]
-        check.packets("a change of all policies", check.random.sample(drawn, 200))
+        check.site.kubectl(f"label namespace open {SPEAKER_LABEL}{label}")
+        items = check.random.sample(drawn, 200) + check.random.sample(fabric, 50)
+        check.packets("a change of all policies", items)
 
 
 def mistakes(check: Checker) -> None:
@@ -137,11 +156,13 @@ def _change_red(check: Checker, value: str) -> None:
 
 
 def transport(check: Checker) -> None:
+    check.site.surroundings.has_fabric = not check.site.is_adopted
     with check.guarded("transport changes"), check.streaming("transport changes"):
         for name, red, path in (("geneve", "=disabled", "tunnel"), ("no-overlay", "-", "underlay")):
             _change_red(check, red)
             check.site.configure(f"[default]\ntransport = {name}\n")
             _streams_use(check, path)
+            check.site.surroundings.has_fabric |= name == "no-overlay"
             check.converges(f"the change to {name}")
 
 
@@ -178,6 +199,7 @@ def no_snat(check: Checker) -> None:
 
 
 EVENTS: dict[str, Callable[[Checker], None]] = {
+    "password": password,
     "upgrade": upgrade,
     "table": Checker.table,
     "why": partial(Checker.why, count=100),

@@ -137,9 +137,12 @@ class Lab(Site):
             self._daemons("start", place, names)
 
     def upgrade(self) -> None:
-        manifests = host.CHECKOUT / "manifests/overlays"
-        for name in ("standalone", "with-ovn-kubernetes") if self.is_adopted else ("cni",):
-            self.kubectl(f"apply --server-side --force-conflicts -k '{manifests / name}'")
+        root = os.path.relpath(host.CHECKOUT / "manifests", self.probes)
+        components = [] if self.is_adopted else [f"{root}/components/pod-network"]
+        for name in ("standalone", "with-ovn-kubernetes")[: 1 + self.is_adopted]:
+            content = {"resources": [f"{root}/overlays/{name}"], "components": components}
+            Path(self.probes, "kustomization.yaml").write_text(json.dumps(content))
+            self.kubectl(f"apply --server-side --force-conflicts -k {self.probes}")
         self._install(images.programs())
         self.restart("noverlay")
 

@@ -5,13 +5,13 @@ from typing import NamedTuple
 
 from . import policies
 from .policies import NETWORK_POLICY, Side
-from .probe import LARGE
+from .probe import LARGE, VXLAN
 from .world import DEFAULT, LAYER2, End, Frontend, Object, World, selects
 
 PASS, DROP, REFUSE = "pass", "drop", "refuse"
 # The specifications allow more than one result.
 OPEN = "unspecified"
-FABRIC_PORTS = (("TCP", 179), *(("UDP", port) for port in (3784, 3785, 4784, 4789, 6081)))
+FABRIC_PORTS = (("TCP", 179), *(("UDP", port) for port in (3784, 3785, 4784, VXLAN, 6081)))
 SPEAKER_LABEL = "noverlay.io/bgp-speaker"
 
 
@@ -58,7 +58,7 @@ def predict(world: World, case: Case) -> Prediction:
         server = world.ends[case.target]
         result = Prediction(case, server.addresses[case.entry][case.family], case.port)
         _between(world, result, server, case.entry, keeps_source=True)
-        if server.namespace and (outcome := _isolation(world, client, server, case.entry)):
+        if server.namespace and (outcome := _isolation(world, client, server, case)):
             result.verdict, result.reason = outcome
     if result.verdict != PASS:
         result.sources = frozenset()
@@ -67,11 +67,12 @@ def predict(world: World, case: Case) -> Prediction:
     return result
 
 
-def _isolation(world: World, client: End, server: End, role: str) -> tuple[str, str] | None:
+def _isolation(world: World, client: End, server: End, case: Case) -> tuple[str, str] | None:
     network = world.networks[server.namespace]
-    if role != "primary":
-        is_exempt = client.name in (server.node, server.name)
-        return (OPEN, "kubelet") if is_exempt else (DROP, "locked eth0")
+    if case.entry != "primary":
+        if client.name != server.node:
+            return DROP, "locked eth0"
+        return (PASS if case.protocol == "TCP" else OPEN), "kubelet"
     if client.namespace:
         return None if world.networks[client.namespace] == network else (DROP, "isolation")
     if client.is_host:
@@ -145,8 +146,11 @@ def _between(world: World, result: Prediction, server: End, role: str, keeps_sou
 def _verdict(egress: Side, ingress: Side) -> tuple[str, str]:
     client, server = egress.pod, egress.peer
     if (egress.protocol, egress.port) in FABRIC_PORTS:
-        is_guarded = client.namespace and SPEAKER_LABEL not in egress.world.labels[client.namespace]
-        return (DROP if is_guarded and server.is_host else OPEN), "fabric port"
+        is_speaker = egress.world.labels.get(client.namespace, {}).get(SPEAKER_LABEL) == "true"
+        # Of these ports, the probes answer only on VXLAN's.
+        if not (is_speaker and egress.port == VXLAN):
+            is_guarded = client.namespace and egress.world.surroundings.has_fabric
+            return (DROP if is_guarded and not is_speaker else OPEN), "fabric port"
     for side in (egress, ingress):
         if kind := side.denied_by():
             if client.name == server.node:

@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any
 
 PORTS = range(8080, 8086)
+VXLAN = 4789
 SMALL, LARGE = 157, 4000
 KINDS = {
     "TCP": (socket.SOCK_STREAM, 0),
@@ -58,9 +59,9 @@ class Probe:
             # SCTP would offer all of a host's addresses to its peer, which NAT cannot translate.
             for address in self.addresses if protocol == "SCTP" else ("0.0.0.0", "::"):
                 self.listen(address, port, protocol)
-        if addresses:
-            self.sniff("0.0.0.0", 28)
-            self.sniff("::", 8)
+        for wildcard, headers in (("0.0.0.0", 28), ("::", 8)) if addresses else ():
+            self.listen(wildcard, VXLAN, "UDP")
+            self.sniff(wildcard, headers)
         self.watcher = self.spawn(self.repeat())
 
     def spawn(self, work: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:

@@ -59,6 +59,8 @@ class Surroundings:
     second_addresses: dict[str, Pair]
     # `[no-overlay] outbound-snat`.
     has_snat: bool = True
+    # A rollback in adopt mode removes the fabric, and with it the guard.
+    has_fabric: bool = True
     # The networks to which the external machine has routes.
     routed: tuple[str, ...] = ()
 
