@@ -75,6 +75,9 @@ pub(crate) struct SessionReport {
     pub(crate) polled: bool,
 }
 
+/// An EgressIP for its advertisement and for its assignment, and its recorded faults.
+pub(crate) type Egress = (EgressIp, model::egress::Request, model::egress::Faults);
+
 /// All caches.
 #[derive(Debug, Clone)]
 pub(crate) struct Caches {
@@ -88,7 +91,8 @@ pub(crate) struct Caches {
     pub(crate) udns: Option<Cache<UserNetwork>>,
     pub(crate) namespaces: Cache<Namespace>,
     /// Only where they may be advertised.
-    pub(crate) egress_ips: Option<Cache<(EgressIp, model::egress::Request)>>,
+    pub(crate) egress_ips: Option<Cache<Egress>>,
+    assigns_egress_ips: bool,
     /// Objects of features that work by the overlay; nothing waits for them, and no kind of them need be installed.
     pub(crate) features: BTreeMap<Feature, Cache<Reach>>,
     /// Only on OpenShift.
@@ -157,8 +161,9 @@ impl Caches {
             namespaces: watch(namespaces, None, api::decode_namespace, everything(queue)),
             egress_ips: settings.features.egress_ip.then(|| {
                 let objects = untyped::<EgressIP>(client.clone(), None);
-                installed.watch(objects, None, decode_egress_ip, everything(queue))
+                installed.watch(objects, None, egress_decoder(settings), everything(queue))
             }),
+            assigns_egress_ips: settings.pod_network.cni,
             installed,
         }
     }
@@ -173,6 +178,12 @@ impl Caches {
         let attachments = uninstalled(optional(&self.attachments));
         let cudns = uninstalled(optional(&self.cudns));
         let egress_ips = self.egress_ips.as_ref().map_or((true, None), optional);
+        let egress_ips = (
+            egress_ips.0,
+            egress_ips
+                .1
+                .filter(|_| egress_ips.0 || !self.needs_egress_ips()),
+        );
         let udns = self.udns.as_ref().map_or((true, None), optional);
         let operator = self.operator.as_ref().map_or((true, None), Operator::state);
         let operator = uninstalled(operator);
@@ -199,6 +210,11 @@ impl Caches {
             ("networks.operator.openshift.io", operator.0, operator.1),
             ("configmaps", rendered, None),
         ]
+    }
+
+    /// Without the EgressIPs that it assigns, the cluster-manager would remove their tunnels and routes.
+    fn needs_egress_ips(&self) -> bool {
+        self.assigns_egress_ips && !self.installed.lacks::<EgressIP>()
     }
 
     fn has_tenant_attachments(&self) -> bool {
@@ -281,11 +297,17 @@ fn tenant_networks(
     )
 }
 
-fn decode_egress_ip(object: &kube::core::DynamicObject) -> (EgressIp, model::egress::Request) {
-    (
-        api::read_egress_ip(object),
-        api::egress_request::read(object),
-    )
+fn egress_decoder(settings: &Settings) -> impl Fn(&kube::core::DynamicObject) -> Egress + use<> {
+    use api::egress_request::{faults, read, read_as_owner};
+    let assigns = settings.pod_network.cni;
+    move |object| {
+        let request = if assigns {
+            read_as_owner(object)
+        } else {
+            read(object)
+        };
+        (api::read_egress_ip(object), request, faults(object))
+    }
 }
 
 /// What nodes report of their sessions, where there is a fabric.

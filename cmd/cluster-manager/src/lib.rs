@@ -11,6 +11,7 @@
 
 mod caches;
 mod egress_health;
+mod egress_watch;
 mod key;
 mod metrics;
 mod policy_status;

@@ -1,6 +1,6 @@
 //! The cluster-manager's own metrics.
 //! In: what the reconciles did. Out: Prometheus series, documented in docs/reference/metrics.md.
-//! Invariant: label values are from closed sets, but for names of RouteAdvertisements and ClusterUserDefinedNetworks, whose
+//! Invariant: label values are from closed sets, but for names of RouteAdvertisements, EgressIPs and networks, whose
 //! series go with them.
 //! Not here: process metrics (the registry's own).
 
@@ -122,6 +122,7 @@ pub(crate) struct Metrics {
     pub(crate) nodes_left_out: IntGauge,
     pub(crate) objects_refused: IntGauge,
     pub(crate) kinds_missing: IntGaugeVec,
+    pub(crate) egress_problems: IntGaugeVec,
 }
 
 impl Metrics {
@@ -169,6 +170,7 @@ impl Metrics {
                 &["name", "condition"],
             )?,
             networks: Networks::new(&to)?,
+            egress_problems: egress_problems(&to)?,
             nodes_left_out: to.gauge(
                 "noverlay_excluded_nodes",
                 "Nodes that are excluded from the managed fabric",
@@ -234,7 +236,16 @@ impl Metrics {
         self.nodes_left_out.set(0);
         self.objects_refused.set(0);
         self.problems.reset();
+        self.egress_problems.reset();
     }
+}
+
+fn egress_problems(to: &Registrar<'_>) -> Result<IntGaugeVec, prometheus::Error> {
+    to.gauges(
+        "noverlay_egress_ip_problem",
+        "1 while an EgressIP or one of its addresses loses traffic",
+        &["name", "address", "reason"],
+    )
 }
 
 /// Makes metrics and registers them.

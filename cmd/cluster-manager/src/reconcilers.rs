@@ -73,6 +73,7 @@ pub(crate) struct ClusterReconciler {
     planner: Planner,
     transitions: transitions::State,
     egress_nodes: crate::egress_health::Prober,
+    egress_watch: Option<crate::egress_watch::EgressWatch>,
     refusals: writes::Refusals,
     /// RouteAdvertisements whose last pass came to nothing.
     failing: BTreeSet<String>,
@@ -112,6 +113,7 @@ impl ClusterReconciler {
             planner: Planner::default(),
             transitions: transitions::State::default(),
             egress_nodes: crate::egress_health::Prober::default(),
+            egress_watch: None,
             refusals: writes::Refusals::default(),
             failing: BTreeSet::new(),
             refused_before: BTreeMap::new(),
@@ -155,6 +157,7 @@ impl ClusterReconciler {
         self.follow_stored();
         self.transitions = transitions::State::default();
         self.egress_nodes = crate::egress_health::Prober::default();
+        self.egress_watch = None;
         self.watched.follows();
         self.written = networks::Written::default();
         self.renumbered = None;
@@ -321,7 +324,8 @@ impl Reconciler for ClusterReconciler {
             Key::Sessions,
             Key::UserNetworks,
         ];
-        keys.extend(self.settings.pod_network.cni.then_some(Key::EgressIps));
+        let has_egress = self.settings.pod_network.cni || !self.abandoned_egress_ips().is_empty();
+        keys.extend(has_egress.then_some(Key::EgressIps));
         keys.extend(advertise::names(&world).into_iter().map(Key::Advertisement));
         keys.extend([Key::Attachment, Key::Features, Key::Leftovers]);
         // What the default network is made from is others'.

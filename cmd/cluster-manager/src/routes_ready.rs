@@ -3,7 +3,7 @@
 //! Invariant: rounds of writes are at least a second apart, and a quiet cluster causes none.
 //! Not here: what the condition says (`plan_cluster::routes_ready`).
 
-mod heartbeats;
+pub(crate) mod heartbeats;
 mod reports;
 mod stored;
 

@@ -1,5 +1,6 @@
 //! Starts the components that `[pod-network]` enables, and publishes the node's networks to them.
 
+mod egress_site;
 mod host_ports;
 mod host_tables;
 
@@ -72,7 +73,8 @@ pub(crate) fn start(
     };
     if enabled.cni {
         let (sender, site) = watch::channel(None);
-        let sites = publish(planned.clone(), sender, |plan| plan.egress.clone());
+        let sites =
+            egress_site::publish(planned.clone(), sources.settings.kubeconfig.clone(), sender);
         daemon.spawn_source("egress networks", sites);
         start_pods(
             daemon,
@@ -126,6 +128,10 @@ fn remove_disabled(sources: &Sources) -> anyhow::Result<()> {
     let transactions = &sources.metrics.transactions;
     if !enabled.network_policy {
         tokio::spawn(agent_policy::remove_rows(north()?, transactions.clone()));
+    }
+    if !enabled.cni {
+        let switch = databases::switch(&sources.settings)?;
+        tokio::spawn(agent_egress::remove(north()?, switch, transactions.clone()));
     }
     tokio::spawn(host_tables::remove(enabled.cni, enabled.services));
     if !enabled.services {

@@ -15,7 +15,7 @@ use crate::PlannedReceiver;
 use crate::sources::Sources;
 
 /// How often the API server's name is resolved.
-const RESOLVE: Duration = Duration::from_secs(60);
+pub(crate) const RESOLVE: Duration = Duration::from_secs(60);
 
 pub(crate) fn start(
     daemon: &mut Daemon,
@@ -51,7 +51,10 @@ pub(crate) fn start(
 }
 
 /// Resolves the API server's URL. A failure keeps the old addresses; the API client reports its cause.
-async fn update_api_frontends(kubeconfig: Option<&Path>, addresses: &mut BTreeSet<SocketAddr>) {
+pub(crate) async fn update_api_frontends(
+    kubeconfig: Option<&Path>,
+    addresses: &mut BTreeSet<SocketAddr>,
+) {
     let lookup = async {
         let config = match kubeconfig {
             Some(path) => {

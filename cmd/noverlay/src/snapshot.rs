@@ -159,6 +159,8 @@ pub(crate) struct Snapshot {
     pub(crate) attachments: Vec<NetworkAttachmentDefinition>,
     /// `None` unless noverlay implements EgressIP and the user may list them.
     pub(crate) egress_ips: Option<model::egress::Requests>,
+    /// The faults of their assigned addresses, by name.
+    pub(crate) egress_faults: BTreeMap<String, model::egress::Faults>,
     /// The pods in [`NAMESPACE`], with labels, node, container names and images, phase, conditions and addresses.
     pub(crate) daemon_pods: Vec<Pod>,
     /// The Leases in [`NAMESPACE`], except the leader's.

@@ -18,6 +18,18 @@ pub(crate) enum Error {
     Nft(#[from] host::nft::NftError),
     #[error(transparent)]
     Kernel(#[from] netlink::egress::EgressError),
+    #[error("cannot open a socket for ARP or neighbor discovery")]
+    Socket(#[source] std::io::Error),
+}
+
+impl Error {
+    /// Whether it usually ends by itself.
+    pub(crate) fn is_waiting(&self) -> bool {
+        matches!(
+            self,
+            Self::Waiting(_) | Self::Kernel(netlink::egress::EgressError::Device(_))
+        )
+    }
 }
 
 pub(crate) fn waiting(what: &str) -> Error {
@@ -51,10 +63,7 @@ impl Outcomes {
         };
         let cause = Chain(error).to_string();
         self.check.record(Some(&cause));
-        if !matches!(
-            error,
-            Error::Waiting(_) | Error::Kernel(netlink::egress::EgressError::Device(_))
-        ) {
+        if !error.is_waiting() {
             self.warned
                 .warn((), format!("cannot apply EgressIPs: {cause}"));
         }

@@ -1,127 +1,203 @@
-//! The loop that sets up the addresses that are assigned to this node.
+//! The loop that sets up this node's addresses, and reports which addresses the node can serve.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use agent_core::Context;
-use agent_core::nft::Keeper;
 use agent_core::readiness::Check;
-use agent_core::transact::transact;
-use host::nft::elements::{BaseChain, ElementTable, Elements};
-use model::egress::Hosted;
-use ovsdb::Client;
-use plan_egress::hosting::{TABLE, chains, plan};
-use telemetry::WarnOnce;
+use api::reports::egress as report;
+use k8s_openapi::api::core::v1::Node;
+use kube::core::PartialObjectMeta;
+use kube::{Api, ResourceExt};
+use kube_edge::Cache;
+use model::egress::{ASSIGNABLE, Hosted, Service};
+use plan_egress::Site;
+use plan_egress::claims::{Holder, State};
+use plan_egress::host::Host;
+use telemetry::Condition;
+use tokio::sync::Notify;
 
-use crate::announce::announce;
+use crate::claiming::{Assignments, Claiming};
+use crate::devices::Devices;
 use crate::error::{Error, Outcomes, waiting};
 use crate::inputs::Inputs;
-use crate::switch;
+use crate::survey;
 
-/// How often the host is repaired, and the addresses are announced.
+/// How often the host is checked and repaired, and the addresses are announced.
 const PERIOD: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(context: &Context, mut inputs: Inputs, check: Check) {
     let mut outcomes = Outcomes::new(check);
-    let mut host = Host {
+    let mut node = EgressNode {
         context,
-        switch: None,
-        addresses: BTreeSet::new(),
-        warned: WarnOnce::default(),
+        devices: Devices::new(context.switch.clone(), context.transactions.clone()),
+        claiming: Claiming::new(),
+        label: None,
+        relabeled: Arc::default(),
+        assigned: BTreeSet::new(),
+        is_clean: false,
     };
-    let mut keeper = Keeper::of(TABLE);
-    let read = |inputs: &Inputs| Ok::<_, Error>(plan(&*inputs.site()?, &inputs.requests()?));
+    let mut last = None;
     loop {
-        let (result, wanted) = match read(&inputs) {
-            Ok(wanted) => (
-                outcomes.check.during(host.apply(&wanted)).await,
-                Some(wanted),
-            ),
-            // The steering loop reports it, if this node has used EgressIPs.
-            Err(_) if inputs.is_forbidden() => (Ok(()), None),
-            Err(error) => (Err(error), None),
-        };
-        let pause = outcomes
-            .record(&result)
-            .or(host.switch.as_ref().map(|_| PERIOD));
-        let replanned = async {
-            while read(&inputs).ok() == wanted {
-                inputs.changed().await;
+        // The last assignment stays in force, and is repaired, while the EgressIPs cannot be read.
+        let mut result = node.wanted(&inputs).map(|wanted| last = Some(wanted));
+        if let Some(wanted) = &last {
+            result = result.and(outcomes.check.during(node.pass(wanted, &inputs)).await);
+        }
+        let is_active = last
+            .as_ref()
+            .is_some_and(|wanted| !wanted.addresses.is_empty());
+        let pause = outcomes.record(&result).or(is_active.then_some(PERIOD));
+        let mut due = std::pin::pin!(tokio::time::sleep(pause.unwrap_or_default()));
+        loop {
+            tokio::select! {
+                biased;
+                () = node.claiming.changed() => break,
+                () = &mut due, if pause.is_some() => break,
+                () = node.devices.keeper.disturbed() => {
+                    node.is_clean = false;
+                    break;
+                }
+                () = node.relabeled.notified() => {}
+                () = inputs.changed() => {}
             }
-        };
-        tokio::select! {
-            () = replanned => {}
-            () = keeper.disturbed() => {}
-            () = tokio::time::sleep(pause.unwrap_or_default()), if pause.is_some() => {}
+            if node.wanted(&inputs).ok() != last {
+                break;
+            }
         }
     }
 }
 
-struct Host<'a> {
-    context: &'a Context,
-    /// `None` while the node hosts nothing.
-    switch: Option<Client>,
-    /// The addresses of the last complete pass.
-    addresses: BTreeSet<IpAddr>,
-    warned: WarnOnce<()>,
+#[derive(PartialEq)]
+struct Wanted {
+    site: Arc<Site>,
+    exits: Vec<Hosted>,
+    /// The node's own addresses, and all others if it has the label.
+    addresses: Assignments,
 }
 
-impl Host<'_> {
-    /// The table is written first and deleted last, so that no device forwards without it.
-    async fn apply(&mut self, wanted: &[Hosted]) -> Result<(), Error> {
-        let client = self
-            .switch
-            .get_or_insert_with(|| self.context.connect_switch(switch::monitor()));
-        let mut table = ElementTable {
-            name: TABLE,
-            sets: Vec::new(),
-            chains: Vec::new(),
-        };
-        if !wanted.is_empty() {
-            table
-                .chains
-                .extend(chains(wanted).map(|(name, hook, rules)| BaseChain { name, hook, rules }));
-            table.sync(&Elements::new(), false).await?;
+struct EgressNode<'a> {
+    context: &'a Context,
+    devices: Devices,
+    claiming: Claiming,
+    /// Whether the Node has the label. `None` without EgressIPs.
+    label: Option<Cache<bool>>,
+    relabeled: Arc<Notify>,
+    /// The node's addresses in the last complete pass.
+    assigned: BTreeSet<IpAddr>,
+    /// Whether the last pass left nothing on the host.
+    is_clean: bool,
+}
+
+impl EgressNode<'_> {
+    fn wanted(&mut self, inputs: &Inputs) -> Result<Wanted, Error> {
+        let (site, requests) = (inputs.site()?, inputs.requests()?);
+        let mut addresses = inputs.assignments(&self.context.node);
+        if addresses.is_empty() {
+            self.label = None;
+        } else if !self.is_labeled()? {
+            addresses.retain(|_, (holder, _)| *holder == Holder::Own);
         }
-        let mut status = client.watch();
-        let is_synced =
-            tokio::time::timeout(PERIOD, status.wait_for(|now| now.connection.is_synced()))
-                .await
-                .is_ok();
-        let transaction = client
-            .with_replica(|replica| switch::diff(replica, wanted))
-            .filter(|_| is_synced);
-        let transaction =
-            transaction.ok_or_else(|| waiting("a connection to the Open vSwitch database"))??;
-        if !transaction.is_empty() {
-            transact("switch", client, &transaction, &self.context.transactions).await?;
-        }
-        let on_link = netlink::egress::apply(wanted).await?;
-        if wanted.is_empty() {
-            table.delete().await?;
-            self.switch = None;
-        }
-        let before = std::mem::replace(
-            &mut self.addresses,
-            wanted.iter().map(|hosted| hosted.address).collect(),
-        );
-        let removed = &before - &self.addresses;
-        let finished = tokio::task::spawn_blocking(move || {
-            let announced = announce(&on_link);
-            if !removed.is_empty() {
-                netlink::conntrack::delete(|entry| removed.contains(&entry.reply.1.ip()))?;
-            }
-            announced
-        });
-        if let Ok(Err(error)) = finished.await {
-            self.warned.warn(
-                (),
-                format!(
-                    "cannot announce egress addresses or delete their old connections: {error}"
-                ),
+        let exits = plan_egress::hosting::plan(&site, &requests);
+        Ok(Wanted {
+            site,
+            exits,
+            addresses,
+        })
+    }
+
+    fn is_labeled(&mut self) -> Result<bool, Error> {
+        let cache = self.label.get_or_insert_with(|| {
+            let nodes: Api<PartialObjectMeta<Node>> = Api::all(self.context.kube.clone());
+            let (own, wake) = (
+                format!("metadata.name={}", self.context.node),
+                Arc::clone(&self.relabeled),
             );
+            kube_edge::watch(
+                nodes,
+                Some(&own),
+                |node| node.labels().contains_key(ASSIGNABLE),
+                move |_| wake.notify_one(),
+            )
+        });
+        let is_labeled = || cache.with(|all| all.values().any(|entry| entry.value));
+        cache
+            .ready()
+            .then(is_labeled)
+            .ok_or_else(|| waiting("the node's labels"))
+    }
+
+    async fn pass(&mut self, wanted: &Wanted, inputs: &Inputs) -> Result<(), Error> {
+        let (host, configured) = if wanted.addresses.is_empty() {
+            Default::default()
+        } else {
+            survey::read(&wanted.site).await?
+        };
+        let mut usable = wanted.addresses.clone();
+        usable.retain(|address, _| host.refusal(&wanted.site, *address).is_none());
+        let listening = self.claiming.follow(&usable, &host.links, &configured);
+        let states = self.claiming.claims.states();
+        inputs.set_successors(wanted.site.successors(&states));
+        let mut exits = wanted.exits.clone();
+        exits.retain(|exit| {
+            usable.contains_key(&exit.address)
+                && states
+                    .get(&exit.address)
+                    .is_none_or(|state| *state == State::Held)
+        });
+        let applied = self.apply(&exits, &host).await;
+        let hosted = BTreeSet::from_iter(exits.iter().map(|exit| exit.address));
+        let is_served =
+            |ip: &IpAddr| hosted.contains(ip) && (applied.is_ok() || self.assigned.contains(ip));
+        self.claiming.announce(is_served);
+        let services = wanted.addresses.keys().filter_map(|&address| {
+            let service = (host.refusal(&wanted.site, address))
+                .or_else(|| self.claiming.obstacle(address, *states.get(&address)?))
+                .or_else(|| host.obstacle(address))
+                .or_else(|| is_served(&address).then_some(Service::Served));
+            Some((address, service?))
+        });
+        self.report(&services.collect());
+        applied?;
+        self.forget_connections(wanted.exits.iter().map(|exit| exit.address).collect())
+            .await;
+        listening.map_err(Error::Socket)
+    }
+
+    async fn apply(&mut self, exits: &[Hosted], host: &Host) -> Result<(), Error> {
+        let is_idle = exits.is_empty() && self.claiming.claims.held().next().is_none();
+        if !(is_idle && self.is_clean) {
+            self.is_clean = false;
+            let routes = exits
+                .iter()
+                .map(|exit| (exit.address, host.link_routes(exit.address)));
+            self.devices.apply(exits, &routes.collect()).await?;
+            self.claiming.write_rules(&mut self.devices.keeper).await;
+            self.is_clean = is_idle;
         }
         Ok(())
+    }
+
+    fn report(&self, services: &BTreeMap<IpAddr, Service>) {
+        let conditions = report::conditions(services, Condition::new);
+        self.context
+            .readiness
+            .faults()
+            .set_conditions(report::PREFIX, conditions);
+    }
+
+    /// Deletes the conntrack entries of the addresses that have left this node.
+    async fn forget_connections(&mut self, assigned: BTreeSet<IpAddr>) {
+        let removed = &std::mem::replace(&mut self.assigned, assigned) - &self.assigned;
+        if removed.is_empty() {
+            return;
+        }
+        let delete =
+            move || netlink::conntrack::delete(|entry| removed.contains(&entry.reply.1.ip()));
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(delete).await {
+            tracing::warn!(%error, "cannot delete the connections of former egress addresses");
+        }
     }
 }

@@ -1,20 +1,29 @@
 //! The EgressIPs and the node's networks, which both loops follow.
 
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use api::egress_ip::EgressIP;
-use kube::core::DynamicObject;
+use kube::core::{ApiResource, DynamicObject};
 use kube_edge::{Cache, Installed, untyped};
+use model::NodeName;
 use model::egress::{Request, Requests};
 use plan_egress::Site;
+use plan_egress::claims::Holder;
+use plan_egress::neighbor::Claim;
 use tokio::sync::watch;
 
+use crate::claiming::Assignments;
 use crate::error::{Error, waiting};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Inputs {
     /// `None` if the feature is off.
-    objects: Option<Cache<Request>>,
+    objects: Option<(Cache<Request>, Installed)>,
+    /// The addresses that other nodes have claimed before the API server has said so.
+    successors: watch::Sender<BTreeMap<IpAddr, NodeName>>,
+    succeeded: watch::Receiver<BTreeMap<IpAddr, NodeName>>,
     changes: watch::Receiver<()>,
     site: watch::Receiver<Option<Arc<Site>>>,
 }
@@ -26,12 +35,19 @@ impl Inputs {
         definitions: Option<&Installed>,
     ) -> Self {
         let (sender, changes) = watch::channel(());
-        let decode = |object: &DynamicObject| api::egress_request::read(object);
+        let decode = |object: &DynamicObject| api::egress_request::read_as_owner(object);
         let api = untyped::<EgressIP>(kube.clone(), None);
-        let objects = definitions
-            .map(|installed| installed.watch(api, None, decode, move |_| sender.send_replace(())));
+        let objects = definitions.map(|installed| {
+            (
+                installed.watch(api, None, decode, move |_| sender.send_replace(())),
+                installed.clone(),
+            )
+        });
+        let (successors, succeeded) = watch::channel(BTreeMap::new());
         Self {
             objects,
+            successors,
+            succeeded,
             changes,
             site,
         }
@@ -39,10 +55,10 @@ impl Inputs {
 
     /// The objects that noverlay assigns. There are none if the CRD is not installed.
     pub(crate) fn requests(&self) -> Result<Requests, Error> {
-        let Some(cache) = &self.objects else {
+        let Some((cache, installed)) = &self.objects else {
             return Ok(Requests::new());
         };
-        if !cache.ready() && cache.refused() != Some(404) {
+        if !is_complete(cache, installed) {
             let status = cache
                 .refused()
                 .map(|code| format!(" (status {code})"))
@@ -58,19 +74,55 @@ impl Inputs {
         }))
     }
 
-    /// False also with an earlier release's role, which must not keep pods from starting.
-    pub(crate) fn may_exist(&self) -> bool {
-        self.objects.as_ref().is_some_and(|cache| {
-            !cache.ready() && cache.refused().is_none()
-                || cache.with(|all| all.values().any(|entry| !entry.value.is_external()))
-        })
+    /// [`Self::requests`], with the moves that this node has learned from its link.
+    pub(crate) fn current_requests(&self) -> Result<Requests, Error> {
+        let (mut requests, successors) = (self.requests()?, self.successors.borrow());
+        for (address, node) in requests
+            .values_mut()
+            .flat_map(|request| &mut request.assignment.nodes)
+        {
+            if let Some(successor) = successors.get(address) {
+                node.clone_from(successor);
+            }
+        }
+        Ok(requests)
     }
 
-    /// Whether the role lacks EgressIPs, as an earlier release's does.
-    pub(crate) fn is_forbidden(&self) -> bool {
-        self.objects
-            .as_ref()
-            .is_some_and(|cache| !cache.ready() && cache.refused() == Some(403))
+    pub(crate) fn set_successors(&self, successors: BTreeMap<IpAddr, NodeName>) {
+        self.successors
+            .send_if_modified(|now| std::mem::replace(now, successors) != *now);
+    }
+
+    /// All requested addresses. One without a slot is not hosted, so it counts as unassigned.
+    pub(crate) fn assignments(&self, own: &NodeName) -> Assignments {
+        let mut all = Assignments::new();
+        let entries = self
+            .objects
+            .iter()
+            .flat_map(|(cache, _)| cache.with(Clone::clone));
+        for (_, entry) in entries.filter(|(_, entry)| !entry.value.is_external()) {
+            let claim = Claim::new(&entry.version, own);
+            for address in &entry.value.addresses {
+                all.entry(*address).or_insert((Holder::Nobody, claim));
+            }
+            for exit in entry.value.exits() {
+                let holder = if exit.node == own {
+                    Holder::Own
+                } else {
+                    Holder::Other
+                };
+                all.insert(exit.address, (holder, claim));
+            }
+        }
+        all
+    }
+
+    /// True also while the list is refused, so that no pod starts without its EgressIP.
+    pub(crate) fn may_exist(&self) -> bool {
+        self.objects.as_ref().is_some_and(|(cache, installed)| {
+            !is_complete(cache, installed)
+                || cache.with(|all| all.values().any(|entry| !entry.value.is_external()))
+        })
     }
 
     pub(crate) fn site(&self) -> Result<Arc<Site>, Error> {
@@ -84,7 +136,11 @@ impl Inputs {
         tokio::select! {
             Ok(()) = self.changes.changed() => {}
             Ok(()) = self.site.changed() => {}
-            else => std::future::pending().await,
+            _ = self.succeeded.changed() => {}
         }
     }
+}
+
+fn is_complete(cache: &Cache<Request>, installed: &Installed) -> bool {
+    installed.is_complete(&ApiResource::erase::<EgressIP>(&()), cache)
 }

@@ -5,12 +5,16 @@
 
 mod admission;
 mod announce;
+mod claiming;
+mod devices;
 mod error;
 mod hosting;
 mod inputs;
 mod north;
 mod pods;
+mod removal;
 mod steering;
+mod survey;
 mod switch;
 
 use std::sync::Arc;
@@ -23,6 +27,7 @@ use plan_egress::Site;
 use tokio::sync::watch;
 
 pub use admission::{AdmitError, EgressIps};
+pub use removal::remove;
 
 /// Returns the handle for admitting pods, and the task, which never ends. Without `definitions`, the feature is off.
 pub fn start(

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use agent_core::readiness::Check;
 use agent_core::transact::transact;
@@ -15,6 +16,8 @@ use crate::error::{Error, Outcomes, waiting};
 use crate::inputs::Inputs;
 use crate::north;
 use crate::pods::Pods;
+
+const RECHECK: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(
     context: &Context,
@@ -36,7 +39,8 @@ pub(crate) async fn run(
         session.run(&mut inputs, &progress, &mut outcomes).await;
         while !inputs.may_exist() {
             progress.send_replace(Progress::default());
-            inputs.changed().await;
+            // No event says that a list has been refused.
+            drop(tokio::time::timeout(RECHECK, inputs.changed()).await);
         }
     }
 }
@@ -85,13 +89,7 @@ impl Session<'_> {
         inputs: &Inputs,
         settled: &mut BTreeMap<Uuid, String>,
     ) -> Result<(), Error> {
-        let has_no_rows = |replica: &_| {
-            north::diff(replica, &[].into(), &[].into()).is_ok_and(|deletions| deletions.is_empty())
-        };
-        if inputs.is_forbidden() && self.north.with_replica(has_no_rows) == Some(true) {
-            return Ok(());
-        }
-        let (requests, site) = (inputs.requests()?, inputs.site()?);
+        let (requests, site) = (inputs.current_requests()?, inputs.site()?);
         if !self.north.watch().borrow().connection.is_synced() {
             return Err(offline());
         }

@@ -14,13 +14,11 @@ use std::time::Duration;
 use agent_core::Context;
 use agent_core::readiness::Check;
 use agent_core::resync::Resync;
+use agent_core::sequence;
 use agent_core::transact::TransactionFailed;
 use model::NetworkName;
 use model::address::ClusterSubnet;
-use ovsdb::{
-    AccessError, Client, ClientConfig, MonitorTable, Mutation, Mutator, OpResult, Replica,
-    Transaction,
-};
+use ovsdb::{AccessError, Client, ClientConfig, OpResult, Replica, Transaction};
 use plan_policy::Planner;
 use pod_network::Networks;
 use reconcile::Backoff;
@@ -39,7 +37,6 @@ const CONNECTION: &str = "a connection to the Northbound database";
 const REMOTE_PODS: &str = "the API server to list the pods of other nodes";
 /// No event shows that a refused kind has turned out to have no CRD.
 const RECHECK: Duration = Duration::from_millis(250);
-const SOUTH_GLOBAL: &str = "SB_Global";
 
 /// Why a pass failed.
 #[derive(Debug, thiserror::Error)]
@@ -89,9 +86,8 @@ impl Controller {
         requests: mpsc::UnboundedReceiver<Request>,
     ) -> Result<Self, prometheus::Error> {
         let wake = Arc::default();
-        let tables = vec![MonitorTable::new(SOUTH_GLOBAL, &["nb_cfg"])];
         Ok(Self {
-            south: south.map(|base| Client::connect(ClientConfig { tables, ..base })),
+            south: south.map(sequence::connect_south),
             reporter: Reporter::new(context)?,
             context: context.clone(),
             client: context.connect_north(north::monitor()),
@@ -274,8 +270,7 @@ impl Controller {
             for request in &self.pending {
                 request.waits_for(ANSWER);
             }
-            let increment = Mutation::new("nb_cfg", Mutator::Add, 1_i64);
-            transaction = transaction.mutate(GLOBAL, Vec::new(), vec![increment]);
+            transaction = sequence::increment(transaction);
             transaction = transaction.select(GLOBAL, Vec::new(), &["nb_cfg"]);
         }
         if !transaction.is_empty()
@@ -299,12 +294,7 @@ impl Controller {
             self.planner.rebuild_sets(north::set_descriptions(replica)?);
             self.has_planned = true;
         }
-        let mut reached = north::sequence(replica, GLOBAL, "sb_cfg");
-        if let Some(south) = &self.south {
-            let committed =
-                south.with_replica(|south| north::sequence(south, SOUTH_GLOBAL, "nb_cfg"));
-            reached = reached.min(committed.flatten());
-        }
+        let reached = sequence::translated(replica, self.south.as_ref());
         for (_, request) in self
             .committed
             .extract_if(.., |(sequence, _)| Some(*sequence) <= reached)

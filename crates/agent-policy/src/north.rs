@@ -8,7 +8,7 @@ mod hold;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use model::{Family, NetworkName, ObjectKey};
+use model::{Family, ObjectKey};
 use ovsdb::{
     AccessError, Changes, Condition, Datum, MonitorTable, Record, Replica, Transaction, Uuid,
 };
@@ -45,11 +45,6 @@ pub(crate) fn monitor() -> Vec<MonitorTable> {
 
 pub(crate) fn has_tiers(replica: &Replica) -> bool {
     replica.has_column(ACL, "tier")
-}
-
-/// A sequence number in the only row of a table.
-pub(crate) fn sequence(replica: &Replica, table: &str, column: &str) -> Option<i64> {
-    replica.table(table).ok()?.values().next()?.get(column).ok()
 }
 
 /// The descriptions of the existing address sets.
@@ -316,35 +311,28 @@ impl Tracker {
 
 /// `None` for the default-network port of a pod on a user-defined network, which the pods component locks.
 fn switch_port(row: &Record) -> Result<Option<(ObjectKey, SwitchPort)>, AccessError> {
-    let ids: Ids<'_> = row.get("external_ids")?;
-    if ids.get("noverlay.io/role") == Some(&"infrastructure-locked") {
-        return Ok(None);
-    }
-    // The name ends with `<namespace>_<pod>`, and neither of them can contain an underscore.
-    let name: &str = row.get("name")?;
-    let mut parts = name.rsplit('_');
-    let (Some(pod), Some(namespace)) = (parts.next(), parts.next()) else {
+    let Some((pod, network)) = agent_core::ports::primary(row)? else {
         return Ok(None);
     };
     let addresses: Vec<&str> = row.get("addresses")?;
     let words = addresses.iter().flat_map(|entry| entry.split_whitespace());
     let ips = words.filter_map(|word| word.parse::<IpAddr>().ok());
     let families: BTreeSet<Family> = ips.map(Family::of).collect();
-    let network = ids.get("k8s.ovn.org/network");
     let port = SwitchPort {
-        name: name.to_owned(),
-        network: network.map_or_else(NetworkName::default_network, |name| (*name).into()),
+        name: row.get("name")?,
+        network,
         families: if families.is_empty() {
             Family::ALL.into()
         } else {
             families
         },
     };
-    Ok(Some((ObjectKey::new(namespace, pod), port)))
+    Ok(Some((pod, port)))
 }
 
 #[cfg(test)]
 mod tests {
+    use model::NetworkName;
     use ovsdb::cache::{TableLayout, Tables};
     use plan_policy::Policy;
 

@@ -3,8 +3,8 @@
 use std::net::IpAddr;
 
 use kube::ResourceExt;
-use model::NetworkName;
-use model::egress::{Assignment, Request, Slot};
+use model::egress::{Assignment, Faults, Request, Slot};
+use model::{Cause, NetworkName};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -15,6 +15,64 @@ use crate::selector;
 pub const SLOTS: &str = "noverlay.io/egress-slots";
 /// The annotation with the problem. The kind has no conditions.
 pub const PROBLEM: &str = "noverlay.io/egress-problem";
+/// The annotation with the faults of assigned addresses, as JSON: `{"ADDRESS": {"reason": ..., "message": ...}}`.
+pub const FAULTS: &str = "noverlay.io/egress-faults";
+/// The annotation that leaves an object's status to another controller, with any value.
+pub const EXTERNAL: &str = "noverlay.io/external-assignment";
+
+/// Decodes an object for a cluster in which noverlay attaches the pods.
+///
+/// A status from elsewhere, as in an object that was exported from another cluster, does not make it another controller's.
+#[must_use]
+pub fn read_as_owner(object: &impl Serialize) -> Request {
+    let Ok(object) = serde_json::to_value(object).and_then(serde_json::from_value::<EgressIP>)
+    else {
+        return Request::default();
+    };
+    let mut request = decode(&object);
+    if request.is_external() && !object.annotations().contains_key(EXTERNAL) {
+        request.assignment.slots.get_or_insert_default();
+    }
+    request
+}
+
+/// Decodes the annotation [`FAULTS`].
+#[must_use]
+pub fn faults(object: &impl ResourceExt) -> Faults {
+    let text = object.annotations().get(FAULTS);
+    let all = text.and_then(|text| serde_json::from_str::<serde_json::Map<_, _>>(text).ok());
+    let fault = |(address, fault): (String, Value)| {
+        let field = |name| fault.get(name)?.as_str();
+        Some((
+            address.parse().ok()?,
+            (Cause::named(field("reason")?), field("message")?.to_owned()),
+        ))
+    };
+    all.into_iter().flatten().filter_map(fault).collect()
+}
+
+/// [`patch`], with the faults.
+#[must_use]
+pub fn patch_with_faults(assignment: &Assignment, faults: &Faults) -> Value {
+    let entries = faults.iter().map(|(address, (cause, message))| {
+        (
+            address.to_string(),
+            json!({"reason": cause.name(), "message": message}),
+        )
+    });
+    let text = (!faults.is_empty()).then(|| Value::from_iter(entries).to_string());
+    let mut patch = patch(assignment);
+    if let Some(Value::Object(annotations)) = patch.pointer_mut("/metadata/annotations") {
+        annotations.insert(FAULTS.to_owned(), json!(text));
+    }
+    patch
+}
+
+/// The merge patch that removes noverlay's assignment.
+#[must_use]
+pub fn release() -> Value {
+    json!({"metadata": {"annotations": {SLOTS: null, PROBLEM: null, FAULTS: null}}, "status": null})
+}
 
 /// Decodes an object. With an invalid `podSelector`, it selects all pods of its namespaces and has no address.
 #[must_use]
@@ -111,6 +169,22 @@ pub fn patch(assignment: &Assignment) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_imported_status_is_taken_over_unless_the_object_opts_out() {
+        let mut object: EgressIP = serde_json::from_value(json!({
+            "metadata": {},
+            "spec": {"egressIPs": ["192.0.2.1"], "namespaceSelector": {}},
+            "status": {"items": [{"node": "elsewhere", "egressIP": "192.0.2.1"}]},
+        }))
+        .unwrap();
+        let request = read_as_owner(&object);
+        assert_eq!((request.is_external(), request.exits().count()), (false, 0));
+        object
+            .annotations_mut()
+            .insert(EXTERNAL.into(), String::new());
+        assert!(read_as_owner(&object).is_external());
+    }
 
     #[test]
     fn an_assignment_is_read_back_and_bad_addresses_are_named() {

@@ -3,6 +3,7 @@
 //! Invariant: no other module parses their text. This one does so only for FRR, and if a node-agent wrote no typed field.
 //! Not here: whether a report is current, and which node is at fault.
 
+pub mod egress;
 mod frr;
 mod routes;
 

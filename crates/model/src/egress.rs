@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use crate::address::{Family, Mac, Prefix};
+use crate::cause::Cause;
 use crate::hash;
+use crate::kernel::LinkFact;
 use crate::names::{NetworkName, NodeName, ObjectKey};
 use crate::selector::{LabelSelector, Labels};
 
@@ -167,6 +169,22 @@ pub enum Service {
     Unable(String),
     /// What else has it. No node may announce it.
     InUse(String),
+}
+
+/// The assigned addresses of one EgressIP that lose traffic, each with the cause and a message.
+pub type Faults = BTreeMap<IpAddr, (Cause, String)>;
+
+/// The link whose subnet contains the address. Links in VRFs have their own address spaces.
+#[must_use]
+pub fn segment(links: &[LinkFact], address: IpAddr) -> Option<&LinkFact> {
+    links
+        .iter()
+        .filter(|link| link.master.is_none())
+        .find(|link| {
+            link.addresses
+                .iter()
+                .any(|own| own.ip != address && own.subnet().contains_ip(address))
+        })
 }
 
 /// EgressIPs by name.

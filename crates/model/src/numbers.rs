@@ -66,6 +66,8 @@ pub mod acl {
     pub const LOCKED_DROP: i64 = 1500;
     /// Opens it for the kubelet.
     pub const LOCKED_ALLOW: i64 = 1501;
+    /// Keeps pods from the BGP and tunnel ports of nodes.
+    pub const FABRIC_GUARD: u16 = 32_767;
 }
 
 /// Priorities of [`crate::qos`] rules.

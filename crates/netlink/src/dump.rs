@@ -231,6 +231,19 @@ pub fn bgp_and_foreign_routes(
     Err(DumpError::Interrupted { what: "routes" })
 }
 
+/// The routes of all tables and protocols that `is_wanted` selects.
+pub(crate) fn selected_routes(
+    is_wanted: impl Fn(&Decoded) -> bool,
+) -> Result<Vec<KernelRoute>, DumpError> {
+    for _ in 0..TRIES {
+        let mut found = Vec::new();
+        if routes_once(None, 0, &is_wanted, |one| found.push(one.route))? {
+            return Ok(found);
+        }
+    }
+    Err(DumpError::Interrupted { what: "routes" })
+}
+
 /// False where a route names a nexthop object that is not there any more: what took the object away took the route along
 /// or gave it another one, so the routes are of another moment than the objects.
 fn routes_once(

@@ -3,25 +3,31 @@
 //! A rule sends marked replies back to their device. Unmarked packets from a device are dropped, so that nothing leaves
 //! untranslated if the nftables table is deleted: IPv4 by the reverse path filter, and IPv6 by a second rule.
 
+mod survey;
+
+use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
 
+use model::Prefix;
 use model::egress::{DEVICE_PREFIX, Hosted, Slot, TransitLink};
 use model::kernel::{LinkFact, PROTOCOL};
+use model::numbers::rule::{EGRESS_DEVICE, EGRESS_MARK};
+use model::route::RoutePath;
 use netlink_packet_core::{DefaultNla, Emitable};
 use netlink_packet_route::address::{AddressAttribute, AddressFlags, CacheInfo};
 use netlink_packet_route::link::LinkAttribute;
 use netlink_packet_route::rule::{RuleAction, RuleAttribute};
 use rtnetlink::{Handle, LinkUnspec, RouteMessageBuilder};
 
+pub use self::survey::{Survey, survey};
 use crate::dump::{self, DumpError};
 use crate::facts::{Address, EGRESS_METRIC, IFA_RT_PRIORITY, Neighbor, Rule, TableRoute};
-use crate::message::{AF_INET, AF_INET6, NEW_ADDRESS, NEW_RULE};
+use crate::message::{AF_INET, AF_INET6, NEW_ADDRESS, NEW_ROUTE, NEW_RULE};
 use crate::write::{DEADLINE, is_gone};
 
-/// Both precede the rules that lead to pods by their destination.
-const DROP_PREFERENCE: u32 = 27;
-const REPLY_PREFERENCE: u32 = 28;
+/// For each address, the routes that its traffic takes instead of the main table's.
+pub type LinkRoutes = BTreeMap<IpAddr, Vec<(Prefix, RoutePath)>>;
 
 /// Why the kernel differs from the plan.
 #[derive(Debug, thiserror::Error)]
@@ -45,8 +51,19 @@ pub enum EgressError {
 /// # Errors
 /// The first failure. The other addresses are still applied.
 pub async fn apply(wanted: &[Hosted]) -> Result<Vec<(IpAddr, LinkFact)>, EgressError> {
-    let owned = wanted.to_vec();
-    let kernel = tokio::task::spawn_blocking(move || Kernel::prune(&owned))
+    apply_routed(wanted, &LinkRoutes::new()).await
+}
+
+/// [`apply`], with routes for the traffic that leaves.
+///
+/// # Errors
+/// As for [`apply`].
+pub async fn apply_routed(
+    wanted: &[Hosted],
+    routes: &LinkRoutes,
+) -> Result<Vec<(IpAddr, LinkFact)>, EgressError> {
+    let (owned, routes) = (wanted.to_vec(), routes.clone());
+    let kernel = tokio::task::spawn_blocking(move || Kernel::prune(&owned, routes))
         .await
         .map_err(io::Error::other)??;
     let (connection, handle, _) = rtnetlink::new_connection()?;
@@ -77,6 +94,10 @@ fn is_rule_of(rule: &Rule, hosted: &Hosted) -> bool {
     rule.table == hosted.slot.mark() && rule.payload.first() == Some(&family(hosted.address))
 }
 
+fn is_route(found: &TableRoute, (to, path): (Prefix, RoutePath)) -> bool {
+    (found.link, found.to, found.via) == (Some(path.oif), Some(to), path.gateway)
+}
+
 fn delete(kind: u16, payload: &[u8]) -> io::Result<()> {
     dump::change(kind, payload).or_else(|error| if is_gone(&error) { Ok(()) } else { Err(error) })
 }
@@ -88,13 +109,16 @@ struct Kernel {
     rules: Vec<Rule>,
     neighbors: Vec<Neighbor>,
     routes: Vec<TableRoute>,
+    /// The wanted routes through other links than the devices.
+    outward: LinkRoutes,
 }
 
 impl Kernel {
-    /// Reads the kernel, and deletes surplus addresses and rules. Routes and neighbors disappear with their device.
-    fn prune(wanted: &[Hosted]) -> Result<Self, EgressError> {
+    /// Reads the kernel, and deletes surplus addresses, routes and rules. Neighbors disappear with their device.
+    fn prune(wanted: &[Hosted], outward: LinkRoutes) -> Result<Self, EgressError> {
         let mut kernel = Self {
             links: dump::links()?,
+            outward,
             ..Self::default()
         };
         for found in dump::addresses()?
@@ -119,9 +143,9 @@ impl Kernel {
             kernel.rules.extend(dump::rules(family)?);
         }
         kernel.rules.retain(|rule| {
-            rule.protocol == PROTOCOL
-                && [DROP_PREFERENCE, REPLY_PREFERENCE].contains(&rule.preference)
+            rule.protocol == PROTOCOL && [EGRESS_DEVICE, EGRESS_MARK].contains(&rule.preference)
         });
+        kernel.prune_routes(wanted)?;
         if kernel.surplus_device(wanted).is_none() {
             for rule in kernel
                 .rules
@@ -131,14 +155,47 @@ impl Kernel {
                 delete(NEW_RULE + 1, &rule.payload)?;
             }
         }
-        for hosted in wanted {
-            kernel.routes.extend(dump::table_routes(
-                family(hosted.address),
-                hosted.slot.mark(),
-                PROTOCOL,
-            )?);
-        }
         Ok(kernel)
+    }
+
+    /// A table's rule is added before its routes and deleted after them, so the rules lead to all of them.
+    fn prune_routes(&mut self, wanted: &[Hosted]) -> Result<(), EgressError> {
+        for rule in self
+            .rules
+            .iter()
+            .filter(|rule| rule.preference == EGRESS_MARK)
+        {
+            let hosted = wanted.iter().find(|hosted| is_rule_of(rule, hosted));
+            let device = hosted.and_then(|hosted| {
+                self.links
+                    .iter()
+                    .find(|link| link.name == hosted.slot.device())
+            });
+            let family = rule.payload.first().copied().unwrap_or_default();
+            for route in dump::table_routes(family, rule.table, PROTOCOL)? {
+                let is_outward = hosted.is_some_and(|hosted| {
+                    self.outward_routes(hosted).any(|own| is_route(&route, own))
+                });
+                if is_outward || device.is_some_and(|device| route.link == Some(device.index)) {
+                    self.routes.push(route);
+                } else {
+                    delete(NEW_ROUTE + 1, &route.payload)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Leaves out those that would divert the replies to pods.
+    fn outward_routes(&self, hosted: &Hosted) -> impl Iterator<Item = (Prefix, RoutePath)> {
+        let subnets = hosted.link.iter().flat_map(|link| &link.subnets);
+        let all = self
+            .outward
+            .get(&hosted.address)
+            .into_iter()
+            .flatten()
+            .copied();
+        all.filter(move |(to, _)| !subnets.clone().any(|subnet| subnet.contains(to)))
     }
 
     fn surplus_device(&self, wanted: &[Hosted]) -> Option<&str> {
@@ -149,14 +206,8 @@ impl Kernel {
         })
     }
 
-    /// The link whose subnet contains the address. Links in VRFs have their own address spaces.
     fn segment(&self, address: IpAddr) -> Option<&LinkFact> {
-        let mut links = self.links.iter().filter(|link| link.master.is_none());
-        links.find(|link| {
-            link.addresses
-                .iter()
-                .any(|own| own.ip != address && own.subnet().contains_ip(address))
-        })
+        model::egress::segment(&self.links, address)
     }
 
     async fn add(&self, handle: &Handle, hosted: &Hosted) -> Result<(), EgressError> {
@@ -165,6 +216,11 @@ impl Kernel {
         };
         let failed = |error| EgressError::Write(hosted.address, Box::new(error));
         self.add_rules(handle, hosted).await.map_err(failed)?;
+        for route in self.outward_routes(hosted) {
+            self.add_route(handle, hosted.slot, route)
+                .await
+                .map_err(failed)?;
+        }
         let name = hosted.slot.device();
         let device = self
             .links
@@ -181,27 +237,26 @@ impl Kernel {
 
     async fn add_rules(&self, handle: &Handle, hosted: &Hosted) -> Result<(), rtnetlink::Error> {
         let mark = hosted.slot.mark();
-        let unmarked = vec![
-            RuleAttribute::Iifname(hosted.slot.device()),
-            RuleAttribute::FwMask(Slot::FIRST_MARK),
-        ];
-        for (preference, action, selectors) in [
-            (DROP_PREFERENCE, RuleAction::Blackhole, unmarked),
-            (
-                REPLY_PREFERENCE,
-                RuleAction::ToTable,
-                vec![RuleAttribute::FwMark(mark)],
-            ),
-        ] {
+        let device = RuleAttribute::Iifname(hosted.slot.device());
+        let mut rules = Vec::new();
+        if hosted.address.is_ipv6() {
+            let unmarked = vec![device, RuleAttribute::FwMask(Slot::FIRST_MARK)];
+            rules.push((EGRESS_DEVICE, RuleAction::Blackhole, unmarked));
+        } else if self.outward_routes(hosted).next().is_some() {
+            // The reverse path check of a reply looks up its source as if it came from the device, and without the mark.
+            rules.push((EGRESS_DEVICE, RuleAction::ToTable, vec![device]));
+        }
+        rules.push((
+            EGRESS_MARK,
+            RuleAction::ToTable,
+            vec![RuleAttribute::FwMark(mark)],
+        ));
+        for (preference, action, selectors) in rules {
             if self
                 .rules
                 .iter()
                 .any(|rule| rule.preference == preference && is_rule_of(rule, hosted))
             {
-                continue;
-            }
-            // In IPv4, it would also fail the reverse path check of replies.
-            if preference == DROP_PREFERENCE && hosted.address.is_ipv4() {
                 continue;
             }
             // The table identifies both rules.
@@ -248,29 +303,41 @@ impl Kernel {
                 .execute()
                 .await?;
         }
+        let path = RoutePath {
+            gateway: Some(router),
+            oif: device,
+        };
         for subnet in &link.subnets {
-            if self.routes.iter().any(|found| {
-                (found.link, found.to, found.via) == (Some(device), Some(*subnet), Some(router))
-            }) {
-                continue;
-            }
-            let route = RouteMessageBuilder::<IpAddr>::new()
-                .table_id(slot.mark())
-                .protocol(PROTOCOL.into())
-                .output_interface(device)
-                .onlink();
-            let route = route
-                .destination_prefix(subnet.network(), subnet.bits())
-                .and_then(|route| route.gateway(router));
-            let route = route.map_err(|_| rtnetlink::Error::RequestFailed)?;
-            handle
-                .route()
-                .add(route.build())
-                .replace()
-                .execute()
-                .await?;
+            self.add_route(handle, slot, (*subnet, path)).await?;
         }
         Ok(())
+    }
+
+    async fn add_route(
+        &self,
+        handle: &Handle,
+        slot: Slot,
+        (to, path): (Prefix, RoutePath),
+    ) -> Result<(), rtnetlink::Error> {
+        if self
+            .routes
+            .iter()
+            .any(|found| found.table == slot.mark() && is_route(found, (to, path)))
+        {
+            return Ok(());
+        }
+        let route = RouteMessageBuilder::<IpAddr>::new()
+            .table_id(slot.mark())
+            .protocol(PROTOCOL.into())
+            .output_interface(path.oif);
+        let route = route
+            .destination_prefix(to.network(), to.bits())
+            .and_then(|route| match path.gateway {
+                Some(gateway) => route.onlink().gateway(gateway),
+                None => Ok(route),
+            });
+        let route = route.map_err(|_| rtnetlink::Error::RequestFailed)?;
+        handle.route().add(route.build()).replace().execute().await
     }
 
     async fn add_address(&self, handle: &Handle, address: IpAddr) -> Result<(), rtnetlink::Error> {

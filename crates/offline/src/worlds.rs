@@ -102,7 +102,7 @@ pub fn world(settings: &Settings, objects: &Objects) -> World {
         if settings.pod_network.cni && settings.features.egress_ip {
             world
                 .egress_requests
-                .insert(name_of(object), api::egress_request::read(object));
+                .insert(name_of(object), api::egress_request::read_as_owner(object));
         }
     }
     for object in objects.all(NAD) {

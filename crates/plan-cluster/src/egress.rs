@@ -1,8 +1,10 @@
 //! Assigns the addresses of EgressIPs to nodes, and gives them their slots.
 //!
-//! An address stays on its node until that node is ineligible, or is silent while another is healthier. A failed health check alone never
+//! An address stays on its node until that node is ineligible, or another one is healthier. A failed health check alone never
 //! unassigns it. Objects that another controller has assigned keep their status.
 
+mod health;
+mod observed;
 mod placement;
 #[cfg(test)]
 mod tests;
@@ -10,13 +12,14 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use model::egress::{Assignment, Request, Slot};
+use model::egress::{Assignment, Faults, Request, Slot};
 use model::intent::TargetVrf;
 use model::network::Topology;
-use model::{Family, NetworkName, Prefix, hash};
+use model::{Cause, Family, LabelSelector, NetworkName, Prefix, hash};
 
+pub use observed::{NodeReport, Observed};
 pub use placement::{Liveness, probe_targets};
-use placement::{Placement, selects};
+use placement::{Placement, bgp_peers, selects};
 
 use crate::world::World;
 
@@ -40,13 +43,38 @@ pub fn assign(
     transit: &[Prefix],
     liveness: &Liveness,
 ) -> BTreeMap<String, Assignment> {
+    let plans = plan(world, transit, liveness, None).into_iter();
+    plans
+        .map(|(name, (assignment, _))| (name, assignment))
+        .collect()
+}
+
+/// [`assign`], by what the nodes report. Also returns the assigned addresses that lose traffic.
+#[must_use]
+pub fn assign_observed(
+    world: &World,
+    transit: &[Prefix],
+    liveness: &Liveness,
+    observed: &Observed,
+) -> BTreeMap<String, (Assignment, Faults)> {
+    plan(world, transit, liveness, Some(observed))
+}
+
+fn plan(
+    world: &World,
+    transit: &[Prefix],
+    liveness: &Liveness,
+    observed: Option<&Observed>,
+) -> BTreeMap<String, (Assignment, Faults)> {
     let mut requests = Vec::from_iter(&world.egress_requests);
     requests.sort_by_key(|(_, request)| (!request.is_external(), request.created));
     let mut allocator = Allocator {
         world,
         transit,
         primary: world.primary_networks(),
-        placement: Placement::new(world, liveness),
+        placement: Placement::new(world, liveness, observed),
+        observed,
+        bgp_peers: bgp_peers(world),
         owners: BTreeMap::new(),
         recorded: BTreeSet::new(),
         given: BTreeSet::new(),
@@ -70,6 +98,8 @@ struct Allocator<'a> {
     transit: &'a [Prefix],
     primary: BTreeMap<&'a str, NetworkName>,
     placement: Placement<'a>,
+    observed: Option<&'a Observed>,
+    bgp_peers: BTreeSet<IpAddr>,
     /// The EgressIP that holds each address.
     owners: BTreeMap<IpAddr, &'a str>,
     /// The slots that objects have now.
@@ -79,13 +109,14 @@ struct Allocator<'a> {
 }
 
 impl<'a> Allocator<'a> {
-    fn assign(&mut self, name: &'a str, request: &Request) -> Assignment {
+    fn assign(&mut self, name: &'a str, request: &Request) -> (Assignment, Faults) {
         let before = &request.assignment;
         if request.is_external() {
-            return Assignment {
+            let kept = Assignment {
                 problem: None,
                 ..before.clone()
             };
+            return (kept, Faults::new());
         }
         let mut problems = request.errors.clone();
         let mut networks = self.networks(request);
@@ -99,6 +130,12 @@ impl<'a> Allocator<'a> {
         nodes.retain(|address, _| request.addresses.contains(address));
         for address in request.addresses.iter().copied() {
             let placed = self.claim(name, address, &networks).and_then(|()| {
+                let is_new = !before
+                    .slots
+                    .iter()
+                    .flatten()
+                    .any(|((own, _), _)| *own == address);
+                self.conflict(address, is_new).map_or(Ok(()), Err)?;
                 slots.extend(self.slots(address, &networks, before)?);
                 self.placement.place(address, &networks, &nodes)
             });
@@ -110,12 +147,74 @@ impl<'a> Allocator<'a> {
                 }
             }
         }
-        Assignment {
+        problems.extend(self.dropped_family(request, &networks));
+        let faults = nodes.iter().filter_map(|(address, node)| {
+            let fault = self.placement.fault(*address, node, &networks).or_else(|| {
+                let what = self.observed?.contested.get(address)?;
+                Some((
+                    Cause::EgressIpInUse,
+                    format!("{address} is also {what}, which external clients may not reach"),
+                ))
+            });
+            Some((*address, fault?))
+        });
+        let faults = faults.collect();
+        let assignment = Assignment {
             slots: (before.slots.is_some() || !nodes.is_empty()).then_some(slots),
             nodes,
             problem: (!problems.is_empty())
                 .then(|| model::text::abridged(&problems.join("; "), LONGEST_PROBLEM)),
+        };
+        (assignment, faults)
+    }
+
+    /// What outside the pod network has the address.
+    fn conflict(&self, address: IpAddr, is_new: bool) -> Option<String> {
+        if self.bgp_peers.contains(&address) {
+            return Some("it is the address of a BGP peer".to_owned());
         }
+        if self.world.excluded_addresses.contains(&address) {
+            return Some("it is the address of a node that matches no-hostsubnet-nodes".to_owned());
+        }
+        self.observed?.conflict(address, is_new)
+    }
+
+    /// A family of the selected pods for which neither this object nor another one has an address.
+    fn dropped_family(
+        &self,
+        request: &Request,
+        networks: &BTreeSet<NetworkName>,
+    ) -> Option<String> {
+        let has = |request: &Request, family| {
+            request.addresses.iter().any(|ip| Family::of(*ip) == family)
+        };
+        request.addresses.first()?;
+        let family = Family::ALL
+            .into_iter()
+            .find(|family| !has(request, *family))?;
+        let others = self.world.egress_requests.values().filter(|other| {
+            !other.is_external()
+                && has(other, family)
+                && (other.pods == request.pods || other.pods == LabelSelector::default())
+        });
+        let default = NetworkName::default_network();
+        let (namespace, _) = self.world.namespaces.iter().find(|(name, namespace)| {
+            let network = self.primary.get(name.as_str()).unwrap_or(&default);
+            request.selects_namespace(&namespace.labels)
+                && networks.contains(network)
+                && self
+                    .world
+                    .networks
+                    .get(network)
+                    .is_some_and(|own| own.families().contains(&family))
+                && !others
+                    .clone()
+                    .any(|other| other.selects_namespace(&namespace.labels))
+        })?;
+        let version = family.version();
+        Some(format!(
+            "spec.egressIPs has no IP{version} address, so the external IP{version} traffic of its pods in namespace {namespace} is dropped"
+        ))
     }
 
     fn networks(&self, request: &Request) -> BTreeSet<NetworkName> {
@@ -146,7 +245,7 @@ impl<'a> Allocator<'a> {
             && advertisements
                 .any(|ra| ra.target_vrf != TargetVrf::Default && selects(world, ra, name));
         (is_layer2 || has_own_vrf).then(|| {
-            format!("spec.namespaceSelector selects network {name}; allowed: Layer 3 networks that use the default VRF for external traffic")
+            format!("spec.namespaceSelector selects network {name}, whose external traffic is dropped; allowed: Layer 3 networks that use the default VRF")
         })
     }
 

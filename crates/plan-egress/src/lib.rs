@@ -7,8 +7,13 @@
 //! The port identifies the address, so an egress node needs no knowledge of pods, and every gateway mode uses the same path.
 //! Invariant: a selected pod's external traffic reaches such a port or is dropped.
 
+pub mod claims;
+pub mod host;
 pub mod hosting;
+pub mod neighbor;
 mod site;
 pub mod steering;
+#[cfg(test)]
+mod tests;
 
 pub use site::Site;

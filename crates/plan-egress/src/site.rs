@@ -4,8 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use model::egress::Exit;
+use model::route::KernelRoute;
 use model::{Family, InterfaceAddr, NetworkName, NodeName, Prefix};
 use plan_node::{NetworkView, Snapshot};
+
+use crate::claims::State;
 
 /// Node-local services, such as a DNS cache, use this range.
 const LINK_LOCAL: &str = "169.254.0.0/16";
@@ -19,6 +22,9 @@ pub struct Site {
     pub(crate) networks: BTreeMap<NetworkName, Network>,
     /// Destinations that keep their usual path, and with it the isolation of networks. So do the nodes.
     pub(crate) exempt: BTreeSet<Prefix>,
+    pub(crate) api_servers: BTreeSet<IpAddr>,
+    /// The gateway's next hops, without the placeholder of a node that has no router.
+    next_hops: Vec<IpAddr>,
     /// The networks that must be left unchanged.
     pub unknown: BTreeSet<NetworkName>,
 }
@@ -49,7 +55,15 @@ impl Site {
         let mut exempt: BTreeSet<Prefix> = routed.flat_map(model::Network::prefixes).collect();
         exempt.extend(node.service_cidrs.iter().chain(&node.masquerade_subnets));
         exempt.extend(LINK_LOCAL.parse::<Prefix>());
+        let mut next_hops = node.gateway.next_hops.clone();
+        next_hops.retain(|hop| {
+            !node
+                .masquerade_subnets
+                .iter()
+                .any(|subnet| subnet.contains_ip(*hop))
+        });
         Some(Self {
+            next_hops,
             node: node.name.clone(),
             chassis: node
                 .remotes
@@ -61,8 +75,53 @@ impl Site {
                 .map(|(name, view)| (name.clone(), Network::of(view)))
                 .collect(),
             exempt,
+            api_servers: node.api_servers.clone(),
             unknown: snapshot.unknown().map(|(name, _)| name.clone()).collect(),
         })
+    }
+
+    /// Adds addresses of the API server, such as its load balancer's.
+    #[must_use]
+    pub fn with_api_servers(mut self, addresses: impl IntoIterator<Item = IpAddr>) -> Self {
+        self.api_servers.extend(addresses);
+        self
+    }
+
+    /// The gateway's next hops, for the families in which all `learned` routes lead to pods.
+    #[must_use]
+    pub fn next_hops(&self, learned: &[KernelRoute]) -> Vec<IpAddr> {
+        let external = learned
+            .iter()
+            .filter(|route| !self.exempt.iter().any(|own| own.contains(&route.prefix)));
+        let routed = BTreeSet::from_iter(external.map(|route| route.prefix.family()));
+        self.next_hops
+            .iter()
+            .copied()
+            .filter(|hop| !routed.contains(&Family::of(*hop)))
+            .collect()
+    }
+
+    /// The default network's subnets.
+    #[must_use]
+    pub fn default_subnets(&self) -> &[Prefix] {
+        self.networks
+            .get(&NetworkName::default_network())
+            .map_or(&[], |network| &network.subnets)
+    }
+
+    /// The nodes that have taken addresses from this one, as far as their claims show.
+    #[must_use]
+    pub fn successors(&self, states: &BTreeMap<IpAddr, State>) -> BTreeMap<IpAddr, NodeName> {
+        let successor = |(address, state): (&IpAddr, &State)| {
+            let State::Yielded(claim) = state else {
+                return None;
+            };
+            Some((
+                *address,
+                self.chassis.keys().find(|node| claim.is_of(node))?.clone(),
+            ))
+        };
+        states.iter().filter_map(successor).collect()
     }
 }
 
@@ -103,7 +162,7 @@ fn join_addresses(view: NetworkView<'_>) -> Vec<Prefix> {
     }
     let remote = view.node.remotes.values().map(|remote| remote.id);
     let addresses = remote.chain([view.node.id]).flat_map(|id| view.join_of(id));
-    addresses.map(|own| Prefix::host(own.ip)).collect()
+    model::node::addresses::aggregate(addresses.map(|own| Prefix::host(own.ip)))
 }
 
 /// The name includes the node, so that a move creates a new port binding.

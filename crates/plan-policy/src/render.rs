@@ -22,7 +22,7 @@ use crate::tiers::{NETWORK_POLICY_TIER, Rank};
 
 /// The packet mark that the gateway router gives the host's own Service traffic (`plan-node`). Its source address does not identify
 /// it, because external clients share that.
-const OWN_NODE_MARK: u32 = 0x3f8;
+const OWN_NODE_MARK: u32 = model::numbers::mark::OWN_NODE;
 
 /// A port that a policy selects.
 pub(crate) struct Member<'a> {

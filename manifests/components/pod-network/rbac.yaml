@@ -67,6 +67,13 @@ rules:
 - apiGroups: [policy.networking.k8s.io]
   resources: [clusternetworkpolicies/status, adminnetworkpolicies/status, baselineadminnetworkpolicies/status]
   verbs: [patch]
+# An EgressIP must not take the address of a Service or of the API server.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [list, watch]
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list, watch]
 # The status of an EgressIP is not a subresource.
 - apiGroups: [k8s.ovn.org]
   resources: [egressfirewalls/status, egressips]

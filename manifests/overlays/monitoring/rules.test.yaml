@@ -821,6 +821,47 @@ tests:
         summary: 'CNI requests keep failing on 192.0.2.1:9161'
         description: 'New pods cannot start on the node. Run `noverlay status` for the error, and read the events of the pending pods.'
   - {alertname: NoverlayCniRequestsFailing, eval_time: 900s, exp_alerts: []}
+- name: NoverlayEgressIpLosesTraffic
+  interval: 30s
+  input_series:
+  - series: 'noverlay_egress_ip_problem{job="noverlay-system/cluster-manager", instance="192.0.2.1:9160", node="n1", name="shop", address="192.0.2.9", reason="EgressIpNotServed"}'
+    values: '_x10 1+0x19 stale'
+  alert_rule_test:
+  - {alertname: NoverlayEgressIpLosesTraffic, eval_time: 450s, exp_alerts: []}
+  - alertname: NoverlayEgressIpLosesTraffic
+    eval_time: 480s
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/cluster-manager
+        instance: 192.0.2.1:9160
+        node: n1
+        name: shop
+        address: 192.0.2.9
+        reason: EgressIpNotServed
+        severity: warning
+      exp_annotations:
+        summary: 'EgressIP shop loses traffic: EgressIpNotServed 192.0.2.9'
+        description: 'External connections of the selected pods may fail. Run `noverlay status` for the cause.'
+  - {alertname: NoverlayEgressIpLosesTraffic, eval_time: 900s, exp_alerts: []}
+- name: NoverlayHostClientRulesMissing
+  interval: 30s
+  input_series:
+  - series: 'noverlay_host_client_rules_missing{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1"}'
+    values: '0+0x9 1+0x19 0+0x9'
+  alert_rule_test:
+  - {alertname: NoverlayHostClientRulesMissing, eval_time: 450s, exp_alerts: []}
+  - alertname: NoverlayHostClientRulesMissing
+    eval_time: 480s
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        severity: warning
+      exp_annotations:
+        summary: 'The table noverlay-host-clients is missing on 192.0.2.1:9161'
+        description: 'The kubelet cannot probe pods on user-defined networks. Install nft on the host, and start such a pod on the node.'
+  - {alertname: NoverlayHostClientRulesMissing, eval_time: 900s, exp_alerts: []}
 - name: NoverlayServicesNotProgrammed
   interval: 30s
   input_series:

@@ -247,6 +247,20 @@ spec:
       annotations:
         summary: 'CNI requests keep failing on {{ $labels.instance }}'
         description: 'New pods cannot start on the node. Run `noverlay status` for the error, and read the events of the pending pods.'
+    - alert: NoverlayEgressIpLosesTraffic
+      expr: 'noverlay_egress_ip_problem > 0'
+      for: 3m
+      labels: {severity: warning}
+      annotations:
+        summary: 'EgressIP {{ $labels.name }} loses traffic: {{ $labels.reason }} {{ $labels.address }}'
+        description: 'External connections of the selected pods may fail. Run `noverlay status` for the cause.'
+    - alert: NoverlayHostClientRulesMissing
+      expr: 'noverlay_host_client_rules_missing > 0'
+      for: 3m
+      labels: {severity: warning}
+      annotations:
+        summary: 'The table noverlay-host-clients is missing on {{ $labels.instance }}'
+        description: 'The kubelet cannot probe pods on user-defined networks. Install nft on the host, and start such a pod on the node.'
     - alert: NoverlayServicesNotProgrammed
       expr: 'noverlay_ready{condition=~"services|node-ports"} == 0'
       for: 5m

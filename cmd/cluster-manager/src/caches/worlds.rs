@@ -124,7 +124,7 @@ impl Caches {
             .iter()
             .flat_map(|cache| cache.with(Clone::clone))
         {
-            let (advertised, request) = entry.value;
+            let (advertised, request, _) = entry.value;
             if settings.pod_network.cni {
                 world.egress_requests.insert(key.name.clone(), request);
             }

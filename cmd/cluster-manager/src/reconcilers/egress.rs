@@ -1,31 +1,57 @@
 //! Writes the assignments of EgressIPs (`plan_cluster::egress`).
 
+use std::collections::BTreeMap;
+
 use api::egress_ip::EgressIP;
 use futures::StreamExt;
 use kube_edge::write::{Only, WriteError};
-use model::egress::Assignment;
+use model::egress::{Assignment, Faults};
 use model::intent::Event;
 use model::{Cause, ObjectKey};
 use plan_cluster::{World, egress};
 use reconcile::Action;
+use settings::OvnTopology;
 use telemetry::Chain;
 
 use super::ClusterReconciler;
+use crate::egress_watch::EgressWatch;
 use crate::key::Key;
 
 const CONCURRENT_WRITES: usize = 16;
 
 impl ClusterReconciler {
     pub(super) async fn assign_egress_ips(&mut self, world: &World) -> Action {
+        if !self.settings.pod_network.cni {
+            return self.release_egress_ips().await;
+        }
         let queue = self.clients.queue.clone();
         let liveness = self
             .egress_nodes
             .follow(&egress::probe_targets(world), move || {
                 queue.enqueue(Key::EgressIps)
             });
+        if world.egress_requests.is_empty() {
+            self.egress_watch = None;
+            self.clients.metrics.egress_problems.reset();
+            return Action::NoChange;
+        }
+        let watch = self.egress_watch.get_or_insert_with(|| {
+            EgressWatch::start(
+                &self.clients.client,
+                &self.caches.installed,
+                &world.frr_namespace,
+                &self.clients.queue,
+            )
+        });
+        let Some(observed) = watch.observe(world) else {
+            return Action::Requeue;
+        };
+        let plans =
+            egress::assign_observed(world, &self.settings.transit_subnets, &liveness, &observed);
+        self.export_problems(world, &plans);
         let mut writes = Vec::new();
-        for (name, assignment) in egress::assign(world, &self.settings.transit_subnets, &liveness) {
-            writes.push(self.record_assignment(world, name, assignment));
+        for (name, plan) in plans {
+            writes.push(self.record_assignment(world, name, plan));
         }
         let mut results = futures::stream::iter(writes).buffer_unordered(CONCURRENT_WRITES);
         let mut action = Action::NoChange;
@@ -40,12 +66,78 @@ impl ClusterReconciler {
         action
     }
 
+    /// The address is empty for a problem of the whole object.
+    fn export_problems(&self, world: &World, plans: &BTreeMap<String, (Assignment, Faults)>) {
+        let gauge = &self.clients.metrics.egress_problems;
+        gauge.reset();
+        for (name, (assignment, faults)) in plans {
+            let set = |address: &str, cause: Cause| {
+                gauge
+                    .with_label_values(&[name.as_str(), address, cause.name()])
+                    .set(1)
+            };
+            for (address, (cause, _)) in faults {
+                set(&address.to_string(), *cause);
+            }
+            let Some(request) = world
+                .egress_requests
+                .get(name)
+                .filter(|_| assignment.problem.is_some())
+            else {
+                continue;
+            };
+            let unassigned = request
+                .addresses
+                .iter()
+                .filter(|ip| !assignment.nodes.contains_key(ip));
+            let mut labels = Vec::from_iter(unassigned.map(ToString::to_string));
+            labels.extend(labels.is_empty().then(String::new));
+            for address in labels {
+                set(&address, Cause::EgressIpNotAssigned);
+            }
+        }
+    }
+
+    /// The objects that noverlay has assigned, with their versions. Without `cni`, no node serves them.
+    pub(super) fn abandoned_egress_ips(&self) -> Vec<(ObjectKey, String)> {
+        let caches = self
+            .caches
+            .egress_ips
+            .iter()
+            .filter(|_| self.settings.ovn.topology == OvnTopology::Build);
+        let all = caches.flat_map(|cache| cache.with(Clone::clone));
+        all.filter(|(_, entry)| entry.value.1.assignment.slots.is_some())
+            .map(|(key, entry)| (key, entry.version))
+            .collect()
+    }
+
+    async fn release_egress_ips(&self) -> Action {
+        let mut action = Action::NoChange;
+        for (key, version) in self.abandoned_egress_ips() {
+            let only = Only {
+                uid: None,
+                version: Some(&version),
+            };
+            let release = self.clients.writer.merge::<EgressIP>(
+                "release",
+                &key,
+                only,
+                api::egress_request::release(),
+            );
+            if let Err(error) = release.await {
+                tracing::warn!(error = %Chain(&error), "cannot release an EgressIP, retrying");
+                action = Action::Requeue;
+            }
+        }
+        action
+    }
+
     /// Skips an object that has changed since `world` was read, because that causes another pass.
     async fn record_assignment(
         &self,
         world: &World,
         name: String,
-        assignment: Assignment,
+        (assignment, faults): (Assignment, Faults),
     ) -> Result<(), WriteError> {
         let key = ObjectKey::new("", name.as_str());
         let Some(entry) = self
@@ -56,8 +148,10 @@ impl ClusterReconciler {
         else {
             return Ok(());
         };
-        let (_, request) = &entry.value;
-        if request.assignment == assignment || world.egress_requests.get(&name) != Some(request) {
+        let (_, request, recorded) = &entry.value;
+        if (&request.assignment, recorded) == (&assignment, &faults)
+            || world.egress_requests.get(&name) != Some(request)
+        {
             return Ok(());
         }
         let only = Only {
@@ -70,14 +164,17 @@ impl ClusterReconciler {
                 "assign",
                 &key,
                 only,
-                api::egress_request::patch(&assignment),
+                api::egress_request::patch_with_faults(&assignment, &faults),
             )
             .await?;
         tracing::info!(name, nodes = ?assignment.nodes, problem = assignment.problem, "updated an EgressIP");
-        if let Some(message) = assignment.problem {
+        let problem = assignment
+            .problem
+            .map(|message| (Cause::EgressIpNotAssigned, message));
+        for (cause, message) in problem.into_iter().chain(faults.into_values()) {
             let event = Event {
                 warning: true,
-                reason: Cause::EgressIpNotAssigned.name(),
+                reason: cause.name(),
                 message,
             };
             self.clients

@@ -27,14 +27,14 @@ enum Beat {
     Clock(Timestamp, Instant),
 }
 
-fn decode(lease: &Lease) -> Option<Beat> {
+fn decode(lease: &Lease, wanted: &str) -> Option<Beat> {
     let renewed = heartbeat::renewed(lease)?;
     if lease.metadata.name.as_deref() == Some(LEASE.1) {
         return Some(Beat::Clock(renewed, Instant::now()));
     }
     let (daemon, node) = heartbeat::holder(lease)?;
     let expiry = renewed.checked_add(heartbeat::duration(lease)).ok()?;
-    (daemon == heartbeat::NODE_AGENT).then(|| Beat::Agent(node.into(), expiry))
+    (daemon == wanted).then(|| Beat::Agent(node.into(), expiry))
 }
 
 /// The result of the last check.
@@ -70,39 +70,49 @@ impl Known {
 }
 
 /// The heartbeats of all node-agents.
-pub(super) struct Heartbeats {
+pub(crate) struct Heartbeats {
     leases: Cache<Option<Beat>>,
     known: Arc<Mutex<Known>>,
-    queue: WorkQueue<()>,
+    wake: Arc<dyn Fn() + Send + Sync>,
     timer: Option<JoinHandle<()>>,
 }
 
 impl Heartbeats {
-    pub(super) fn start(client: &kube::Client, queue: &WorkQueue<()>) -> Self {
+    pub(crate) fn start(client: &kube::Client, queue: &WorkQueue<()>) -> Self {
+        let queue = queue.clone();
+        Self::of(heartbeat::NODE_AGENT, client, move || queue.enqueue(()))
+    }
+
+    /// Follows the heartbeats of one daemon. `wake` requests a pass.
+    pub(crate) fn of(
+        daemon: &'static str,
+        client: &kube::Client,
+        wake: impl Fn() + Clone + Send + Sync + 'static,
+    ) -> Self {
         let known = Arc::new(Mutex::new(Known::default()));
-        let (shared, wake) = (Arc::clone(&known), queue.clone());
+        let (shared, request) = (Arc::clone(&known), wake.clone());
         let changed = move |key: Option<&ObjectKey>| {
             let known = shared.lock().unwrap_or_else(PoisonError::into_inner);
             if !key.is_some_and(|key| known.fresh.contains(key)) {
-                wake.enqueue(());
+                request();
             }
         };
         let api: kube::Api<Lease> = kube::Api::namespaced(client.clone(), heartbeat::NAMESPACE);
         Self {
-            leases: kube_edge::watch(api, None, decode, changed),
+            leases: kube_edge::watch(api, None, move |lease| decode(lease, daemon), changed),
             known,
-            queue: queue.clone(),
+            wake: Arc::new(wake),
             timer: None,
         }
     }
 
     /// The HTTP status with which the API server refuses the watch.
-    pub(super) fn refused(&self) -> Option<u16> {
+    pub(crate) fn refused(&self) -> Option<u16> {
         self.leases.refused()
     }
 
     /// The nodes with a stale heartbeat, or `None` until the leader's Lease is in the cache. Schedules a pass for the next expiry.
-    pub(super) fn silent_nodes(&mut self) -> Option<BTreeSet<NodeName>> {
+    pub(crate) fn silent_nodes(&mut self) -> Option<BTreeSet<NodeName>> {
         // Locked before the cache is read, so that a renewal is either read here or finds its Lease marked as stale.
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(now) = self.now() else {
@@ -114,11 +124,11 @@ impl Heartbeats {
             let beats = beats.filter_map(|(key, entry)| Some((key, entry.value.as_ref()?)));
             known.update(beats, now)
         });
-        let queue = self.queue.clone();
+        let wake = Arc::clone(&self.wake);
         let timer = next.map(|delay| {
             tokio::spawn(async move {
                 tokio::time::sleep(delay).await;
-                queue.enqueue(());
+                wake();
             })
         });
         if let Some(previous) = std::mem::replace(&mut self.timer, timer) {

@@ -114,6 +114,38 @@ fn unassigned_egress_ips(snapshot: &Snapshot) -> impl Iterator<Item = Finding> {
         })
 }
 
+fn unserved_egress_ips(snapshot: &Snapshot) -> impl Iterator<Item = Finding> {
+    snapshot.egress_faults.iter().flat_map(|(name, faults)| {
+        faults.values().map(move |(cause, message)| {
+            Finding::new(*cause, format!("EgressIP {name}: {message}"))
+        })
+    })
+}
+
+/// An ingress Deny for any pods also drops the pods that a node has not seen, and a stopped node-agent sees no new ones.
+fn unknown_clients(snapshot: &Snapshot, known: &[Finding]) -> Option<Finding> {
+    let silent = known
+        .iter()
+        .filter(|finding| finding.kind() == Cause::AgentNotReporting);
+    let silent = Vec::from_iter(silent.flat_map(Finding::nodes));
+    silent.first().filter(|_| snapshot.enforces_policies())?;
+    let (key, _) = snapshot.admin_policies.iter().find(|(_, policy)| {
+        policy.ingress.iter().any(|rule| {
+            rule.action == plan_policy::Action::Deny
+                && rule
+                    .traffic
+                    .peers
+                    .as_ref()
+                    .is_some_and(|peers| !peers.pods.is_empty())
+        })
+    })?;
+    let message = format!(
+        "{key} has an ingress Deny, so its pods on {} drop connections from newly started pods",
+        list(&silent)
+    );
+    Some(Finding::new(Cause::UnknownClientsDenied, message))
+}
+
 /// A leader stops working when it misses its renewal deadline, which is before its Lease expires.
 fn no_leader(snapshot: &Snapshot) -> Option<String> {
     let Some(lease) = &snapshot.leader else {
@@ -155,6 +187,8 @@ pub(super) fn others(
     findings.extend(invalid_policies(snapshot));
     findings.extend(super::drained::findings(snapshot));
     findings.extend(unassigned_egress_ips(snapshot));
+    findings.extend(unserved_egress_ips(snapshot));
+    findings.extend(unknown_clients(snapshot, known));
     let is_advertised =
         !report.route_advertisements.is_empty() && !has(Cause::AdvertisementNotAccepted);
     for line in report.networks.iter().filter(|line| !line.is_well()) {

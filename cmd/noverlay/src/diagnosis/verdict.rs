@@ -149,7 +149,11 @@ fn healthy(nodes: &[&NodeEvidence<'_>]) -> String {
 }
 
 fn unhealthy(state: State, findings: &[Finding]) -> String {
+    let denies_new_pods = findings
+        .iter()
+        .any(|f| f.kind() == Cause::UnknownClientsDenied);
     let traffic = match state {
+        State::Degraded if denies_new_pods => "a policy may drop the connections of new pods",
         State::Healthy | State::Degraded => "pods still reach each other",
         State::Broken => "some pods cannot reach each other",
         State::Unknown => "it is not known whether pods reach each other",

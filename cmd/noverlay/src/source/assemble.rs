@@ -157,7 +157,15 @@ async fn add_egress_ips(store: &Store, scope: &Scope, out: &mut Snapshot) -> any
     if scope.pods && !scope.namespaces && !requests.is_empty() {
         out.namespaces = store.list(Kind::Namespace, None).await?.objects;
     }
-    out.egress_ips = Some(requests);
+    let own = out.egress_ips.insert(requests);
+    for object in &list.objects {
+        own.insert(
+            object.name_any(),
+            api::egress_request::read_as_owner(object),
+        );
+        out.egress_faults
+            .insert(object.name_any(), api::egress_request::faults(object));
+    }
     Ok(())
 }
 

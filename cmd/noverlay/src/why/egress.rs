@@ -2,7 +2,7 @@
 
 use kube::ResourceExt;
 use model::Cause;
-use model::egress::Pod;
+use model::egress::{Exit, Pod};
 
 use super::answer::{Step, StepName};
 use super::walk::{Context, End};
@@ -43,10 +43,25 @@ impl Context<'_> {
                 format!("EgressIP {name} selects the pod, whose traffic is dropped: {problem}"),
             ));
         };
+        Some(self.egress_node(end, name, exit))
+    }
+
+    fn egress_node(&self, end: &End<'_>, name: &str, exit: Exit<'_>) -> Step {
+        let step = StepName::Snat;
         let evidence = format!(
             "EgressIP {name} selects the pod, so its traffic leaves from {} as {}",
             exit.node, exit.address
         );
+        let faults = self.snapshot.egress_faults.get(name);
+        match faults.and_then(|all| all.get(&exit.address)) {
+            Some((cause @ Cause::EgressIpNotServed, why)) => {
+                return step.failed(cause.name(), format!("{evidence}; but {why}"));
+            }
+            Some((Cause::EgressIpHeldTwice, why)) => {
+                return step.unknown(format!("{evidence}; but {why}"));
+            }
+            _ => {}
+        }
         let fault = self.findings.iter().find(|finding| {
             [
                 Cause::EgressIpsNotProgrammed,
@@ -59,13 +74,13 @@ impl Context<'_> {
                     .nodes()
                     .any(|node| node == end.name || node == exit.node.as_str())
         });
-        Some(match fault {
+        match fault {
             Some(finding) => step.unknown(format!(
                 "{evidence}; but {}",
                 super::causes::message_of(finding)
             )),
             None => step.passed(evidence),
-        })
+        }
     }
 
     fn labeled_pod(&self, end: &End<'_>) -> Option<Pod> {

@@ -120,6 +120,7 @@ fn cause_of_check(check: &str) -> Cause {
         "egress-ip" | "egress-node" => Cause::EgressIpsNotProgrammed,
         "pods" | "host-ports" | "layer2-ports" => Cause::PodsNotServed,
         "services" | "node-ports" => Cause::ServicesNotProgrammed,
+        "fabric-guard" => Cause::FabricGuardNotProgrammed,
         "network-policy" => Cause::NetworkPoliciesNotProgrammed,
         _ => Cause::NotReady,
     }

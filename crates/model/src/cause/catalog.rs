@@ -243,6 +243,8 @@ catalog! {
         "Check that the node-agent can watch NetworkPolicies, Pods and Namespaces, and read its log for rejected ACLs.";
     ServicesNotProgrammed = "ServicesNotProgrammed", Node, Network, PodNetwork, "services-are-not-programmed",
         "Check that the node-agent can watch Services and EndpointSlices, and read its log for rejected load balancers, flows or nftables rules.";
+    FabricGuardNotProgrammed = "FabricGuardNotProgrammed", NewPods, Network, PodNetwork, DAEMON,
+        "Read the node-agent's /readyz, and apply this version's roles. Until then, pods may reach the nodes' BGP and tunnel ports.";
     EgressIpsNotProgrammed = "EgressIpsNotProgrammed", Node, Snat, PodNetwork, "an-egressip-does-not-work",
         "Check that the node-agent can watch EgressIPs. Its /readyz has the error.";
     EgressIpNotAssigned = "EgressIpNotAssigned", Node, Snat, PodNetwork, "an-egressip-does-not-work",

@@ -1,14 +1,16 @@
 //! Chooses the node for an egress address.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use model::egress::{ASSIGNABLE, Request};
+use model::frr::{FrrConfiguration, Peer};
 use model::intent::{RouteAdvertisements, TargetVrf};
 use model::node::Node;
-use model::{Family, InterfaceAddr, NetworkName, NodeName};
+use model::{Cause, Family, InterfaceAddr, NetworkName, NodeName};
 
+use super::health::{Candidate, Grade, Health};
+use super::observed::Observed;
 use crate::world::World;
 
 /// The results for the [`probe_targets`].
@@ -60,7 +62,35 @@ pub(super) fn selects(world: &World, ra: &RouteAdvertisements, network: &Network
         .any(|cudn| cudn.is_selected_by(ra) && cudn.network_name() == *network)
 }
 
+/// The neighbors in the default VRF.
+fn neighbors(object: &FrrConfiguration) -> impl Iterator<Item = &str> {
+    let routers = object
+        .routers
+        .iter()
+        .filter(|router| matches!(router.vrf.as_str(), "" | "default"));
+    routers
+        .flat_map(|router| &router.neighbors)
+        .map(|neighbor| {
+            let (Peer::Address(name) | Peer::Interface(name)) = &neighbor.peer;
+            name.as_str()
+        })
+}
+
+/// The addresses of all configured neighbors. Generated objects only repeat them, once for each node.
+pub(super) fn bgp_peers(world: &World) -> BTreeSet<IpAddr> {
+    let objects = world
+        .frr
+        .values()
+        .flatten()
+        .filter(|object| !crate::generated::is_ours(object));
+    objects
+        .flat_map(|object| neighbors(object))
+        .filter_map(|name| name.parse().ok())
+        .collect()
+}
+
 pub(super) struct Placement<'a> {
+    health: Health<'a>,
     world: &'a World,
     liveness: &'a Liveness,
     labeled: Vec<&'a Node>,
@@ -70,7 +100,11 @@ pub(super) struct Placement<'a> {
 }
 
 impl<'a> Placement<'a> {
-    pub(super) fn new(world: &'a World, liveness: &'a Liveness) -> Self {
+    pub(super) fn new(
+        world: &'a World,
+        liveness: &'a Liveness,
+        observed: Option<&'a Observed>,
+    ) -> Self {
         let (mut node_addresses, mut load) = (BTreeMap::new(), BTreeMap::new());
         for node in world.nodes.values() {
             let own = interfaces(node)
@@ -86,6 +120,7 @@ impl<'a> Placement<'a> {
             *load.entry(node).or_default() += 1;
         }
         Self {
+            health: Health::new(world, &liveness.answers, observed),
             world,
             liveness,
             labeled: labeled(world).collect(),
@@ -124,43 +159,93 @@ impl<'a> Placement<'a> {
         if self.labeled.is_empty() {
             return Err(format!("no node has the label {ASSIGNABLE}"));
         }
-        let eligible = self.eligible(address, networks);
-        let best = eligible.iter().copied().min_by_key(|node| {
-            let siblings = placed.iter().filter(|(ip, name)| {
-                **name == node.name && Family::of(**ip) == Family::of(address)
-            });
+        let eligible = self.eligible(address, networks, placed.get(&address));
+        let graded = Vec::from_iter(eligible.iter().map(|one| (self.health.grade(one).0, one)));
+        let drawbacks = |one: &Candidate<'_>| {
+            let lacks_network = networks
+                .iter()
+                .any(|network| self.world.subnets(one.node, network).is_none());
+            (lacks_network, one.peers.is_some())
+        };
+        let siblings = |one: &Candidate<'_>| {
+            let others = placed
+                .iter()
+                .filter(|(ip, _)| **ip != address && Family::of(**ip) == Family::of(address));
+            others.filter(|(_, name)| **name == one.node.name).count()
+        };
+        let best = graded.iter().min_by_key(|(grade, one)| {
+            // Its failure would also take the cluster-manager's leader, which delays the move.
+            let leads = self
+                .liveness
+                .local
+                .is_some_and(|ip| one.node.internal_ips.contains(&ip));
             (
-                Reverse(self.health(node, false)),
-                networks
-                    .iter()
-                    .any(|network| self.world.subnets(node, network).is_none()),
-                !is_on_link(node, address),
-                // Its failure would also take the cluster-manager's leader, which delays the move.
-                self.liveness
-                    .local
-                    .is_some_and(|ip| node.internal_ips.contains(&ip)),
-                siblings.count(),
-                self.load.get(&node.name).copied(),
+                *grade,
+                drawbacks(one),
+                siblings(one),
+                leads,
+                self.load.get(&one.node.name).copied(),
             )
         });
-        let best = best.ok_or_else(|| {
+        let (grade, best) = *best.ok_or_else(|| {
             format!("no node with the label {ASSIGNABLE} has it in a subnet, or advertises its IP family through a RouteAdvertisements with EgressIP")
         })?;
-        // A node that answers but is not Ready may have lost the API server, and would not give the address up.
-        let keeps =
-            |(answers, is_ready)| answers || (answers, is_ready) >= self.health(best, false);
-        let current = eligible
-            .iter()
-            .find(|node| placed.get(&address) == Some(&node.name));
-        if let Some(node) = current.filter(|node| keeps(self.health(node, true))) {
-            return Ok(node.name.clone());
+        if let Some((own, holder)) = graded.iter().find(|(_, one)| one.is_holder) {
+            let can_spread = grade == Grade::Healthy
+                && siblings(best) < siblings(holder)
+                && [best, holder]
+                    .iter()
+                    .all(|one| self.health.is_reporting(&one.node.name));
+            if *own <= grade && !can_spread {
+                return Ok(holder.node.name.clone());
+            }
         }
-        *self.load.entry(&best.name).or_default() += 1;
-        Ok(best.name.clone())
+        *self.load.entry(&best.node.name).or_default() += 1;
+        Ok(best.node.name.clone())
+    }
+
+    /// Why an assigned address loses traffic.
+    pub(super) fn fault(
+        &self,
+        address: IpAddr,
+        node: &NodeName,
+        networks: &BTreeSet<NetworkName>,
+    ) -> Option<(Cause, String)> {
+        let holder = self
+            .eligible(address, networks, Some(node))
+            .into_iter()
+            .find(|one| one.is_holder)?;
+        let unbuilt = networks
+            .iter()
+            .find(|network| self.world.subnets(holder.node, network).is_none());
+        let why = (self.health.grade(&holder).1)
+            .or_else(|| {
+                Some(format!(
+                    "its tunnel to node {} is down",
+                    self.health.lost_peer(node)?
+                ))
+            })
+            .or_else(|| Some(format!("it has no subnet of network {}", unbuilt?)));
+        if let Some(why) = why {
+            return Some((
+                Cause::EgressIpNotServed,
+                format!("node {node} cannot serve {address}: {why}"),
+            ));
+        }
+        let former = self.health.former_holder(address, node)?;
+        let message = format!(
+            "{address} has moved to node {node}, but node {former} is not reporting and may still use it"
+        );
+        Some((Cause::EgressIpHeldTwice, message))
     }
 
     /// The nodes to which replies for the address can return.
-    fn eligible(&self, address: IpAddr, networks: &BTreeSet<NetworkName>) -> Vec<&'a Node> {
+    fn eligible(
+        &self,
+        address: IpAddr,
+        networks: &BTreeSet<NetworkName>,
+        holder: Option<&NodeName>,
+    ) -> Vec<Candidate<'a>> {
         let world = self.world;
         let advertisements = Vec::from_iter(world.ras.values().flatten().filter(|ra| {
             ra.egress_ip
@@ -168,28 +253,46 @@ impl<'a> Placement<'a> {
                 && (networks.is_empty()
                     || networks.iter().any(|network| selects(world, ra, network)))
         }));
-        let advertises = |node: &Node| {
-            interfaces(node).any(|own| Family::of(own.ip) == Family::of(address))
-                && advertisements
+        let candidate = |node: &'a Node| {
+            let mut peers = None;
+            if !is_on_link(node, address) {
+                interfaces(node).find(|own| Family::of(own.ip) == Family::of(address))?;
+                let own = advertisements
                     .iter()
-                    .any(|ra| ra.node_selector.matches(&node.labels))
+                    .filter(|ra| ra.node_selector.matches(&node.labels));
+                own.clone().next()?;
+                let objects = world.frr.values().flatten().filter(|object| {
+                    object.node_selector.matches(&node.labels)
+                        && own
+                            .clone()
+                            .any(|ra| ra.frr_selector.matches(&object.labels))
+                });
+                peers = Some(receivers(
+                    objects.flat_map(|object| neighbors(object)),
+                    address,
+                ));
+            }
+            let is_holder = holder == Some(&node.name);
+            Some(Candidate {
+                node,
+                address,
+                is_holder,
+                peers,
+            })
         };
-        self.labeled
-            .iter()
-            .copied()
-            .filter(|node| is_on_link(node, address) || advertises(node))
-            .collect()
+        self.labeled.iter().copied().filter_map(candidate).collect()
     }
+}
 
-    /// Whether the node answers, or `assumed` without a result; and whether it is Ready.
-    fn health(&self, node: &Node, assumed: bool) -> (bool, bool) {
-        let answers = node
-            .internal_ips
-            .first()
-            .and_then(|ip| self.liveness.answers.get(ip));
-        (
-            answers.copied().unwrap_or(assumed),
-            node.ready != Some(false),
-        )
+/// The neighbors that learn an address. Those of the other family count only if there are no others.
+fn receivers<'a>(neighbors: impl Iterator<Item = &'a str>, address: IpAddr) -> Vec<String> {
+    let (mut same, mut other) = (Vec::new(), Vec::new());
+    for name in neighbors {
+        match name.parse::<IpAddr>() {
+            Ok(ip) if Family::of(ip) == Family::of(address) => same.push(ip.to_string()),
+            Ok(ip) => other.push(ip.to_string()),
+            Err(_) => same.push(name.to_owned()),
+        }
     }
+    if same.is_empty() { other } else { same }
 }

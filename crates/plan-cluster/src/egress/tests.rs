@@ -1,5 +1,7 @@
 //! Tests the assignment over several passes.
 
+mod observed;
+
 use model::egress::{ASSIGNABLE, Pod};
 use model::node::Fact;
 use model::user_network::Namespace;

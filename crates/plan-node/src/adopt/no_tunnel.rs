@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use model::nb::{BESIDE, Owner, Rows, priority};
+use model::nb::{BESIDE, Owner, Rows};
 use model::ovnk::Signs;
 use model::path::{PathPreference, PodPath};
 use probes::{Verdict, Verdicts};
@@ -17,7 +17,7 @@ use crate::north::rows_builder::RowsBuilder;
 use crate::snapshot::{NetworkView, Snapshot};
 
 /// The priority of the drop policy: just below the policies that steer.
-pub const PRIORITY: i64 = priority::PODS - 1;
+pub const PRIORITY: i64 = model::numbers::policy::NO_TUNNEL;
 
 /// Drops traffic for remote pods that nothing steers. OVN-Kubernetes would route it as external traffic, with SNAT.
 #[must_use]

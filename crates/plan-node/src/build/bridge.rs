@@ -38,7 +38,7 @@ pub use services::ServiceInput;
 pub use uplink_flows::full;
 
 /// Conntrack zone of the node address (OVN-Kubernetes: 64000).
-const ZONE: u16 = 64000;
+const ZONE: u16 = model::numbers::zone::NODE;
 /// `OFPP_NONE`, the uplink of a bridge that has none.
 const NO_PORT: u32 = 0xffff;
 

@@ -35,7 +35,7 @@ use crate::snapshot::{NetworkView, Snapshot, Vrf, mac_of, of_family};
 /// Packet mark of a network of users (OVN-Kubernetes: 4096 + id).
 #[must_use]
 pub fn mark(network_id: u16) -> u32 {
-    0x1000 + u32::from(network_id)
+    model::numbers::mark::NETWORKS + u32::from(network_id)
 }
 
 /// The kernel's side of one network; nothing while the node has no subnet of it. A network of users without VRF device has its

@@ -95,3 +95,39 @@ fn a_node_without_a_subnet_of_an_accepted_network_is_not_healthy() {
         assert_eq!(verdict(&exempt).state, Healthy);
     }
 }
+
+#[test]
+fn drops_that_no_rule_asks_for_are_findings() {
+    let mut cluster = Cluster::managed("build");
+    cluster.agent_fails("HostClientsMarked", "HostClientRulesMissing");
+    cluster.silence("node-agent-n2");
+    let mut snapshot = cluster.snapshot();
+    snapshot
+        .settings
+        .as_mut()
+        .unwrap()
+        .pod_network
+        .network_policy = true;
+    let deny = json!({"metadata": {"name": "deny"}, "spec": {
+        "priority": 1, "subject": {"namespaces": {}}, "ingress": [{"action": "Deny", "from": [{"namespaces": {}}]}]}});
+    snapshot.add_admin_policy(
+        agent_policy::decode::admin::Kind::Admin,
+        &serde_json::from_value(deny).unwrap(),
+    );
+    let fault = (
+        "192.0.2.9".parse().unwrap(),
+        (model::Cause::EgressIpNotServed, String::new()),
+    );
+    snapshot.egress_faults.insert("shop".into(), [fault].into());
+    let verdict = crate::diagnosis::Diagnosis::of(&snapshot).verdict;
+    assert_eq!(
+        causes(&verdict),
+        [
+            "n2 AgentNotReporting",
+            "EgressIpNotServed",
+            "n1 HostClientRulesMissing",
+            "UnknownClientsDenied"
+        ]
+    );
+    assert!(!verdict.message.contains("still reach"), "{verdict:?}");
+}

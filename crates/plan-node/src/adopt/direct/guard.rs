@@ -20,8 +20,8 @@ use crate::snapshot::NetworkView;
 /// The reason of a network that cannot work with the option.
 pub const PER_POD_SNAT: &str = "PerPodSnatNotSupported";
 
-const DROP: i64 = 1190;
-const ALLOW: i64 = 1191;
+const DROP: i64 = model::numbers::acl::DIRECT_DROP;
+const ALLOW: i64 = model::numbers::acl::DIRECT_ALLOW;
 
 /// The external switch's port to OVN-Kubernetes' gateway router.
 pub(super) fn port(network: &NetworkName, node: &NodeName) -> RowKey {

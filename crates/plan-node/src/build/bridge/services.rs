@@ -28,9 +28,9 @@ use crate::kernel;
 use crate::snapshot::{NodeView, Reserved};
 
 /// Conntrack zone of what the host sends to OVN (OVN-Kubernetes: 64001).
-pub(super) const HOST_ZONE: u16 = 64001;
+pub(super) const HOST_ZONE: u16 = model::numbers::zone::HOST;
 /// Conntrack zone of what OVN sends to the host (OVN-Kubernetes: 64002).
-const OVN_ZONE: u16 = 64002;
+const OVN_ZONE: u16 = model::numbers::zone::OVN;
 /// Translates the connections that the host forwards.
 const FORWARDED_TABLE: u8 = 15;
 

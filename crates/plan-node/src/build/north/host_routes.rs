@@ -8,7 +8,7 @@ use crate::host_paths::Exit;
 use crate::snapshot::{NetworkView, of_family};
 
 /// The prefix length is added to it. Static routes cannot be used, because the route for the pods' source would beat shorter ones.
-const PRIORITY: i64 = 700;
+const PRIORITY: i64 = model::numbers::policy::HOST_ROUTES;
 
 pub(super) fn plan(view: NetworkView<'_>) -> Rows {
     let mut rows = RowsBuilder::of(view);

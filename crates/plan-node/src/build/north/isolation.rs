@@ -21,7 +21,7 @@ use super::snat::{CONTROLLER, ID, NAME};
 use crate::snapshot::NetworkView;
 
 /// Above those of NetworkPolicies (1000, 1001), below whatever an admin puts first (OVN-Kubernetes: 1050).
-const PRIORITY: i64 = 1050;
+const PRIORITY: i64 = model::numbers::acl::NETWORK_ISOLATION;
 const DIRECTION: &str = "from-lport";
 
 /// The rows: one ACL where the network is advertised and isolation is strict.

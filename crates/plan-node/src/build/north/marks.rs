@@ -16,9 +16,9 @@ use super::rows_builder::{RowsBuilder, text};
 use crate::snapshot::{NetworkView, Reserved, of_family};
 
 /// The host's own connections to local pods. NetworkPolicies admit this mark (`plan-policy`).
-const OWN_NODE: u32 = 0x3f8;
+const OWN_NODE: u32 = model::numbers::mark::OWN_NODE;
 /// Load-balanced packets that need SNAT and have had no reply.
-pub(crate) const UNANSWERED: u32 = 0x3f9;
+pub(crate) const UNANSWERED: u32 = model::numbers::mark::UNANSWERED;
 
 pub(super) fn plan(view: NetworkView<'_>) -> Rows {
     let mut rows = RowsBuilder::of(view);

@@ -12,7 +12,7 @@ use crate::north::rows_builder::{RowsBuilder, text, texts};
 use crate::snapshot::{NetworkView, of_family};
 
 /// Priority of the policy that keeps traffic to the own node's addresses on the node (OVN-Kubernetes: 1004).
-const HOST_POLICY_PRIORITY: i64 = 1004;
+const HOST_POLICY_PRIORITY: i64 = model::numbers::policy::OWN_HOST;
 
 /// The columns of a static route; `""` leaves an optional one empty.
 pub(super) struct Route<'a> {

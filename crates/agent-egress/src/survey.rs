@@ -1,0 +1,74 @@
+//! Reads the parts of the host's configuration that egress traffic depends on.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use host::nft::{self, NftError};
+use model::egress::DEVICE_PREFIX;
+use model::route::{MAIN_TABLE, PROTOCOL_BGP};
+use model::{Family, Prefix};
+use netlink::egress::EgressError;
+use plan_egress::Site;
+use plan_egress::host::Host;
+
+use crate::error::Error;
+
+/// Also returns the egress addresses that the links have.
+pub(crate) async fn read(site: &Site) -> Result<(Host, BTreeSet<IpAddr>), Error> {
+    let found = netlink::egress::survey().await?;
+    let mut host = Host::default();
+    (host.links, host.running, host.routes) = (found.links, found.running, found.routes);
+    let has_default = |subnet: &Prefix| {
+        host.routes
+            .iter()
+            .any(|route| route.table == MAIN_TABLE && route.prefix == Prefix::all(subnet.family()))
+    };
+    if !site.default_subnets().iter().all(has_default) {
+        let dump =
+            tokio::task::spawn_blocking(|| netlink::dump::routes(Some(MAIN_TABLE), PROTOCOL_BGP));
+        let learned = dump.await.map_err(|error| EgressError::Io(error.into()))?;
+        host.next_hops = site.next_hops(&learned.map_err(EgressError::from)?);
+    }
+    host.not_forwarding = Family::ALL
+        .into_iter()
+        .filter(|family| is_not_forwarding(*family))
+        .collect();
+    // An nft that cannot list other programs' rules is no reason to stop serving.
+    host.dropping = dropping(site.default_subnets())
+        .await
+        .unwrap_or_else(|error| {
+            tracing::debug!(%error, "cannot read the forward chains");
+            Vec::new()
+        });
+    Ok((host, found.addresses))
+}
+
+fn is_not_forwarding(family: Family) -> bool {
+    let file = match family {
+        // The egress devices inherit it.
+        Family::V4 => "/proc/sys/net/ipv4/conf/default/forwarding",
+        Family::V6 => "/proc/sys/net/ipv6/conf/all/forwarding",
+    };
+    std::fs::read_to_string(file).is_ok_and(|value| value.trim() == "0")
+}
+
+/// Leaves out the tables that accept the egress devices by name.
+async fn dropping(subnets: &[Prefix]) -> Result<Vec<(String, Vec<Prefix>)>, NftError> {
+    let mut chains = Vec::new();
+    for (chain, lacking) in nft::dropping_forwarded(subnets).await? {
+        let mut words = chain.split(' ');
+        let listing = nft::elements::listing(
+            words.next().unwrap_or_default(),
+            words.next().unwrap_or_default(),
+        )
+        .await?;
+        let accepting = listing.lines().filter(|line| line.contains(" accept"));
+        let mut patterns = accepting
+            .flat_map(|line| line.split('"'))
+            .filter_map(|word| word.strip_suffix('*'));
+        if !patterns.any(|start| DEVICE_PREFIX.starts_with(start)) {
+            chains.push((chain, lacking));
+        }
+    }
+    Ok(chains)
+}
