@@ -168,6 +168,7 @@ fn policies_and_routes_apply_to_each_endpoint_of_a_service() {
         ("172.31.0.10", 443),
         ("192.0.2.10", 443),
         ("172.30.0.1", 30443),
+        ("172.30.0.2", 30443),
     ] {
         expect(
             &cluster,
@@ -182,13 +183,7 @@ fn policies_and_routes_apply_to_each_endpoint_of_a_service() {
         Healthy,
         "on 443/TCP pass",
     );
-    expect(
-        &cluster,
-        ["app/p1", "172.30.0.2"],
-        30443,
-        Broken,
-        "30443/TCP is not among",
-    );
+
     expect(
         &cluster,
         ["198.51.100.1", "192.0.2.10"],
