@@ -2,6 +2,7 @@
 
 cni-routed and cni run on kubeadm machines. adopt-shared and adopt-local run in a lab with the
 OVN-Kubernetes simulator. lab is cni's configuration on the userspace datapath, for development.
+vm-cni-routed and vm-cni are labs on the kernel datapath, which need only one core.
 """
 
 import argparse
@@ -10,7 +11,7 @@ import secrets
 import signal
 import sys
 
-from machinelab import host
+from machinelab import host, images
 
 from .checks import Checker
 from .events import EVENTS, populate
@@ -19,11 +20,16 @@ from .machines import SETUPS, Machines
 from .population import Population
 from .site import RELEASE, Site
 
+IN_VM = "NOVERLAY_LANE_IN_VM"
+
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="hack/lane", description=__doc__)
     add = parser.add_argument
-    add("lane", choices=[*SETUPS, "adopt-shared", "adopt-local", "lab"])
+    add(
+        "lane",
+        choices=[*SETUPS, *(f"vm-{name}" for name in SETUPS), "adopt-shared", "adopt-local", "lab"],
+    )
     seed = os.environ.get("NOVERLAY_SEED") or secrets.randbelow(1_000_000)
     add("--seed", type=int, default=seed, help="default: NOVERLAY_SEED, or a random one")
     add("--only", nargs="+", choices=EVENTS, help="run these steps, in this order")
@@ -43,6 +49,8 @@ def site_of(arguments: argparse.Namespace) -> Site:
         return Machines(arguments.lane)
     if arguments.lane == "lab":
         return Lab("--settings=cni")
+    if arguments.lane.startswith("vm-"):
+        return Lab(f"--settings={arguments.lane.removeprefix('vm-')}", "--datapath=kernel")
     real = arguments.ovn_kubernetes and f"--ovn-kubernetes={arguments.ovn_kubernetes}"
     return Lab(real or "--adopt", f"--gateway-mode={arguments.lane.removeprefix('adopt-')}")
 
@@ -73,9 +81,23 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
     return failed
 
 
+def enter_vm(arguments: argparse.Namespace) -> None:
+    """Runs this command again in hack/vm, whose root file system is read-only."""
+    is_plain = not (arguments.keep or arguments.reuse or arguments.from_release)
+    host.require(is_plain, f"{arguments.lane} does not support --keep, --reuse or --from-release")
+    vm = str(host.CHECKOUT / "hack/vm")
+    host.run(vm, "--prepare")
+    words = [vm, "--timeout", "7200", "--memory", "5120", "--debian", f"{IN_VM}=1", "GOGC=400"]
+    words += [f"NOVERLAY_BIN_DIR={images.programs()}", f"NOVERLAY_SEED={arguments.seed}"]
+    words += [f"NOVERLAY_TOOLS_DIR={host.tools('--print-dir')}", "NOVERLAY_SLOWER=10"]
+    os.execv(vm, [*words, str(host.CHECKOUT / "hack/lane"), *sys.argv[1:]])
+
+
 def main() -> None:
     arguments = parse_arguments()
     host.require(os.geteuid() == 0, "must run as root")
+    if arguments.lane.startswith("vm-") and IN_VM not in os.environ:
+        enter_vm(arguments)
     site, title = site_of(arguments), f"{arguments.lane} --seed {arguments.seed}"
     host.require(site.exists() or not arguments.reuse, "--reuse needs a cluster from --keep")
     host.require(arguments.reuse or not site.exists(), f"a cluster is running; {site.removal}")

@@ -22,6 +22,7 @@ EXCLUSIVE: list[Sequence[str]] = [
     *(FRONTENDS, SERVERS, ("IPv4", "IPv6"), ("TCP", "UDP", "SCTP"), (*CLIENTS, policies.FIREWALL)),
     *product(["fabric port"], [*CLIENTS, "external server", "SCTP", "large packets"]),
     ("external client", "ClusterIP"),
+    *product(["SCTP"], ["external client", "external server"]),
 ]
 
 

@@ -16,7 +16,7 @@ from .population import Population
 from .probe import LARGE, SMALL, Request
 from .site import Site
 
-TIMEOUT = 8
+TIMEOUT = 12
 # How long to wait for a packet that must not arrive.
 SILENCE = 2
 

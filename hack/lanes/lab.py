@@ -1,9 +1,10 @@
-"""A lab in network namespaces, on the userspace datapath and without kubelets."""
+"""A lab in network namespaces, without kubelets."""
 
 import json
 import os
 import shutil
 import subprocess
+import tempfile
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -18,7 +19,7 @@ DAEMONS = {
     "frr": ("zebra", "bgpd", "bfdd"),
     "ovn": ("ovsdb-ovnnb", "ovsdb-ovnsb", "ovn-northd", "ovn-controller"),
 }
-COMMON = "--no-prove --nodes 2 --families dual --bfd-interval 2000 --probe-interval 2000"
+COMMON = "--no-prove --nodes 2 --families dual --wait 400"
 
 
 class Lab(Site):
@@ -31,11 +32,17 @@ class Lab(Site):
         self.segment = {name: (f"172.30.0.{n}", f"fd00:30::{n:x}") for name, n in numbers.items()}
         self.directory = Path("/run/noverlay-lab", self.name)
         self.probes = str(self.directory / "probes")
-        self.programs = host.CACHE / f"lane-{self.name}"
+        self.is_kernel = "--datapath=kernel" in options
+        self.programs = Path(tempfile.gettempdir()) / f"lane-{self.name}"
         self.is_adopted = not options[0].startswith("--settings")
         self.has_features = "--adopt" not in options
         self.removal = f"remove it with hack/lab --name {self.name} down"
-        self.command = [str(host.CHECKOUT / "hack/lab"), "--name", self.name]
+        # hack/vm has set the environment up, and would take seconds for each call of the script.
+        self.command = [
+            str(images.BIN / "lab" if self.is_kernel else host.CHECKOUT / "hack/lab"),
+            "--name",
+            self.name,
+        ]
         super().__init__()
 
     def exists(self) -> bool:
@@ -52,7 +59,8 @@ class Lab(Site):
         self._install(root if is_released else current)
         settings = [f"NOVERLAY_MANIFESTS={root}/manifests/overlays/standalone"]
         settings += [f"NOVERLAY_BIN_DIR={self.programs}", "NOVERLAY_SKIP_BUILD=1"]
-        host.run("env", *settings, *self.command, "up", *COMMON.split(), *self.options)
+        slow = [f"--{key}-interval={5000 if self.is_kernel else 2000}" for key in ("bfd", "probe")]
+        host.run("env", *settings, *self.command, "up", *COMMON.split(), *slow, *self.options)
 
     def down(self, has_failed: bool) -> None:
         host.run(*self.command, "down")
@@ -78,6 +86,8 @@ class Lab(Site):
         for node in NODES:
             script = "ip link add second up type veth peer cable; ip link set cable up\n"
             script += assign(SECOND[node], "second") + routes(EVERYWHERE, self.segment["outside"])
+            if self.is_kernel:  # As node-setup does.
+                script += "sysctl -q net.ipv4.tcp_l3mdev_accept=1 net.ipv4.udp_l3mdev_accept=1"
             self.shell(node, script)
             self._start_probe(node, node, *self.segment[node])
             if not self.has_features:
@@ -86,8 +96,9 @@ class Lab(Site):
                 (v4, v6), (second_v4, second_v6) = self.segment[node], SECOND[node]
                 cidrs = json.dumps([f"{v4}/24", f"{v6}/64", f"{second_v4}/32", f"{second_v6}/128"])
                 self.kubectl(f"annotate --overwrite node {node} 'k8s.ovn.org/host-cidrs={cidrs}'")
+        if pods:
+            self.apply(pods)
         for pod in pods:
-            self.apply([pod])
             name, namespace = pod["metadata"]["name"], pod["metadata"]["namespace"]
             host.run(*self.command, "pod", "add", pod["spec"]["nodeName"], name, "-n", namespace)
             self._start_probe(f"{namespace}.{name}", f"{namespace}.{name}")

@@ -60,6 +60,9 @@ def predict(world: World, case: Case) -> Prediction:
         _between(world, result, server, case.entry, keeps_source=True)
         if server.namespace and (outcome := _isolation(world, client, server, case)):
             result.verdict, result.reason = outcome
+    # The external machine runs the host's kernel, which may lack SCTP.
+    if case.protocol == "SCTP" and world.outside.name in (case.client, result.server):
+        result.verdict = OPEN
     if result.verdict != PASS:
         result.sources = frozenset()
     result.features |= {case.protocol, ("IPv4", "IPv6")[case.family]}

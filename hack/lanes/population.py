@@ -90,9 +90,10 @@ class Population:
         protocols = ("TCP", "UDP", "SCTP") if is_kernel else ("TCP", "UDP")
         self.seed, self.protocols, self.is_adopted = seed, protocols, is_adopted
         self.namespaces = ["shop", "open", *(("red", "tenant", "flat") if is_kernel else ())]
-        # Every protocol gets a port with fixed rules.
         self.slots = [(protocol, PORTS[0]) for protocol in protocols]
         self.slots += [(protocols[(seed + port) % len(protocols)], port) for port in PORTS[1:]]
+        # The firewalls' port needs a protocol that the external machine has.
+        self.slots += [("UDP", 8083)] if ("SCTP", 8083) in self.slots else []
 
     def networks(self) -> Iterator[Object]:
         def layer3(number: int) -> Object:
@@ -122,7 +123,8 @@ class Population:
             for name, node, traits in (
                 ("all", NODES[number % 2], TRAITS),
                 ("none", NODES[1 - number % 2], ()),
-                ("some", random.choice(NODES), random.sample(TRAITS, 2)),
+                # n1 is busy with the control plane.
+                ("some", "n2", random.sample(TRAITS, 2)),
             ):
                 labels = {"app": name} | dict.fromkeys(traits, "")
                 ports = [{"name": "web", "containerPort": 8080}]

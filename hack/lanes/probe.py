@@ -29,8 +29,8 @@ KINDS = {
     "SCTP": (socket.SOCK_STREAM, socket.IPPROTO_SCTP),
 }
 IP_PKTINFO, IP_FREEBIND, SO_ATTACH_FILTER = 8, 15, 26
-# Seconds between two connections. Faster clients overflow the queues of a virtual machine.
-PACE, WATCH_PACE = 0.15, 0.5
+# Seconds between two watched connections.
+WATCH_PACE = 2
 # A token, an address, a port, a protocol, a size and a timeout.
 Request = tuple[str, str, int, str, int, float]
 
@@ -135,10 +135,9 @@ class Probe:
         reply = await self.line(client)
         return reply.decode().strip() if len(reply) == size else "truncated"
 
-    async def connect(self, request: Request, delay: float = 0) -> str:
+    async def connect(self, request: Request) -> str:
         """Returns the server's name and the address that it saw, or one word for a failure."""
         token, address, port, protocol, size, timeout = request
-        await asyncio.sleep(delay)
         try:
             async with asyncio.timeout(timeout):
                 with open_socket(address, *KINDS[protocol]) as client:
@@ -156,7 +155,7 @@ class Probe:
         requests = json.loads(self.watched.read_text()) if self.watched.exists() else []
         for number, request in enumerate(cycle(requests)):
             self.spawn(self.connect(request))
-            await asyncio.sleep(WATCH_PACE if number >= len(requests) else 0.02)
+            await asyncio.sleep(WATCH_PACE if number >= len(requests) else 0.1)
 
     async def keep_open(self, client: socket.socket) -> str:
         try:
@@ -171,7 +170,12 @@ class Probe:
             return errno.errorcode[error.errno or errno.ETIMEDOUT]
 
     async def ask(self, requests: list[Request]) -> list[str]:
-        return await asyncio.gather(*(self.connect(r, n * PACE) for n, r in enumerate(requests)))
+        tasks: list[asyncio.Task[str]] = []
+        for request in requests:
+            tasks.append(self.spawn(self.connect(request)))
+            # Keep pace with the datapath, because bursts overflow a virtual machine's queues.
+            await asyncio.wait(tasks[-1:], timeout=request[-1] / 6)
+        return await asyncio.gather(*tasks)
 
     async def watch(self, requests: list[Request]) -> None:
         self.watcher.cancel()

@@ -3,6 +3,7 @@
 import json
 import shlex
 import subprocess
+import sys
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
@@ -126,4 +127,4 @@ class Site(ABC):
         return {name: value for result in results for name, value in result.items()}
 
     def probe_command(self, place: str) -> str:
-        return f"python3 -IS {shlex.quote(str(PROBE))} {self.probes}"
+        return shlex.join([sys.executable, "-IS", str(PROBE), self.probes])
