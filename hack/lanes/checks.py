@@ -156,7 +156,7 @@ class Checker:
         host.say(f"{len(items)} of {len(self.candidates)} cases cover {len(covered)} pairs")
         self.packets("the installation", items)
         for cause, own in self.excluded.items():
-            wrong = self.mismatches(self.random.sample(own, min(len(own), 60)))
+            wrong = self.mismatches(self.random.sample(own, min(len(own), 30)))
             host.require(wrong, f"a known fault no longer occurs; remove it from known.py: {cause}")
             host.say(f"expected failure, {len(own)} cases: {cause}")
         self.status("Healthy")

@@ -163,7 +163,9 @@ def transport(check: Checker) -> None:
             check.site.configure(f"[default]\ntransport = {name}\n")
             _streams_use(check, path)
             check.site.surroundings.has_fabric |= name == "no-overlay"
-            check.converges(f"the change to {name}")
+            # Geneve has no probes, so `status` cannot know whether packets pass.
+            state = ("Unknown", "AllNetworksUseGeneve") if name == "geneve" else ()
+            check.converges(f"the change to {name}", *state)
 
 
 def reboot(check: Checker) -> None:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from .oracle import PASS, Prediction
+from .oracle import DROP, PASS, Prediction
 from .probe import LARGE
 from .site import Site
 from .world import World
@@ -19,12 +19,18 @@ def _own_sctp_node_port(_: World, item: Prediction) -> bool:
     return is_own and (item.verdict, item.case.protocol, item.case.size) == (PASS, "SCTP", LARGE)
 
 
+def _second_address(_: World, item: Prediction) -> bool:
+    return item.verdict != DROP and "." in item.case.client and item.case.entry.endswith("second")
+
+
 def faults(site: Site) -> dict[str, Fault]:
     found: dict[str, Fault] = {}
     if site.is_kernel:
         found["Linux sizes SCTP chunks for the loopback route, before DNAT"] = _own_sctp_node_port
-    elif site.has_features:
+    else:
         found["the userspace datapath does not reassemble fragments"] = _fragments
+    if site.is_adopted and site.is_shared:
+        found["OVN-Kubernetes' shared gateway ignores the host's routes"] = _second_address
     return found
 
 

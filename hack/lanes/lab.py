@@ -35,6 +35,7 @@ class Lab(Site):
         self.is_kernel = "--datapath=kernel" in options
         self.programs = Path(tempfile.gettempdir()) / f"lane-{self.name}"
         self.is_adopted = not options[0].startswith("--settings")
+        self.is_shared = "--settings=cni" in options or "--gateway-mode=shared" in options
         self.has_features = "--adopt" not in options
         self.removal = f"remove it with hack/lab --name {self.name} down"
         # hack/vm has set the environment up, and would take seconds for each call of the script.

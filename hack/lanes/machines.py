@@ -35,6 +35,7 @@ class Machines(Site):
         own = {name: (f"192.0.2.{n}", f"2001:db8::{n}") for name, n in numbers.items()}
         self.overlay, self.segment = overlay, own | {"outside": (ROUTER, ROUTER_V6)}
         self.directory = f"manifests/overlays/{overlay}"
+        self.is_shared = overlay == "cni"
         super().__init__()
 
     def exists(self) -> bool:

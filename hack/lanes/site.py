@@ -37,6 +37,8 @@ class Site(ABC):
     # The kernel datapath, with VRFs, SCTP and fragments.
     is_kernel = False
     is_adopted = False
+    # The gateway mode.
+    is_shared: bool
     # Whether Services, policies and EgressIPs have any effect. The simulator ignores them.
     has_features = True
     # The addresses of n1, n2 and the router, and two pairs that are free for EgressIPs.
