@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use agent_policy::fabric::Wanted;
+use agent_policy::fabric::{Guarded, Wanted};
 use daemon::Daemon;
 use kube_edge::Cache;
 use model::ObjectKey;
@@ -15,6 +15,7 @@ use crate::sources::Sources;
 use crate::world::World;
 use crate::{PlannedReceiver, databases};
 
+/// Returns what new pods wait for in build mode.
 pub(crate) fn start(
     daemon: &mut Daemon,
     kube: &kube::Client,
@@ -22,7 +23,7 @@ pub(crate) fn start(
     planned: &PlannedReceiver,
     world: &World,
     leave: bool,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Option<Guarded>> {
     let context = agent_core::Context {
         node: sources.node.clone(),
         kube: kube.clone(),
@@ -33,12 +34,20 @@ pub(crate) fn start(
         readiness: daemon.readiness.clone(),
         transactions: sources.metrics.transactions.clone(),
     };
-    let (sender, receiver) = watch::channel(if leave { Wanted::Off } else { Wanted::Unknown });
+    let is_required = !sources.is_beside();
+    let initial = if leave {
+        Wanted::Off
+    } else if is_required {
+        Wanted::Pending
+    } else {
+        Wanted::Unknown
+    };
+    let (sender, receiver) = watch::channel(initial);
     let (installed, namespace) = (
         world.networks.installed.clone(),
         &sources.settings.managed.frr_namespace,
     );
-    let guard = agent_policy::fabric::start(context, installed, namespace, receiver);
+    let (guarded, guard) = agent_policy::fabric::start(context, installed, namespace, receiver);
     let (sources, nodes, mut planned) = (sources.clone(), world.nodes.clone(), planned.clone());
     let publish = async move {
         while !leave && planned.changed().await.is_ok() {
@@ -52,7 +61,7 @@ pub(crate) fn start(
     daemon.spawn_source("fabric guard", async move {
         tokio::join!(guard, publish);
     });
-    Ok(())
+    Ok(is_required.then_some(guarded))
 }
 
 fn wanted(sources: &Sources, nodes: &Cache<NodeEntry>, planned: &Planned) -> Wanted {

@@ -153,8 +153,7 @@ pub async fn serve(
         )?),
     };
     let world = world(&kube, &sources, nodes.clone(), tell, blocked.clone(), adopt);
-    crate::pod_network::start(&mut daemon, &kube, &sources, &planned, &world.networks)?;
-    fabric_guard::start(&mut daemon, &kube, &sources, &planned, &world, leave)?;
+    start_components(&mut daemon, &kube, &sources, &planned, &world, leave)?;
     daemon.spawn_source("plan", world.run(sources.facts.clone(), publish));
     spawn::north(&mut daemon, &sources, planned.clone(), tell_blocked);
     spawn::filter(&mut daemon, &sources, planned.clone());
@@ -179,6 +178,19 @@ pub async fn serve(
     };
     spawn::api(&mut daemon, kube, sources.node, inputs);
     daemon.run(ended).await.context("ending")
+}
+
+/// Starts the fabric guard, and the pod network that waits for it.
+fn start_components(
+    daemon: &mut Daemon,
+    kube: &kube::Client,
+    sources: &Sources,
+    planned: &PlannedReceiver,
+    world: &World,
+    leave: bool,
+) -> anyhow::Result<()> {
+    let guarded = fabric_guard::start(daemon, kube, sources, planned, world, leave)?;
+    crate::pod_network::start(daemon, kube, sources, planned, &world.networks, guarded)
 }
 
 /// Starts what only build mode has.

@@ -3,11 +3,13 @@
 mod egress_site;
 mod host_ports;
 mod host_tables;
+mod services;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_core::Context;
+use agent_policy::fabric::Guarded;
 use daemon::Daemon;
 use model::NetworkName;
 use plan_node::{NetworkView, Snapshot};
@@ -24,6 +26,7 @@ pub(crate) fn start(
     sources: &Sources,
     planned: &PlannedReceiver,
     watches: &crate::networks::Networks,
+    guarded: Option<Guarded>,
 ) -> anyhow::Result<()> {
     let enabled = &sources.settings.pod_network;
     if !sources.is_beside() {
@@ -47,22 +50,6 @@ pub(crate) fn start(
         readiness: daemon.readiness.clone(),
         transactions: sources.metrics.transactions.clone(),
     };
-    if enabled.services {
-        let options = agent_services::Options {
-            ovs_rundir: sources.settings.ovs_rundir.clone(),
-            bridge: sources.settings.gateway.interface.clone(),
-        };
-        let node = crate::service_state::start(daemon, sources, planned.clone());
-        let (sender, underlay) = watch::channel(None);
-        daemon.spawn_source(
-            "underlay",
-            publish(planned.clone(), sender, |plan| plan.underlay.clone()),
-        );
-        let (load_balancers, host) =
-            agent_services::start_with_underlay(&context, options, node, underlay)?;
-        daemon.spawn_source("load balancers", load_balancers);
-        daemon.spawn_source("node ports", host);
-    }
     let policies = if enabled.network_policy {
         let south = databases::south(&sources.settings)?;
         let (policies, task) = agent_policy::start_with_southbound(&context, Some(south))?;
@@ -71,18 +58,24 @@ pub(crate) fn start(
     } else {
         None
     };
-    if enabled.cni {
+    let egress = if enabled.cni {
         let (sender, site) = watch::channel(None);
         let sites =
             egress_site::publish(planned.clone(), sources.settings.kubeconfig.clone(), sender);
         daemon.spawn_source("egress networks", sites);
-        start_pods(
+        Some(start_pods(
             daemon,
             &context,
             &sources.settings,
-            policies,
+            policies.clone(),
+            guarded,
             (site, &watches.installed),
-        )?;
+        )?)
+    } else {
+        None
+    };
+    if enabled.services {
+        services::start(daemon, &context, sources, planned, policies, egress)?;
     }
     Ok(())
 }
@@ -92,11 +85,12 @@ fn start_pods(
     context: &Context,
     settings: &settings::Settings,
     policies: Option<agent_policy::Policies>,
+    guarded: Option<Guarded>,
     (site, definitions): (
         watch::Receiver<Option<Arc<plan_egress::Site>>>,
         &kube_edge::Installed,
     ),
-) -> anyhow::Result<()> {
+) -> anyhow::Result<agent_egress::EgressIps> {
     let definitions = settings.features.egress_ip.then_some(definitions);
     let (egress, task) = agent_egress::start(
         context.clone(),
@@ -112,13 +106,13 @@ fn start_pods(
     };
     daemon.spawn_source(
         "pods",
-        agent_pods::start_with_egress(context, options, Some(egress))?,
+        agent_pods::start_with_guard(context, options, Some(egress.clone()), guarded)?,
     );
     daemon.spawn_source(
         "host ports",
         host_ports::run(context, settings.pod_network.services),
     );
-    Ok(())
+    Ok(egress)
 }
 
 /// Removes the rows and rules of the components that are off.

@@ -109,6 +109,7 @@ async fn reserve(
     });
     let mut ports: Vec<Port> = ports.collect();
     for port in &mut ports {
+        wait_for_guard(node, port).await?;
         node.claims
             .assign(&networks, port)
             .await
@@ -119,6 +120,16 @@ async fn reserve(
         reserved: reserved(&records),
     };
     Ok((node.north.apply(change).await?, false))
+}
+
+/// The guard is committed before the port, so ovn-northd never sees the port without it.
+async fn wait_for_guard(node: &Node, port: &Port) -> Result<(), AddError> {
+    let Some(guarded) = &node.guarded else {
+        return Ok(());
+    };
+    let management = port.network.management_lsp(&node.networks()?.node);
+    let result = guarded.wait(&management).await;
+    result.map_err(|error| Ambiguous(Failure::try_again(error.to_string())))
 }
 
 /// The addresses of all connected pods. The Northbound database lacks them if it has lost their ports.

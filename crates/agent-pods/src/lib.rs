@@ -88,12 +88,26 @@ pub fn start_with_egress(
     options: Options,
     egress: Option<agent_egress::EgressIps>,
 ) -> Result<impl Future<Output = ()> + Send + use<>, StartError> {
+    start_with_guard(context, options, egress, None)
+}
+
+/// Like [`start_with_egress`], but new pods also wait for the fabric guard.
+///
+/// # Errors
+/// As for [`start`].
+pub fn start_with_guard(
+    context: &Context,
+    options: Options,
+    egress: Option<agent_egress::EgressIps>,
+    guarded: Option<agent_policy::fabric::Guarded>,
+) -> Result<impl Future<Output = ()> + Send + use<>, StartError> {
     let path = options.socket.clone();
     let listener = server::listen(&path).map_err(|source| StartError::Listen { path, source })?;
     let links = netlink::PodLinkWatcher::open()?;
     let check = Check::new("pods", &context.readiness);
     let (mut node, writers) = Node::new(context, options)?;
     node.egress = egress;
+    node.guarded = guarded;
     let node = Arc::new(node);
     let serve = server::serve(Arc::clone(&node), listener);
     let (faults, gauge) = (node.faults.clone(), node.metrics.failing.clone());

@@ -37,6 +37,7 @@ pub(crate) struct Node {
     pub(crate) claims: Claims,
     pub(crate) policies: Option<Policies>,
     pub(crate) egress: Option<agent_egress::EgressIps>,
+    pub(crate) guarded: Option<agent_policy::fabric::Guarded>,
     /// The OpenFlow socket of the integration bridge.
     pub(crate) openflow: PathBuf,
     pub(crate) locks: Locks,
@@ -89,6 +90,7 @@ impl Node {
             claims: Claims::new(context.kube.clone()),
             policies: options.policies,
             egress: None,
+            guarded: None,
             openflow: (options.ovs_rundir).join(format!("{INTEGRATION_BRIDGE}.mgmt")),
             locks: Locks::default(),
             metrics: Metrics::new(&context.registry)?,

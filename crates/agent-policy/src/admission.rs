@@ -107,6 +107,19 @@ fn has_any<T: Clone>(cache: &Cache<T>, namespace: &str) -> bool {
 }
 
 impl Policies {
+    /// Whether any namespace or the cluster has a policy, or the policies have not been listed yet.
+    #[must_use]
+    pub fn may_exist(&self) -> bool {
+        let existing = &self.existing;
+        !existing.namespaced.ready()
+            || existing.unlisted().is_some()
+            || existing.namespaced.with(|all| !all.is_empty())
+            || existing
+                .admin
+                .iter()
+                .any(|(_, cache)| cache.with(|all| !all.is_empty()))
+    }
+
     /// Whether a namespace or the cluster has a policy, or the policies have not been listed yet.
     #[must_use]
     pub fn may_exist_in(&self, namespace: &str) -> bool {

@@ -4,6 +4,7 @@
 //! Invariant: while an input is unknown, existing rows stay, and a switch without any is guarded with what is known.
 //! Not here: what the ACLs match (`plan_policy::fabric`).
 
+mod admission;
 mod switches;
 
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use plan_policy::fabric::{EXEMPT_LABEL, Fabric, Peer};
 use telemetry::{Chain, WarnOnce};
 use tokio::sync::{Notify, watch};
 
+pub use self::admission::{Guarded, Unguarded};
 use crate::decode;
 use crate::north::{ACL, PORT, PORT_GROUP, diff};
 
@@ -36,6 +38,8 @@ const RETRY: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Wanted {
+    /// The guard is required, but the nodes are not known yet. Leave the rows, and report that.
+    Pending,
     /// Leave the rows as they are.
     Unknown,
     /// Delete the rows.
@@ -54,13 +58,13 @@ struct Guard {
     fabric: (Fabric, Wanted, u64),
 }
 
-/// Registers the readiness check, and returns the loop, which never ends.
+/// Registers the readiness check, and returns the handle for admitting pods and the loop, which never ends.
 pub fn start(
     context: Context,
     installed: Installed,
     frr_namespace: &str,
     mut wanted: watch::Receiver<Wanted>,
-) -> impl Future<Output = ()> + Send + use<> {
+) -> (Guarded, impl Future<Output = ()> + Send + use<>) {
     let wake = Arc::<Notify>::default();
     let waker = Arc::clone(&wake);
     let changed = move |_: Option<&ObjectKey>| waker.notify_one();
@@ -81,7 +85,8 @@ pub fn start(
         installed,
         context,
     };
-    async move {
+    let guarded = Guarded(guard.client.clone());
+    let task = async move {
         let (mut status, mut warned) = (guard.client.watch(), WarnOnce::default());
         loop {
             status.mark_unchanged();
@@ -102,7 +107,12 @@ pub fn start(
                 () = tokio::time::sleep(RETRY), if cause.is_some() => {}
             }
         }
-    }
+    };
+    (guarded, task)
+}
+
+fn group_name(management_port: &str) -> String {
+    format!("noverlay_fabric_{}", model::hash::fnv1a64(management_port))
 }
 
 fn monitor() -> Vec<MonitorTable> {
@@ -131,6 +141,7 @@ impl Guard {
     ) -> Result<Option<String>, Box<dyn std::error::Error + Send + Sync>> {
         let (mut missing, revision) = (self.missing(), self.peers.revision());
         match &wanted {
+            Wanted::Pending => return Ok(Some("waiting for the nodes' addresses".to_owned())),
             // Other checks report why there is no plan.
             Wanted::Unknown => return Ok(None),
             Wanted::Off => missing = None,
@@ -198,7 +209,7 @@ impl Guard {
             .into_iter()
             .filter(|_| is_on)
         {
-            let name = format!("noverlay_fabric_{}", model::hash::fnv1a64(switch.port_name));
+            let name = group_name(switch.port_name);
             let actual = existing.remove(name.as_str());
             let ports: Option<Vec<ovsdb::Uuid>> =
                 actual.map(|(_, row)| row.get("ports")).transpose()?;

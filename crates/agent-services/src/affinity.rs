@@ -45,12 +45,14 @@ pub(crate) async fn watch(
 ) {
     let (mut status, mut warned) = (north.watch(), WarnOnce::default());
     let mut activity: BTreeMap<Uuid, Activity> = BTreeMap::new();
+    let mut last_dump = None;
     loop {
         let started = Instant::now();
         let rows = north.with_replica(expiring).unwrap_or_default();
         activity.retain(|uuid, _| rows.contains_key(uuid));
         let shortest = rows.values().map(|(timeout, _)| *timeout).min();
-        if shortest.is_some() {
+        if next_dump(last_dump, shortest, started) <= started {
+            last_dump = Some(started);
             match control.dump(INTEGRATION_BRIDGE, "ct_state=+new+trk").await {
                 Ok(flows) => {
                     let mut counts: BTreeMap<SocketAddr, u64> = BTreeMap::new();
@@ -77,8 +79,16 @@ pub(crate) async fn watch(
             }
         }
         tokio::time::sleep((started.elapsed() * SHARE).max(Duration::from_secs(1))).await;
-        let next = started + shortest.map_or(agent_core::resync::PERIOD, |timeout| timeout / 10);
+        let next = next_dump(last_dump, shortest, started);
         drop(tokio::time::timeout_at(next, status.changed()).await);
+    }
+}
+
+/// When to read the counters. Changes to rows matter only through the shortest timeout.
+fn next_dump(last: Option<Instant>, shortest: Option<Duration>, now: Instant) -> Instant {
+    match shortest {
+        Some(timeout) => last.map_or(now, |last| last + timeout / 10),
+        None => now + agent_core::resync::PERIOD,
     }
 }
 
@@ -147,6 +157,17 @@ pub(crate) fn rotate(replica: &Replica, rows: &BTreeSet<Uuid>) -> Result<Transac
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_shorter_timeout_advances_the_next_dump() {
+        let (start, seconds) = (Instant::now(), Duration::from_secs);
+        let now = start + seconds(5);
+        let next = |last, timeout| next_dump(last, Some(seconds(timeout)), now);
+        assert_eq!(next(None, 600), now);
+        assert_eq!(next(Some(start), 600), start + seconds(60));
+        assert!(next(Some(start), 10) < now);
+        assert!(next_dump(None, None, now) > now);
+    }
 
     #[test]
     fn affinity_ends_once_after_each_idle_timeout() {

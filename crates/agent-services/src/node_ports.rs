@@ -31,6 +31,7 @@ impl Tracker {
                 revision: None,
             };
             self.ports.vrfs_use_host_routes = self.underlay.vrfs_use_host_routes;
+            self.ports.is_unrestricted = self.underlay.is_unrestricted;
         }
         let revision = services.revision();
         if self.revision.replace(revision) == Some(revision) {

@@ -22,6 +22,8 @@ use crate::tiers::Rank;
 pub const EXEMPT_LABEL: &str = "noverlay.io/bgp-speaker";
 /// Bounds the flows on each switch. Beyond it, the guard also covers the addresses between nodes.
 const MAX_PREFIXES: usize = 512;
+/// The same for the node subnets of one network and size.
+const MAX_RANGES: usize = 128;
 
 /// A BGP neighbor or listen range, with its TCP port.
 pub type Peer = (Prefix, u16);
@@ -51,7 +53,7 @@ impl Fabric {
         }
         let mut fabric = Self::default();
         for ((network, host_len), all) in subnets {
-            let ranges = aggregate(all)
+            let ranges = cover(all, MAX_RANGES)
                 .into_iter()
                 .map(|cidr| ClusterSubnet { cidr, host_len });
             fabric
@@ -61,7 +63,14 @@ impl Fabric {
                 .extend(ranges);
         }
         // A listen range may include pods, whose traffic among themselves has no node's address.
-        let pods = Vec::from_iter(fabric.ranges(None).map(|range| range.cidr));
+        // The widened ranges would also exclude peers between the subnets.
+        let default = NetworkName::default_network();
+        let pods = aggregate(
+            nodes
+                .iter()
+                .flat_map(|node| node.subnets_of(&default))
+                .copied(),
+        );
         let mut hosts = Vec::from_iter(
             nodes
                 .iter()
@@ -79,6 +88,9 @@ impl Fabric {
                     .extend(&prefixes);
             }
             hosts.extend(prefixes);
+        }
+        for prefixes in fabric.other_ports.values_mut() {
+            *prefixes = cover(std::mem::take(prefixes), MAX_PREFIXES);
         }
         fabric.hosts = cover(hosts, MAX_PREFIXES);
         fabric
@@ -266,6 +278,21 @@ mod tests {
             acls.iter()
                 .all(|acl| acl.matches.split(',').count() < MAX_PREFIXES + 20)
         );
+    }
+
+    #[test]
+    fn scattered_subnets_need_few_ranges() {
+        let pods: Prefix = "10.0.0.0/8".parse().unwrap();
+        let subnets = Vec::from_iter((0..5000).map(|index| pods.subnet(index * 3, 24).unwrap()));
+        let (mut node, network) = (NodeAddresses::default(), NetworkName::default_network());
+        node.subnets.insert(network.clone(), subnets.clone());
+        let fabric = Fabric::new(&[&node], &[("10.0.1.9/32".parse().unwrap(), 179)]);
+        assert!(fabric.ranges(None).count() <= MAX_RANGES);
+        let drops = |ip: IpAddr| fabric.drops(&network, Prefix::host(ip), Protocol::Tcp, 179);
+        assert!(drops("10.0.1.9".parse().unwrap()));
+        for subnet in subnets {
+            assert!(drops(subnet.nth(2).unwrap()) && !drops(subnet.nth(3).unwrap()));
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The node ports of all nodes. A pod's own switch balances them, so that policies and EgressIPs see the real ends.
 //!
-//! OVN needs a VIP for each address, so the total is limited. Pods cannot use other nodes' ports of the Services beyond it.
+//! OVN needs a VIP for each address, so the total is limited. Beyond it, the addressed node balances the connection
+//! and hides its ends, so pods may use it only in a cluster without policies and EgressIPs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -14,7 +15,7 @@ use crate::frontends::Frontend;
 use crate::input::{Protocol, Service};
 use crate::limits::MAX_NODE_FRONTENDS;
 
-/// The size of an ACL that stands in for a Service's VIPs.
+/// The ACLs that replace VIPs share a second budget of the same size, but each may have this many prefixes.
 const ACL_PREFIXES: usize = 32;
 
 /// Whether nodes trust each other's addresses on this port.
@@ -27,14 +28,16 @@ pub fn is_fabric_port(protocol: Protocol, port: u16) -> bool {
 /// The nodes' addresses, and the Services that listen on them.
 #[derive(Debug, Default)]
 pub struct NodePorts {
-    /// The index of each address's node.
-    pub(crate) addresses: BTreeMap<IpAddr, usize>,
-    /// Contains all of `addresses`.
+    /// The indexes of each address's nodes. An anycast address has several.
+    pub(crate) addresses: BTreeMap<IpAddr, Vec<usize>>,
+    /// Contains all of `addresses` while any Service is beyond the limit.
     pub(crate) cover: Vec<Prefix>,
     /// The same index for the default network's subnets, in which EndpointSlices list pods.
     subnets: PrefixMap<usize>,
     /// Whether replies that leave a user-defined network through its VRF reach every client of this node.
     pub vrfs_use_host_routes: bool,
+    /// Whether the cluster is known to have no policy, EgressFirewall or EgressIP.
+    pub is_unrestricted: bool,
     owners: BTreeMap<(Family, Protocol, u16), ObjectKey>,
     excess: BTreeSet<ObjectKey>,
 }
@@ -45,58 +48,41 @@ impl NodePorts {
     pub fn new(nodes: &[Arc<NodeAddresses>]) -> Self {
         let mut ports = Self::default();
         for (index, node) in nodes.iter().enumerate() {
-            ports
-                .addresses
-                .extend(node.host.iter().map(|ip| (*ip, index)));
+            for ip in &node.host {
+                ports.addresses.entry(*ip).or_default().push(index);
+            }
             for subnet in node.subnets_of(&NetworkName::default_network()) {
                 ports.subnets.insert(*subnet, index);
             }
         }
-        ports.cover = cover(
-            ports.addresses.keys().copied().map(Prefix::host),
-            ACL_PREFIXES,
-        );
         ports
     }
 
-    /// Shares the limit among all Services, oldest first. Returns those whose plans may change because of the others.
+    /// Shares the limit equally among namespaces. Returns the Services whose plans may change because of the others.
     pub fn set_services<'a>(
         &mut self,
         services: impl Iterator<Item = (&'a ObjectKey, &'a Service)> + Clone,
     ) -> BTreeSet<ObjectKey> {
-        let counts = BTreeMap::from(Family::ALL.map(|family| {
-            (
-                family,
-                self.addresses
-                    .keys()
-                    .filter(|ip| Family::of(**ip) == family)
-                    .count(),
-            )
-        }));
-        let mut listening = Vec::from_iter(
-            services
-                .clone()
-                .filter(|(_, service)| ports(service).next().is_some()),
-        );
-        listening.sort_by_key(|(key, service)| (service.created, *key));
+        let listening = self.in_turns(services.clone());
         let (old_owners, old_excess) = (
             std::mem::take(&mut self.owners),
             std::mem::take(&mut self.excess),
         );
         let mut left = MAX_NODE_FRONTENDS;
-        for (key, service) in listening {
+        for (key, service, cost) in listening {
             self.owners
                 .extend(ports(service).map(|port| (port, key.clone())));
-            match left.checked_sub(
-                ports(service)
-                    .filter_map(|(family, ..)| counts.get(&family))
-                    .sum(),
-            ) {
+            match left.checked_sub(cost) {
                 Some(rest) => left = rest,
                 None => self.excess.extend([key.clone()]),
             }
         }
         let mut affected = &old_excess ^ &self.excess;
+        if old_excess.len() != self.excess.len() {
+            let limit = (MAX_NODE_FRONTENDS / self.excess.len().max(1)).max(ACL_PREFIXES);
+            self.cover = cover(self.addresses.keys().copied().map(Prefix::host), limit);
+            affected.extend(self.excess.iter().cloned());
+        }
         if old_owners != self.owners {
             let rivals = services.filter(|(_, service)| {
                 service
@@ -108,6 +94,31 @@ impl NodePorts {
             affected.extend(rivals.map(|(key, _)| key.clone()));
         }
         affected
+    }
+
+    /// The Services with node ports and their numbers of VIPs, ordered by what their namespace needs up to and including them.
+    fn in_turns<'a>(
+        &self,
+        services: impl Iterator<Item = (&'a ObjectKey, &'a Service)>,
+    ) -> Vec<(&'a ObjectKey, &'a Service, usize)> {
+        let mut counts: BTreeMap<Family, usize> = BTreeMap::new();
+        for ip in self.addresses.keys() {
+            *counts.entry(Family::of(*ip)).or_default() += 1;
+        }
+        let mut listening =
+            Vec::from_iter(services.filter(|(_, service)| ports(service).next().is_some()));
+        listening.sort_by_key(|(key, service)| (service.created, *key));
+        let mut totals: BTreeMap<&str, usize> = BTreeMap::new();
+        let mut turns = BTreeMap::new();
+        for (position, (key, service)) in listening.into_iter().enumerate() {
+            let cost: usize = ports(service)
+                .filter_map(|(family, ..)| counts.get(&family))
+                .sum();
+            let total = totals.entry(key.namespace.as_str()).or_default();
+            *total += cost;
+            turns.insert((*total, position), (key, service, cost));
+        }
+        turns.into_values().collect()
     }
 
     /// Whether a Service is beyond the limit.
@@ -129,7 +140,7 @@ impl NodePorts {
             .subnets
             .overlapping(&Prefix::host(ip))
             .map(|(_, index)| index);
-        of_pod.or(self.addresses.get(&ip)).copied()
+        of_pod.or_else(|| self.addresses.get(&ip)?.first()).copied()
     }
 }
 

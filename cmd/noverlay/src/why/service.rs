@@ -127,9 +127,21 @@ impl<'a> Balancer<'a> {
             });
         }
         let evidence = format!(
-            "the cluster has too many node ports, so pods reach those of Service {key} only on their own node"
+            "Service {key} exceeds its namespace's share of node ports and a guard may apply, so pods reach it only on their own node"
         );
-        (client.node() != self.node && self.is_excess).then(|| {
+        let is_guarded = !self.snapshot.policies.is_empty()
+            || !self.snapshot.admin_policies.is_empty()
+            || self
+                .snapshot
+                .egress_ips
+                .as_ref()
+                .is_some_and(|all| !all.is_empty())
+            || self
+                .slices
+                .iter()
+                .flat_map(|slice| &slice.ports)
+                .any(|port| plan_services::is_fabric_port(port.protocol, port.port));
+        (client.node() != self.node && self.is_excess && is_guarded).then(|| {
             Check::denied(
                 SERVICE,
                 "ServiceTooLarge",

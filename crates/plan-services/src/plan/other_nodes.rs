@@ -32,7 +32,7 @@ impl Planner<'_> {
             self.targets
                 .by_node(port, family, |ip| nodes.node_of(ip), address)
         });
-        for (&ip, node) in nodes
+        for (&ip, owners) in nodes
             .addresses
             .iter()
             .filter(|(ip, _)| Family::of(**ip) == family)
@@ -50,9 +50,9 @@ impl Planner<'_> {
                 continue;
             }
             let backends = match &by_node {
-                Some(all) => all
-                    .get(node)
-                    .into_iter()
+                Some(all) => owners
+                    .iter()
+                    .filter_map(|node| all.get(node))
                     .flatten()
                     .copied()
                     .take(limit)
@@ -66,11 +66,13 @@ impl Planner<'_> {
 
     /// Drops what [`Self::other_nodes`] has no room for, because the other node would hide the pod and the endpoint.
     pub(super) fn close_excess_node_ports(&mut self) {
-        if !self.node_ports.is_excess(self.inputs.key) {
+        if !self.node_ports.is_excess(self.inputs.key)
+            || self.node_ports.is_unrestricted && !self.targets_fabric_port()
+        {
             return;
         }
         let message = format!(
-            "spec.ports.nodePort: the cluster has more than {MAX_NODE_FRONTENDS} combinations of node address and node port, so pods reach these ports only on their own node; use the cluster IP"
+            "spec.ports.nodePort: the namespace exceeds its share of {MAX_NODE_FRONTENDS} combinations of node address and node port, and a policy, an EgressIP or the fabric guard may apply, so pods reach these ports only on their own node; use the cluster IP"
         );
         self.report(TOO_LARGE, message);
         let own = Vec::from_iter(
@@ -104,6 +106,11 @@ impl Planner<'_> {
             }
             *acl = (!terms.is_empty()).then(|| terms.join(" || "));
         }
+    }
+
+    fn targets_fabric_port(&self) -> bool {
+        let mut targets = self.inputs.slices.iter().flat_map(|slice| &slice.ports);
+        targets.any(|target| is_fabric_port(target.protocol, target.port))
     }
 
     /// The gateway router gives every client the node's address, and has no fabric guard.

@@ -8,12 +8,16 @@ use plan_services::{NodePorts, Protocol, TrafficPolicy};
 
 use crate::fixture::{Case, ips, port, ready};
 
+/// A cluster of two nodes also has the anycast address 172.30.0.3.
 fn with_nodes(count: u128) -> Case {
     let [hosts, pods] =
         ["172.30.0.0/16", "10.128.0.0/9"].map(|text| text.parse::<Prefix>().unwrap());
     let nodes = (1..=count).map(|index| {
         let mut node = NodeAddresses::default();
         node.host.extend(hosts.nth(index));
+        if count == 2 {
+            node.host.extend(hosts.nth(3));
+        }
         node.subnets.insert(
             NetworkName::default_network(),
             vec![pods.subnet(index, 24).unwrap()],
@@ -66,7 +70,10 @@ fn an_external_ip_cannot_take_one() {
 #[test]
 fn the_newest_service_beyond_the_limit_is_closed_and_reported() {
     let mut case = with_nodes(5000);
-    let (key, mut older) = (ObjectKey::new("z", "older"), case.service.clone());
+    let (key, mut older) = (
+        ObjectKey::new(case.key.namespace.as_str(), "older"),
+        case.service.clone(),
+    );
     older.ports = (1..=6)
         .map(|n| port("", Protocol::Tcp, n, Some(31000 + n)))
         .collect();
@@ -80,6 +87,33 @@ fn the_newest_service_beyond_the_limit_is_closed_and_reported() {
     assert!(filter.drop.unwrap().contains("172.30.0.2/31"));
     assert!(filter.allow.unwrap().contains("172.30.0.1/32"));
     assert!(case.problems().concat().contains("only on their own node"));
+    case.node_ports.is_unrestricted = true;
+    assert_eq!(case.plan().pod_filter.drop, None);
+    case.slices[0].ports[0].port = 179;
+    assert!(case.plan().pod_filter.drop.is_some());
+}
+
+#[test]
+fn an_older_namespace_cannot_take_the_whole_limit() {
+    let mut case = with_nodes(5000);
+    let mut older = case.service.clone();
+    older.created -= 1;
+    let keys = Vec::from_iter((0..6).map(|n| ObjectKey::new("greedy", n.to_string())));
+    let services = keys.iter().map(|key| (key, &older));
+    let excess = case
+        .node_ports
+        .set_services(services.chain([(&case.key, &case.service)]));
+    assert_eq!(excess, [keys[5].clone()].into());
+}
+
+#[test]
+fn a_shared_address_has_the_local_endpoints_of_all_its_nodes() {
+    let mut case = with_nodes(2);
+    case.service.external_policy = TrafficPolicy::Local;
+    assert_eq!(
+        remote(&mut case)[1],
+        "TCP Switch 172.30.0.3:30080 {10.128.1.3:8080, 10.128.2.3:8080}"
+    );
 }
 
 #[test]

@@ -1,0 +1,70 @@
+//! Starts the Services component, and tells it about the other nodes and whether any policy or EgressIP exists.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use agent_core::Context;
+use agent_egress::EgressIps;
+use agent_policy::Policies;
+use agent_services::Underlay;
+use daemon::Daemon;
+use tokio::sync::watch;
+
+use crate::PlannedReceiver;
+use crate::sources::Sources;
+
+/// How often the caches are read. No callback reports that a CRD has turned out to be absent.
+const POLL: Duration = Duration::from_secs(1);
+
+pub(super) fn start(
+    daemon: &mut Daemon,
+    context: &Context,
+    sources: &Sources,
+    planned: &PlannedReceiver,
+    policies: Option<Policies>,
+    egress: Option<EgressIps>,
+) -> anyhow::Result<()> {
+    let options = agent_services::Options {
+        ovs_rundir: sources.settings.ovs_rundir.clone(),
+        bridge: sources.settings.gateway.interface.clone(),
+    };
+    let node = crate::service_state::start(daemon, sources, planned.clone());
+    let is_unrestricted = move || {
+        !policies.as_ref().is_some_and(Policies::may_exist)
+            && !egress.as_ref().is_some_and(EgressIps::may_exist)
+    };
+    let (sender, underlay) = watch::channel(None);
+    daemon.spawn_source(
+        "underlay",
+        publish(planned.clone(), sender, is_unrestricted),
+    );
+    let (load_balancers, host) =
+        agent_services::start_with_underlay(context, options, node, underlay)?;
+    daemon.spawn_source("load balancers", load_balancers);
+    daemon.spawn_source("node ports", host);
+    Ok(())
+}
+
+/// The last known nodes stay in place while a plan has none.
+async fn publish(
+    mut planned: PlannedReceiver,
+    sender: watch::Sender<Option<Arc<Underlay>>>,
+    is_unrestricted: impl Fn() -> bool,
+) {
+    while !matches!(
+        tokio::time::timeout(POLL, planned.changed()).await,
+        Ok(Err(_))
+    ) {
+        let next = planned
+            .borrow()
+            .as_deref()
+            .and_then(|plan| plan.underlay.clone());
+        let mut next = next.or_else(|| sender.borrow().clone());
+        if let Some(underlay) = &mut next {
+            Arc::make_mut(underlay).is_unrestricted = is_unrestricted();
+        }
+        if next != *sender.borrow() {
+            sender.send_replace(next);
+        }
+    }
+}
