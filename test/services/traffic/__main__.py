@@ -91,7 +91,8 @@ def main(stack: ExitStack) -> bool:
     for name in options.only or (["table"] if options.kube_proxy else ["table", *STEPS]):
         if name == "table":
             serve(external := lab.on_segment("server", 110))
-            table.check(lab, neighbor, external, 64 if options.kube_proxy else 8, options.every)
+            is_kube_proxy = bool(options.kube_proxy)
+            table.check(lab, neighbor, external, options.every, is_kube_proxy=is_kube_proxy)
         else:
             (STEPS | ON_REQUEST)[name](lab)
         print(f"after {name}: {lab.failed} of {lab.checked} checks failed", flush=True)

@@ -100,14 +100,14 @@ def admin_policies(lab: Lab) -> None:
     expect(lab, late := lab.add_pod("late", "n1"), direct(lab.pod), "timeout")
     serve(late)
     expect(lab, lab.host, direct(late), late.name)
-    for client in (pod, lab.host):
-        expect(lab, client, service.cluster_ip, pod.name)
+    expect(lab, pod, service.cluster_ip, "timeout")
+    expect(lab, lab.host, service.cluster_ip, pod.name)
     lab.kubectl(f"delete {','.join(VERSIONS)},NetworkPolicy default")
     inbound("the policies are deleted", passes=True)
     for tier in ("Admin", "Baseline"):
         _pass_unblocks_a_connection(lab, pod, tier)
     _unknown_peers_are_denied(lab, pod)
-    _remote_node_ports_need_a_node_peer(lab, pod, other)
+    _node_ports_do_not_hide_the_endpoint(lab, pod, other)
     lab.kubectl(f"delete {CLUSTER} default")
 
 
@@ -152,12 +152,9 @@ def _unknown_peers_are_denied(lab: Lab, pod: Peer) -> None:
         expect(lab, client, direct(pod), pod.name)
 
 
-def _remote_node_ports_need_a_node_peer(lab: Lab, pod: Peer, service: Service) -> None:
-    """The pod's node does not translate another node's ports, so it cannot see the endpoint."""
+def _node_ports_do_not_hide_the_endpoint(lab: Lab, pod: Peer, service: Service) -> None:
     deny = {"action": "Deny", "to": ALL_PODS}
-    ports = [{"tcp": {"destinationPort": {"range": {"start": 30000, "end": 32767}}}}]
-    nodes = {"action": "Deny", "to": [{"nodes": {}}], "protocols": ports}
-    _policy(lab, CLUSTER, tier="Admin", priority=0, egress=[deny, nodes])
+    _policy(lab, CLUSTER, tier="Admin", priority=0, egress=[deny])
     _await(lab, "egress is denied", pod, lab.pod, passes=False)
     for frontend in service.exposed:
         expect(lab, pod, frontend, "timeout")

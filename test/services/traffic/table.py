@@ -19,6 +19,7 @@ class Case:
     protocol: str
     size: int
     family: int
+    is_kube_proxy: bool
 
     def __str__(self) -> str:
         service, frontend = self.service, self.frontend
@@ -30,7 +31,7 @@ class Case:
         )
 
     def expected(self) -> str:
-        """The result, with the client's address if Kubernetes promises to keep it."""
+        """The result, with the client's address if the proxy promises to keep it."""
         service, frontend, client = self.service, self.frontend, self.client
         if frontend.kind == "ClusterIP":
             node, policy = client.node, service.internal
@@ -43,8 +44,13 @@ class Case:
             return "refused"
         (server,) = usable
         is_between_pods = client != server and _is_pod(client) and _is_pod(server)
-        is_kept = is_between_pods if frontend.kind == "ClusterIP" else policy == "Local"
-        if is_kept and (frontend.kind == "ClusterIP" or not _is_pod(client)):
+        if frontend.kind == "ClusterIP":
+            is_kept = is_between_pods
+        elif _is_pod(client):
+            is_kept = is_between_pods and frontend.kind == "NodePort" and not self.is_kube_proxy
+        else:
+            is_kept = policy == "Local"
+        if is_kept:
             return f"{server.name} {client.addresses[self.family]}"
         return server.name
 
@@ -70,7 +76,7 @@ def _is_pod(peer: Peer) -> bool:
     return peer.node not in (None, peer.name)
 
 
-def check(lab: Lab, neighbor: Peer, external: Peer, parallel: int, every: int) -> None:
+def check(lab: Lab, neighbor: Peer, external: Peer, every: int, *, is_kube_proxy: bool) -> None:
     """`neighbor` is a second pod on the first node, and `external` a server outside the cluster."""
     endpoints = [[Endpoint(lab.pod)], [Endpoint(lab.host)], [Endpoint(external)], []]
     rows = product(endpoints, POLICIES, POLICIES)
@@ -80,12 +86,12 @@ def check(lab: Lab, neighbor: Peer, external: Peer, parallel: int, every: int) -
     # TCP comes first, because it survives the resolution of next hops.
     for protocol in protocols():
         cases = [
-            Case(service, frontend, client, protocol, size, family)
+            Case(service, frontend, client, protocol, size, family, is_kube_proxy)
             for size, service, client, family in product((SMALL, LARGE), services, clients, (0, 1))
             for frontend in (service.cluster_ip, *service.exposed)
         ]
         cases = [case for case in cases if case.is_possible(lab)][::every]
-        with ThreadPoolExecutor(parallel) as pool:
+        with ThreadPoolExecutor(64 if is_kube_proxy else 8) as pool:
             for case, seen in zip(cases, pool.map(Case.run, cases), strict=True):
                 lab.check(str(case), seen, case.expected())
         print(f"{protocol}: {len(cases)} cases", flush=True)

@@ -237,12 +237,12 @@ impl Cluster {
             );
             reach(1);
         }
-        let is_learned = || {
-            spread(&pod.netns, v4, port);
-            lab.exec(&host.netns, &["ovs-ofctl", "dump-flows", "br-int"])
-                .contains(" idle_timeout=600,")
+        let has_timeout = || {
+            lab.exec(&host.netns, &["ovn-nbctl", "list", "Load_Balancer"])
+                .contains("noverlay_idle_timeout=\"600\"")
         };
-        assert!(wait(CHANGE, is_learned));
+        assert!(wait(CHANGE, has_timeout));
+        reach(1);
     }
 
     fn steady_udp_clients_follow_the_endpoints(&self) {

@@ -32,7 +32,7 @@ for node in n1 n2; do
     LAB daemon thaw $node node-agent
     north=\"LAB exec $node ovn-nbctl --db=unix:/run/noverlay-lab/vm/$node/ovs/ovnnb_db.sock\"
     for second in $(seq 120); do
-        [ $($north --bare --columns=_uuid list acl | grep -c .) -lt 3 ] || break
+        [ $($north --bare --columns=_uuid find acl 'priority<32767' | grep -c .) -lt 3 ] || break
         sleep 1
     done
     $north --wait=hv sync
