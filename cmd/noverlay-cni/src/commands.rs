@@ -52,8 +52,7 @@ fn add(call: &Call, sandbox: &Sandbox, netns: &str, pod: &PodArgs) -> Result<Att
         sandbox: sandbox.clone(),
         pod: pod.clone(),
     })?)?;
-    let is_locked = attachment.interfaces.len() > 1;
-    if is_locked {
+    if attachment.interfaces.len() > 1 {
         host_clients::mark().map_err(|error| {
             let message = format!(
                 "a pod on a user-defined network needs the host's nft, which failed: {error}"
@@ -67,17 +66,15 @@ fn add(call: &Call, sandbox: &Sandbox, netns: &str, pod: &PodArgs) -> Result<Att
         // Closing the connection makes the node-agent roll back. The first error is the one to report.
         drop(veth::delete(sandbox));
     }
-    connected?;
-    // The userspace datapath does not see the marks.
-    if is_locked
-        && !attachment.userspace
+    // Running pods depend on the new rules even if this ADD failed. The userspace datapath does not see the marks.
+    if !attachment.userspace
         && let Err(error) = restorer::start()
     {
         eprintln!(
             "noverlay-cni: cannot start the process that restores the nftables rules: {error}"
         );
     }
-    Ok(attachment)
+    connected.map(|()| attachment)
 }
 
 /// Succeeds without the node-agent's reply. The node-agent completes a request that it has received, and also removes the

@@ -36,11 +36,20 @@ pub(crate) fn is_marking() -> bool {
     listing.is_ok_and(|listing| String::from_utf8_lossy(&listing.stdout).contains("skuid"))
 }
 
+fn top_level(cgroups: &str) -> Option<&str> {
+    cgroups
+        .lines()
+        .find_map(|line| line.strip_prefix("0::/")?.split('/').next())
+}
+
+/// Whether a system service would write the same rules as a process in the cgroup `own`.
+pub(crate) fn is_like_a_service(own: &str) -> bool {
+    top_level(own).is_none_or(|name| !UNTRUSTED.contains(&name))
+}
+
 /// The plugin runs in the container runtime's cgroup, `own`. Its top level is trusted, because the kubelet may share it.
 fn script(own: &str, exists: impl Fn(&str) -> bool) -> String {
-    let own = own
-        .lines()
-        .find_map(|line| line.strip_prefix("0::/")?.split('/').next());
+    let own = top_level(own);
     let cgroups = UNTRUSTED
         .into_iter()
         .filter(|name| exists(name) && own != Some(name));
@@ -66,6 +75,12 @@ fn script(own: &str, exists: impl Fn(&str) -> bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_service_cannot_stand_in_for_a_runtime_in_a_login_session() {
+        assert!(is_like_a_service("0::/runtime.slice/containerd.service\n"));
+        assert!(!is_like_a_service("0::/user.slice/session-1.scope\n"));
+    }
 
     #[test]
     fn only_existing_cgroups_without_the_runtime_are_marked() {

@@ -9,7 +9,7 @@ use agent_core::nft::Keeper;
 use api::reports::HOST_CLIENTS_MARKED;
 use cni_protocol::{HOST_CLIENTS_TABLE, TRUSTED_RULE};
 use model::Cause;
-use telemetry::{Chain, Condition};
+use telemetry::{Chain, Condition, WarnOnce};
 
 use crate::isolation::Admit;
 use crate::node::Node;
@@ -19,14 +19,20 @@ const RETRY: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(node: Arc<Node>) {
     let (mut keeper, mut switch) = (Keeper::of(HOST_CLIENTS_TABLE), node.switch.watch());
+    let mut warned = WarnOnce::<&str>::default();
     loop {
         let listing = host::nft::elements::listing("inet", HOST_CLIENTS_TABLE).await;
-        let marks = match &listing {
-            Ok(text) => supported(text).ok_or_else(|| "is missing".to_owned()),
-            Err(error) => Err(format!("cannot be read ({})", Chain(error))),
-        };
+        if let Err(error) = &listing {
+            warned.warn(
+                "list",
+                format!(
+                    "cannot read table inet {HOST_CLIENTS_TABLE}: {}",
+                    Chain(error)
+                ),
+            );
+        }
         loop {
-            publish(&node, &marks);
+            publish(&node, listing.as_deref().ok());
             tokio::select! {
                 () = keeper.disturbed() => break,
                 () = tokio::time::sleep(RETRY), if listing.is_err() => break,
@@ -45,25 +51,37 @@ fn supported(listing: &str) -> Option<Admit> {
     }
 }
 
-fn publish(node: &Node, marks: &Result<Admit, String>) {
+/// A missing or unreadable table changes nothing. A port that requires the trusted mark stays closed, and one from an older
+/// release stays open to the kubelet, because no process may run yet that would restore the table.
+fn decide(listing: Option<&str>, is_userspace: bool) -> Option<Admit> {
+    if is_userspace {
+        Some(Admit::Unmarked)
+    } else {
+        listing.and_then(supported)
+    }
+}
+
+fn publish(node: &Node, listing: Option<&str>) {
     let Ok(switch) = node.switch.now() else {
         return;
     };
     let Ok(bridge) = switch.bridge() else { return };
-    let (admit, effect) = if bridge.is_userspace {
-        (Admit::Unmarked, "")
+    if let Some(admit) = decide(listing, bridge.is_userspace) {
+        node.admit
+            .send_if_modified(|now| now.replace(admit) != Some(admit));
+    }
+    let Some(listing) = listing else { return };
+    let effect = if bridge.is_userspace {
+        ""
     } else {
-        let effect = ", so the kubelet cannot probe pods on user-defined networks";
-        (marks.clone().unwrap_or(Admit::Trusted), effect)
+        ", so pods on user-defined networks cannot recognize the kubelet"
     };
-    node.admit
-        .send_if_modified(|now| now.replace(admit) != Some(admit));
     let is_needed = switch
         .ports
         .values()
         .any(|row| row.port.role == Role::InfrastructureLocked);
-    let fault = marks.as_ref().err().filter(|_| is_needed).map(|state| {
-        let message = format!("the nftables table inet {HOST_CLIENTS_TABLE} {state}{effect}");
+    let fault = (is_needed && supported(listing).is_none()).then(|| {
+        let message = format!("the nftables table inet {HOST_CLIENTS_TABLE} is missing{effect}");
         Condition::new(
             HOST_CLIENTS_MARKED,
             false,
@@ -79,6 +97,16 @@ fn publish(node: &Node, marks: &Result<Admit, String>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_missing_or_unreadable_table_neither_opens_nor_closes_a_port() {
+        for listing in [None, Some("")] {
+            assert_eq!(decide(listing, false), None);
+            assert_eq!(decide(listing, true), Some(Admit::Unmarked));
+        }
+        let current = format!("skuid {TRUSTED_RULE}");
+        assert_eq!(decide(Some(&current), false), Some(Admit::Trusted));
+    }
 
     #[test]
     fn only_an_older_plugins_rules_admit_unmarked_packets() {
