@@ -17,8 +17,11 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::announce::Segments;
 
-/// Each address's node, and the claim that this node would make.
-pub(crate) type Assignments = BTreeMap<IpAddr, (Holder, Claim)>;
+/// Each address's node, the claim that this node would make, and whether it has [`IGNORE_CONFLICTS`].
+pub(crate) type Assignments = BTreeMap<IpAddr, (Holder, Claim, bool)>;
+
+/// The annotation of an EgressIP whose addresses are free even if a device answers for them. Its value is `true`.
+pub(crate) const IGNORE_CONFLICTS: &str = "noverlay.io/ignore-address-conflicts";
 
 pub(crate) struct Claiming {
     pub(crate) claims: Claims,
@@ -27,6 +30,7 @@ pub(crate) struct Claiming {
     /// Why the last probe of an address could not be sent.
     unsent: BTreeMap<IpAddr, String>,
     warned: WarnOnce<&'static str>,
+    conflicts: WarnOnce<IpAddr>,
 }
 
 impl Claiming {
@@ -37,6 +41,7 @@ impl Claiming {
             start: Instant::now(),
             unsent: BTreeMap::new(),
             warned: WarnOnce::default(),
+            conflicts: WarnOnce::default(),
         }
     }
 
@@ -56,7 +61,9 @@ impl Claiming {
         self.claims.retain(|address| on_link.contains_key(address));
         self.unsent
             .retain(|address, _| on_link.contains_key(address));
-        for (address, (holder, claim)) in wanted.iter().filter(|(ip, _)| on_link.contains_key(ip)) {
+        for (address, (holder, claim, ignores)) in
+            wanted.iter().filter(|(ip, _)| on_link.contains_key(ip))
+        {
             self.claims.assign(
                 *address,
                 *holder,
@@ -64,6 +71,7 @@ impl Claiming {
                 configured.contains(address),
                 self.start.elapsed(),
             );
+            self.claims.ignore_devices(*address, *ignores);
         }
         self.segments.follow(on_link, links)
     }
@@ -73,6 +81,13 @@ impl Claiming {
         loop {
             let (now, mut has_changed) = (self.start.elapsed(), false);
             for heard in self.segments.receive() {
+                if self.claims.is_conflict(heard) {
+                    let message = format!(
+                        "another device also answers for the egress address {}",
+                        heard.address
+                    );
+                    self.conflicts.warn(heard.address, message);
+                }
                 has_changed |= self.claims.hear(heard, now);
             }
             if self.claims.deadline().is_some_and(|due| due <= now) {
@@ -127,7 +142,7 @@ impl Claiming {
         let link = &self.segments.link(address)?.name;
         if let State::InUse(mac) = state {
             return Some(Service::InUse(format!(
-                "the device {mac} answers for it on link {link}"
+                "the device {mac} answers for it on link {link}; for proxy ARP, annotate the EgressIP {IGNORE_CONFLICTS}=true"
             )));
         }
         let error = self.unsent.get(&address).filter(|_| state != State::Held)?;

@@ -98,7 +98,7 @@ impl EgressNode<'_> {
         if addresses.is_empty() {
             self.label = None;
         } else if !self.is_labeled()? {
-            addresses.retain(|_, (holder, _)| *holder == Holder::Own);
+            addresses.retain(|_, (holder, ..)| *holder == Holder::Own);
         }
         let exits = plan_egress::hosting::plan(&site, &requests);
         Ok(Wanted {

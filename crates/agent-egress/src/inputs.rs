@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use api::egress_ip::EgressIP;
+use kube::ResourceExt;
 use kube::core::{ApiResource, DynamicObject};
 use kube_edge::{Cache, Installed, untyped};
 use model::NodeName;
@@ -14,13 +15,19 @@ use plan_egress::claims::Holder;
 use plan_egress::neighbor::Claim;
 use tokio::sync::watch;
 
-use crate::claiming::Assignments;
+use crate::claiming::{Assignments, IGNORE_CONFLICTS};
 use crate::error::{Error, waiting};
+
+#[derive(Debug, Clone, PartialEq)]
+struct Object {
+    request: Request,
+    ignores_conflicts: bool,
+}
 
 #[derive(Debug, Clone)]
 pub(crate) struct Inputs {
     /// `None` if the feature is off.
-    objects: Option<(Cache<Request>, Installed)>,
+    objects: Option<(Cache<Object>, Installed)>,
     /// The addresses that other nodes have claimed before the API server has said so.
     successors: watch::Sender<BTreeMap<IpAddr, NodeName>>,
     succeeded: watch::Receiver<BTreeMap<IpAddr, NodeName>>,
@@ -35,7 +42,13 @@ impl Inputs {
         definitions: Option<&Installed>,
     ) -> Self {
         let (sender, changes) = watch::channel(());
-        let decode = |object: &DynamicObject| api::egress_request::read_as_owner(object);
+        let decode = |object: &DynamicObject| Object {
+            request: api::egress_request::read_as_owner(object),
+            ignores_conflicts: object
+                .annotations()
+                .get(IGNORE_CONFLICTS)
+                .is_some_and(|value| value == "true"),
+        };
         let api = untyped::<EgressIP>(kube.clone(), None);
         let objects = definitions.map(|installed| {
             (
@@ -68,8 +81,10 @@ impl Inputs {
             )));
         }
         Ok(cache.with(|all| {
-            let own = all.iter().filter(|(_, entry)| !entry.value.is_external());
-            own.map(|(key, entry)| (key.name.clone(), entry.value.clone()))
+            let own = all
+                .iter()
+                .filter(|(_, entry)| !entry.value.request.is_external());
+            own.map(|(key, entry)| (key.name.clone(), entry.value.request.clone()))
                 .collect()
         }))
     }
@@ -100,18 +115,20 @@ impl Inputs {
             .objects
             .iter()
             .flat_map(|(cache, _)| cache.with(Clone::clone));
-        for (_, entry) in entries.filter(|(_, entry)| !entry.value.is_external()) {
+        for (_, entry) in entries.filter(|(_, entry)| !entry.value.request.is_external()) {
             let claim = Claim::new(&entry.version, own);
-            for address in &entry.value.addresses {
-                all.entry(*address).or_insert((Holder::Nobody, claim));
+            let ignores = entry.value.ignores_conflicts;
+            for address in &entry.value.request.addresses {
+                all.entry(*address)
+                    .or_insert((Holder::Nobody, claim, ignores));
             }
-            for exit in entry.value.exits() {
+            for exit in entry.value.request.exits() {
                 let holder = if exit.node == own {
                     Holder::Own
                 } else {
                     Holder::Other
                 };
-                all.insert(exit.address, (holder, claim));
+                all.insert(exit.address, (holder, claim, ignores));
             }
         }
         all
@@ -121,7 +138,7 @@ impl Inputs {
     pub(crate) fn may_exist(&self) -> bool {
         self.objects.as_ref().is_some_and(|(cache, installed)| {
             !is_complete(cache, installed)
-                || cache.with(|all| all.values().any(|entry| !entry.value.is_external()))
+                || cache.with(|all| all.values().any(|entry| !entry.value.request.is_external()))
         })
     }
 
@@ -141,6 +158,6 @@ impl Inputs {
     }
 }
 
-fn is_complete(cache: &Cache<Request>, installed: &Installed) -> bool {
+fn is_complete(cache: &Cache<Object>, installed: &Installed) -> bool {
     installed.is_complete(&ApiResource::erase::<EgressIP>(&()), cache)
 }

@@ -1,8 +1,8 @@
 //! Decides whether this node may announce an address on its link.
 //!
-//! A node probes before it announces, and gives the address up if anything else answers. Its probes and announcements carry a
+//! A node probes before it announces, and leaves the address alone if anything else answers. Its probes and announcements carry a
 //! [`Claim`]. A former holder that cannot reach the API server learns from that claim that the address has moved.
-//! Invariant: silence never releases an address, so an outage of the control plane changes nothing.
+//! Invariant: only the API server or a newer claim releases a held address. Silence and other devices never do.
 
 #[cfg(test)]
 mod tests;
@@ -55,11 +55,18 @@ struct Entry {
     claim: Option<Claim>,
     /// The last other node that claimed it. A switch may answer with that MAC address long after the node has failed.
     predecessor: Option<Mac>,
+    holder: Holder,
+    /// The administrator has declared the address free.
+    ignores_devices: bool,
     probes_left: u8,
     due: Duration,
 }
 
 impl Entry {
+    fn is_foreign(&self, heard: Heard) -> bool {
+        heard.claim.is_none() && !self.ignores_devices && self.predecessor != Some(heard.from)
+    }
+
     fn enter(&mut self, state: State, due: Duration) {
         // The predecessor has probed the address until now.
         let is_failover = state == State::Probing && self.predecessor.is_some();
@@ -94,9 +101,12 @@ impl Claims {
             },
             claim: None,
             predecessor: None,
+            holder,
+            ignores_devices: false,
             probes_left: 0,
             due: now,
         });
+        entry.holder = holder;
         entry.claim = (holder == Holder::Own).then_some(claim);
         match (holder, entry.state) {
             (Holder::Own, State::Standby) => entry.enter(State::Probing, now),
@@ -107,6 +117,21 @@ impl Claims {
             (Holder::Own, _) | (Holder::Nobody, State::InUse(_)) => {}
             (Holder::Other | Holder::Nobody, _) => entry.state = State::Standby,
         }
+    }
+
+    /// Sets whether answers without a claim are ignored for a known address, as a link with proxy ARP requires.
+    pub fn ignore_devices(&mut self, address: IpAddr, ignores: bool) {
+        if let Some(entry) = self.0.get_mut(&address) {
+            entry.ignores_devices = ignores;
+        }
+    }
+
+    /// Whether the message shows another device with an address that this node holds.
+    #[must_use]
+    pub fn is_conflict(&self, heard: Heard) -> bool {
+        self.0
+            .get(&heard.address)
+            .is_some_and(|entry| entry.state == State::Held && entry.is_foreign(heard))
     }
 
     /// Forgets all other addresses.
@@ -130,13 +155,14 @@ impl Claims {
             if entry.claim.is_some_and(|own| other.supersedes(own)) && !newest.supersedes(other) {
                 entry.enter(State::Yielded(other), now + CLAIM_LIFETIME);
             }
-        } else if entry.predecessor != Some(heard.from) {
+        } else if entry.holder == Holder::Other {
+            // A holder that runs an older release announces without a claim.
+            entry.predecessor = entry.predecessor.or(Some(heard.from));
+        } else if entry.is_foreign(heard) {
             match before {
-                State::Probing | State::Held => {
-                    entry.enter(State::InUse(heard.from), now + RECHECK_INTERVAL)
-                }
+                State::Probing => entry.enter(State::InUse(heard.from), now + RECHECK_INTERVAL),
                 State::InUse(_) => entry.probes_left = PROBES,
-                State::Standby | State::Yielded(_) => {}
+                State::Standby | State::Held | State::Yielded(_) => {}
             }
         }
         entry.state != before

@@ -95,13 +95,40 @@ fn a_used_address_is_reported_until_its_owner_leaves() {
 }
 
 #[test]
-fn a_holder_gives_way_to_a_device_that_appears_later() {
+fn a_holder_notices_another_device_and_keeps_the_address() {
     let mut node = Node::holding("5");
     node.hear(ROUTER, None);
-    assert_eq!(node.after(0, None), State::InUse(ROUTER));
-    // That was the next holder, which runs a version without claims.
+    assert_eq!(node.after(60_000, Some(ROUTER)), State::Held);
+    assert!(node.claims.is_conflict(Heard {
+        address: ADDRESS,
+        from: ROUTER,
+        claim: None
+    }));
     node.assign(Holder::Other, "6");
     assert_eq!(node.after(0, None), State::Standby);
+}
+
+#[test]
+fn the_override_ignores_devices_but_not_claims() {
+    let mut node = Node::default();
+    node.assign(Holder::Own, "5");
+    assert_eq!(node.after(1000, Some(ROUTER)), State::InUse(ROUTER));
+    node.claims.ignore_devices(ADDRESS, true);
+    assert_eq!(node.after(4000, Some(ROUTER)), State::Held);
+    node.hear(PEER, Some("6"));
+    assert!(matches!(node.after(0, None), State::Yielded(_)));
+}
+
+#[test]
+fn a_holder_without_claims_is_not_a_foreign_device() {
+    for (owner, expected) in [(PEER, State::Held), (ROUTER, State::InUse(ROUTER))] {
+        let mut node = Node::default();
+        node.assign(Holder::Other, "5");
+        node.hear(PEER, None);
+        node.hear(ROUTER, None);
+        node.assign(Holder::Own, "6");
+        assert_eq!(node.after(200, Some(owner)), expected);
+    }
 }
 
 #[test]
