@@ -9,7 +9,7 @@ rules:
   resources: [secrets]
   resourceNames: [noverlay-generated-bgp]
   verbs: [get]
-# RBAC cannot restrict this request to a name.
+# RBAC cannot restrict this request to a name, so the policy below does.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]
@@ -27,3 +27,32 @@ subjects:
 - kind: ServiceAccount
   name: cluster-manager
   namespace: noverlay-system
+---
+# Without this policy, the cluster-manager could create a Secret that Kubernetes fills with another ServiceAccount's token.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: noverlay-generated-bgp
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: ["*"]
+      operations: [CREATE]
+      resources: [secrets]
+  matchConditions:
+  - name: cluster-manager
+    expression: request.userInfo.username == 'system:serviceaccount:noverlay-system:cluster-manager'
+  validations:
+  - expression: object.metadata.name == 'noverlay-generated-bgp' && object.type == 'kubernetes.io/basic-auth'
+    message: the cluster-manager may create only the Secret noverlay-generated-bgp, of type kubernetes.io/basic-auth
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: noverlay-generated-bgp
+spec:
+  policyName: noverlay-generated-bgp
+  validationActions: [Deny]

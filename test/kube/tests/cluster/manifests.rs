@@ -28,6 +28,8 @@ const OVERLAYS: [(&str, &[(&str, usize)]); 10] = [
         &[
             ("Deployment", 1),
             ("DaemonSet", 2),
+            ("ValidatingAdmissionPolicy", 1),
+            ("ValidatingAdmissionPolicyBinding", 1),
             ("PodDisruptionBudget", 1),
         ],
     ),
@@ -36,8 +38,8 @@ const OVERLAYS: [(&str, &[(&str, usize)]); 10] = [
         &[
             ("Deployment", 1),
             ("DaemonSet", 5),
-            ("ValidatingAdmissionPolicy", 4),
-            ("ValidatingAdmissionPolicyBinding", 4),
+            ("ValidatingAdmissionPolicy", 5),
+            ("ValidatingAdmissionPolicyBinding", 5),
         ],
     ),
     (
