@@ -1,6 +1,6 @@
 //! Decides whether this node may announce an address on its link.
 //!
-//! A node probes before it announces, and leaves the address alone if anything else answers. Its probes and announcements carry a
+//! A node probes before it announces, and leaves the address alone if anything else answers. Its messages carry a
 //! [`Claim`]. A former holder that cannot reach the API server learns from that claim that the address has moved.
 //! Invariant: only the API server or a newer claim releases a held address. Silence and other devices never do.
 
