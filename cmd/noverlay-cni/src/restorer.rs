@@ -113,7 +113,7 @@ pub(crate) fn run() -> io::Result<()> {
         loop {
             match recv(events.as_raw_fd(), &mut buffer, flags) {
                 Ok(length) => {
-                    is_intact &= !names_the_table(buffer.get(..length).unwrap_or_default())
+                    is_intact &= !names_the_table(buffer.get(..length).unwrap_or_default());
                 }
                 Err(Errno::ENOBUFS) => is_intact = false,
                 Err(Errno::EAGAIN | Errno::EINTR) => break,
