@@ -34,10 +34,12 @@ pub(crate) fn limit(switch: Uuid, port: &str, direction: Direction, rate: u32) -
         Direction::Ingress => Rule::ingress_limit(port, rate),
         Direction::Egress => Rule::egress_limit(port, rate),
     };
+    // Open vSwitch before 3.5.2 loops forever if an ARP request for the router passes this meter and then the router's own.
+    let matches = format!("{} && ip", rule.matches);
     let row = Row::new()
         .with("priority", rule.priority)
         .with("direction", rule.direction)
-        .with("match", rule.matches)
+        .with("match", matches)
         .with("bandwidth", Datum::map(rule.bandwidth))
         .with("external_ids", marker());
     on(switch, Owned::new(TABLE, row))
