@@ -42,7 +42,8 @@ def _candidates(world: World, slots: Sequence[Slot]) -> Iterator[Case]:
             is_unbound = protocol == "SCTP" and target in world.surroundings.second_addresses
             is_unbound &= entry != "primary"
             is_between_machines = not networks and entry != "primary"
-            if not (is_unbound or is_between_machines) and (port == 8080 or len(networks) == 1):
+            is_useful = port == 8080 or len(networks) == 1 or target.endswith("/remote")
+            if not (is_unbound or is_between_machines) and is_useful:
                 for size in (SMALL, LARGE) if port == 8080 else (SMALL,):
                     yield Case(client.name, target, entry, protocol, port, family, size)
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from .oracle import DROP, PASS, Prediction
+from .oracle import DETOUR, DROP, PASS, Prediction
 from .probe import LARGE
 from .site import Site
 from .world import World
@@ -23,10 +23,15 @@ def _second_address(_: World, item: Prediction) -> bool:
     return item.verdict != DROP and "." in item.case.client and item.case.entry.endswith("second")
 
 
+def _detour(_: World, item: Prediction) -> bool:
+    return item.reason == DETOUR
+
+
 def faults(site: Site) -> dict[str, Fault]:
     found: dict[str, Fault] = {}
     if site.is_kernel:
         found["Linux sizes SCTP chunks for the loopback route, before DNAT"] = _own_sctp_node_port
+        found["rules do not see the endpoint of another network's Service"] = _detour
     else:
         found["the userspace datapath does not reassemble fragments"] = _fragments
     if site.is_adopted and site.is_shared:

@@ -126,10 +126,9 @@ class Lab(Site):
         for service in world.services.values():
             if "selector" in service["spec"] and (endpoint := world.endpoint(service)):
                 pod = endpoint[0]
+                eth0 = pod.addresses.get("infrastructure-locked", pod.addresses["primary"])
                 target = {"kind": "Pod", "namespace": pod.namespace, "name": pod.labels["app"]}
-                made += slices(
-                    service, pod.addresses["primary"], nodeName=pod.node, targetRef=target
-                )
+                made += slices(service, eth0, nodeName=pod.node, targetRef=target)
         self.apply(made)
 
     def configure(self, text: str) -> None:

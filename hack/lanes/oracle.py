@@ -12,6 +12,7 @@ PASS, DROP, REFUSE = "pass", "drop", "refuse"
 # The specifications allow more than one result.
 OPEN = "unspecified"
 FABRIC_PORTS = (("TCP", 179), *(("UDP", port) for port in (3784, 3785, 4784, VXLAN, 6081)))
+DETOUR = "real ends behind another network's Service"
 SPEAKER_LABEL = "noverlay.io/bgp-speaker"
 
 
@@ -105,10 +106,15 @@ def _through_service(world: World, case: Case, service: Object) -> Prediction:
     elif is_internal and is_foreign:
         result.verdict, result.reason = DROP, "isolation"
     elif is_foreign and client.namespace:
-        # To another network, the pod is an external client that some node has translated.
-        is_plain = result.verdict == PASS and case.port == 8080 and not only_on
-        is_remote = frontend.kind == "NodePort" and frontend.node != client.node
-        result.verdict, result.sources = PASS if is_plain and is_remote else OPEN, frozenset()
+        if (
+            endpoint
+            and not only_on
+            and frontend.kind == "NodePort"
+            and frontend.node != client.node
+        ):
+            _from_another_network(world, result, world.ends[frontend.node])
+        else:
+            result.verdict = OPEN
     elif not endpoint or only_on not in ("", endpoint[0].node):
         # Kubernetes lets the client's node resolve another node's port.
         if endpoint and client.node and not is_internal:
@@ -119,6 +125,18 @@ def _through_service(world: World, case: Case, service: Object) -> Prediction:
     elif result.reason == "own node" and (is_foreign or case.entry.startswith("NodePort")):
         result.verdict = PASS if frontend.node == client.node and not is_foreign else OPEN
     return result
+
+
+def _from_another_network(world: World, result: Prediction, node: End) -> None:
+    """The pod leaves its network for the node, and enters the Service's as an external client."""
+    case, server = result.case, world.ends[result.server]
+    frontend = node, result.address, case.protocol, result.port
+    if Side(world, "egress", world.ends[case.client], *frontend).denied_by():
+        result.verdict, result.reason = DROP, "denied frontend"
+    elif not server.namespace and (result.verdict == DROP or result.reason == "EgressIP"):
+        result.reason = DETOUR
+    else:
+        result.verdict, result.sources = PASS if case.port == 8080 else OPEN, frozenset()
 
 
 def _required_node(client: End, frontend: Frontend, spec: Object) -> str:

@@ -110,9 +110,7 @@ pub(crate) fn for_vrfs(
 ) -> Vec<(Prefix, RouteTarget)> {
     let copy = |route: &KernelRoute| {
         let path = route
-            .paths
-            .iter()
-            .next()
+            .paths.first()
             .filter(|_| route.kind == RouteKind::Unicast)?;
         let link = links.iter().find(|link| link.index == path.oif)?;
         let is_on_link = |ip: IpAddr| {

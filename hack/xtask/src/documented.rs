@@ -10,7 +10,7 @@ use crate::top;
 
 /// Words in camel case that are no reasons, beside those that end in `List` and `Status`: kinds, operators and states of other programs,
 /// names of rows and of types, a word that every object replaces by its own.
-const NO_REASONS: [&str; 48] = [
+const NO_REASONS: [&str; 49] = [
     "AdminPolicyBasedExternalRoute",
     "AdvertisedNetwork",
     "BGPSessionState",
@@ -48,6 +48,7 @@ const NO_REASONS: [&str; 48] = [
     "NotIn",
     "OVNKubernetes",
     "OpenConfirm",
+    "OpenFlow10",
     "OpenFlow15",
     "OpenSent",
     "PodLinkWatcher",

@@ -149,6 +149,7 @@ const OPEN: &[&str] = &[
 /// What tests of a crate may use beside its own arrows.
 const DEV_ARROWS: &[(&str, &[&str])] = &[
     ("plan-cluster", &["testkit"]),
+    ("plan-egress", &["testkit"]),
     ("plan-services", &["testkit"]),
     ("offline", &["plan-node", "probes", "testkit"]),
     ("plan-node", &["import", "testkit"]),
