@@ -110,7 +110,8 @@ pub(crate) fn for_vrfs(
 ) -> Vec<(Prefix, RouteTarget)> {
     let copy = |route: &KernelRoute| {
         let path = route
-            .paths.first()
+            .paths
+            .first()
             .filter(|_| route.kind == RouteKind::Unicast)?;
         let link = links.iter().find(|link| link.index == path.oif)?;
         let is_on_link = |ip: IpAddr| {

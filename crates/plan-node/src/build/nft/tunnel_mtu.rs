@@ -1,7 +1,8 @@
-//! Keeps node port traffic from lowering the path MTU between nodes, which the tunnels depend on.
+//! Keeps the host's traffic from lowering the path MTU between nodes, which the tunnels depend on.
 //!
-//! A node answers "fragmentation needed" if a packet for its node port does not fit a tunneled network. The sender's kernel would
-//! apply that MTU to all traffic for the node, and drop full-size Geneve packets for ten minutes. Errors from routers still count.
+//! A node answers "fragmentation needed" if a packet for its node port, or a reply to one of its pods, does not fit a tunneled
+//! network. The sender's kernel would apply that MTU to all traffic for the node, and drop full-size Geneve packets for ten
+//! minutes. Errors from routers still count.
 
 use model::address::{Family, Prefix};
 use model::nft::{AddressSet, Chain, Hook, Ruleset};
@@ -29,10 +30,15 @@ pub(super) fn plan(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
             format!("noverlay-tunnel-peers-{}", family.version()),
         );
         // nft 1.0 and 1.1 list ICMP codes differently, but only "fragmentation needed" has an MTU.
-        let (too_big, headers) = match family {
-            Family::V4 => ("icmp mtu != 0", 40),
-            Family::V6 => ("icmpv6 type packet-too-big", 60),
+        // The offset is that of the protocol in the quoted packet.
+        let (too_big, headers, offset) = match family {
+            Family::V4 => ("icmp mtu != 0", 40, 136),
+            Family::V6 => ("icmpv6 type packet-too-big", 60, 112),
         };
+        // The host's replies to another node's pods. Their TCP segments already fit, so such an error is a relayed one.
+        rules.push(format!(
+            "{ip} saddr @{set} {too_big} ct original {ip} saddr @{set} @th,{offset},8 != 0x6 drop"
+        ));
         rules.push(format!(
             "{ip} saddr @{set} {too_big} ct original {ip} daddr @{set} drop"
         ));
@@ -40,7 +46,8 @@ pub(super) fn plan(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
             let size = mtu.saturating_sub(headers);
             format!("{ip} saddr @{set} tcp flags syn ct direction reply tcp sport > 1023 tcp option maxseg size set {size}")
         }));
-        let peers = node.node_addresses.difference(&node.host_addresses);
+        // Path MTU discovery keeps working for the nodes' other addresses.
+        let peers = node.remotes.values().flat_map(|remote| &remote.encap_ips);
         let elements = peers
             .filter(|ip| Family::of(**ip) == family)
             .map(|ip| Prefix::host(*ip))
@@ -68,9 +75,15 @@ fn allow_fragments() -> Chain {
         hook: "output",
         priority: 0,
     });
-    let rule = "udp dport 30000-32767 ip daddr @noverlay-tunnel-peers-v4 ip frag-off set 0x0";
+    let rules = ["udp", "sctp"].into_iter().flat_map(|protocol| {
+        ["30000-32767", "!= 6081 ct direction reply"].map(|ports| {
+            format!(
+                "{protocol} dport {ports} ip daddr @noverlay-tunnel-peers-v4 ip frag-off set 0x0"
+            )
+        })
+    });
     Chain {
         hook,
-        rules: vec![rule.to_owned()],
+        rules: rules.collect(),
     }
 }
