@@ -114,7 +114,7 @@ pub(crate) fn underlay(snapshot: &Snapshot, nodes: &Cache<NodeEntry>) -> Option<
             .map(|entry| Arc::clone(&entry.value.addresses))
             .collect()
     });
-    underlay.links = view.gateway.routed_links.iter().cloned().collect();
+    underlay.links.clone_from(&view.gateway.routed_links);
     // Older versions of OVN would SNAT the replies.
     underlay.vrfs_use_host_routes = !view.gateway.has_uplink() && view.nat_has_match;
     Some(underlay)

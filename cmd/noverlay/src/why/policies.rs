@@ -30,6 +30,14 @@ pub(super) struct Policies<'a> {
     fabric: Option<plan_policy::fabric::Fabric>,
 }
 
+const fn protocol(port: Port) -> Protocol {
+    match port.protocol {
+        plan_services::Protocol::Tcp => Protocol::Tcp,
+        plan_services::Protocol::Udp => Protocol::Udp,
+        plan_services::Protocol::Sctp => Protocol::Sctp,
+    }
+}
+
 impl<'a> Policies<'a> {
     pub(super) fn new(
         snapshot: &'a Snapshot,
@@ -86,30 +94,21 @@ impl<'a> Policies<'a> {
         if let Some(reason) = doubts::unreadable(self.snapshot, &INPUTS) {
             return Check::unknown(name, reason);
         }
-        let protocol = match port.protocol {
-            plan_services::Protocol::Tcp => Protocol::Tcp,
-            plan_services::Protocol::Udp => Protocol::Udp,
-            plan_services::Protocol::Sctp => Protocol::Sctp,
-        };
         let connection = end.pod.as_ref().map(|pod| Connection {
             pod,
             network,
             direction,
             peer,
-            protocol,
+            protocol: protocol(port),
             port: port.number,
         });
         let decision = connection
             .as_ref()
             .and_then(|connection| self.planner.decide(connection));
         let Some((connection, decision)) = connection.zip(decision) else {
-            return Check::unknown(
-                name,
-                format!(
-                    "{} is not the primary address of a pod",
-                    listed(&end.addresses)
-                ),
-            );
+            let addresses = listed(&end.addresses);
+            let evidence = format!("{addresses} is not the primary address of a pod");
+            return Check::unknown(name, evidence);
         };
         let outdated = doubts::outdated(self.diagnosis, node);
         let guard = self
@@ -129,10 +128,8 @@ impl<'a> Policies<'a> {
         let check = match admin {
             Some(admin) => admin_policies::describe(self.snapshot, &admin, words(direction)),
             None if is_hairpin => {
-                return Check::allowed(
-                    name,
-                    "only a ClusterNetworkPolicy can deny a pod's connections to itself",
-                );
+                let rule = "only a ClusterNetworkPolicy can deny a pod's connections to itself";
+                return Check::allowed(name, rule);
             }
             None => describe(&decision, direction, label, port),
         };

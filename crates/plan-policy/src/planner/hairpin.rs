@@ -163,10 +163,8 @@ mod tests {
 
     #[test]
     fn only_a_cluster_network_policy_denies_and_earlier_rules_win() {
-        let (key, network) = (
-            ObjectKey::new("a", "web"),
-            model::NetworkName::default_network(),
-        );
+        let key = ObjectKey::new("a", "web");
+        let network = model::NetworkName::default_network();
         let mut planner = Planner::default();
         planner.set_has_tiers(true);
         let port = SwitchPort {

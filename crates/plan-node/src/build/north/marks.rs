@@ -52,12 +52,8 @@ pub(super) fn plan(view: NetworkView<'_>) -> Rows {
         UNANSWERED,
     );
     // A Layer 2 subnet also contains the pods behind tunnels.
-    for subnet in view
-        .share
-        .host_subnets
-        .iter()
-        .filter(|_| view.layer2().is_none())
-    {
+    let subnets = view.share.host_subnets.iter();
+    for subnet in subnets.filter(|_| view.layer2().is_none()) {
         let ip = subnet.family().ovn_protocol();
         mark(
             MARK_UNANSWERED,
