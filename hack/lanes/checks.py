@@ -103,7 +103,8 @@ class Checker:
             _require_none(f"of {len(items)} connections are wrong", [text for _, text in wrong])
 
         host.until(f"the packets after {after}", attempt, self.patience)
-        pending[:] = items
+        # Path MTU discovery costs a large datagram whenever the kernel's entry has expired.
+        pending[:] = [item for item in items if not known.is_fragmented(self.world, item)]
         attempt()
         host.say(f"ok: {len(items)} connections after {after}")
 
@@ -132,6 +133,8 @@ class Checker:
             answer = self.site.noverlay(
                 f"why {ends} --port {item.port} --protocol {item.case.protocol}"
             )
+            if answer["state"] == "Unknown" and known.is_beyond_why(self.world, item):
+                continue
             if (answer["state"] == "Broken") == (item.verdict == PASS):
                 wrong.append(f"{item}; why reports {answer['state']}: {answer['message']}")
         _require_none(f"of {len(items)} answers of why are wrong", wrong)

@@ -10,7 +10,7 @@ from .world import World
 Fault = Callable[[World, Prediction], bool]
 
 
-def _fragments(_: World, item: Prediction) -> bool:
+def is_fragmented(_: World, item: Prediction) -> bool:
     return (item.verdict, item.case.protocol, item.case.size) == (PASS, "UDP", LARGE)
 
 
@@ -33,7 +33,7 @@ def faults(site: Site) -> dict[str, Fault]:
         found["Linux sizes SCTP chunks for the loopback route, before DNAT"] = _own_sctp_node_port
         found["rules do not see the endpoint of another network's Service"] = _detour
     else:
-        found["the userspace datapath does not reassemble fragments"] = _fragments
+        found["the userspace datapath does not reassemble fragments"] = is_fragmented
     if site.is_adopted and site.is_shared:
         found["OVN-Kubernetes' shared gateway ignores the host's routes"] = _second_address
     return found
@@ -41,3 +41,10 @@ def faults(site: Site) -> dict[str, Fault]:
 
 def unsupported_pairs(site: Site) -> set[tuple[str, str]]:
     return set() if site.is_kernel else {("UDP", "large packets")}
+
+
+def is_beyond_why(world: World, item: Prediction) -> bool:
+    """`why` cannot decide about the management port of another user-defined network."""
+    role, _, network = item.case.entry.partition(":")
+    own = world.networks[world.ends[item.case.client].namespace].name
+    return role == "management" and network not in ("default", own)

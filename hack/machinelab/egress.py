@@ -69,13 +69,13 @@ def _cut_power(client: Machine, node: Machine, address: str) -> float:
     raise host.Failure("the address did not move")
 
 
-def survives_power_loss(machines: Sequence[Machine], address: str) -> None:
+def survives_power_loss(machines: Sequence[Machine], address: str, address_v6: str) -> None:
     first, second = machines
     # With a choice, addresses avoid the leader's node. Here the leader must make way.
     manager = "-l app.kubernetes.io/name=cluster-manager --field-selector=spec.nodeName=n2"
     kubectl(f"delete pods -n noverlay-system {manager}")
     kubectl(f"label node {second.name} {LABEL}=")
-    kubectl("apply -f -", stdin=REQUEST.replace("ADDRESS", address))
+    kubectl("apply -f -", stdin=REQUEST.replace("ADDRESS", f'{address}, "{address_v6}"'))
     _all_leave_as(machines, address)
     kubectl(f"label node {first.name} {LABEL}=")
     host.until("the verdict", lambda: checks.is_healthy(machines))

@@ -141,7 +141,7 @@ def _check(machines: Machines, overlay: str, routing: str) -> None:
 def managed(machines: Machines) -> None:
     scenarios.install_for_e2e(machines, "cni-routed")
     _check(machines, "cni-routed", "Managed")
-    egress.survives_power_loss(machines, "192.0.2.210")
+    egress.survives_power_loss(machines, "192.0.2.210", "2001:db8::210")
 
 
 def unmanaged(machines: Machines) -> None:
@@ -152,7 +152,7 @@ def unmanaged(machines: Machines) -> None:
     profile = "bfdProfiles: [{name: fast, transmitInterval: 1000, receiveInterval: 1000}]"
     with_bfd = ROUTING.replace("routers:", f"{profile}\n    routers:")
     kubectl("apply -f -", stdin=with_bfd.replace("2s}", "2s, bfdProfile: fast}"))
-    egress.survives_power_loss(machines, "198.51.100.10")
+    egress.survives_power_loss(machines, "198.51.100.10", "2001:db8:3::10")
 
 
 SCENARIOS = scenarios.SCENARIOS | {
