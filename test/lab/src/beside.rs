@@ -146,6 +146,9 @@ fn unmark(lab: &Lab, node: &Node) -> Result<()> {
                 let uuid = word(&row, "_uuid");
                 let words = ["--", "remove", table, &uuid, "external_ids", OWNER];
                 command.extend(words.map(str::to_owned));
+            } else if table == "port_group" && word(&row, "name").starts_with("noverlay_fabric_") {
+                // OVN-Kubernetes has no fabric guard.
+                command.extend(["--", "pg-del", &word(&row, "name")].map(str::to_owned));
             }
         }
     }
