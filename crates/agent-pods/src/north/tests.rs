@@ -196,19 +196,21 @@ async fn only_the_management_port_reaches_a_locked_port() {
     host.pod.key.name = "host".to_owned();
     northd.nbctl(&["lsp-add", "n1", &host.name()]);
     northd.nbctl(&["lsp-set-addresses", &host.name(), &host.address_column()]);
-    let reaches = |from: &Port, to: &Port| {
+    let trace = |from: &Port, to: &Port, mark: u32| {
         northd.nbctl(&["--wait=sb", "sync"]);
         let families = ["ip4", "ip6"].into_iter().zip(from.ips().zip(to.ips()));
         let delivered = families.map(|(ip, (source, destination))| {
             let flow = format!(
-                "inport == {:?} && eth.src == {} && eth.dst == {} && {ip}.src == {source} && {ip}.dst == {destination} && ip.ttl == 64 && tcp.dst == 80",
+                "inport == {:?} && eth.src == {} && eth.dst == {} && {ip}.src == {source} && {ip}.dst == {destination} && ip.ttl == 64 && tcp.dst == 80 && pkt.mark == {mark}",
                 from.name(), from.mac(), to.mac(),
             );
             northd.traced("n1", &flow, &["new"; 4]).contains("/* output to")
         });
         delivered.collect::<Vec<bool>>()
     };
+    let reaches = |from, to| trace(from, to, model::numbers::mark::TRUSTED_CLIENT);
     for _ in 0..2 {
+        assert_eq!(trace(&host, &locked, 0), [false; 2]);
         assert_eq!(reaches(&host, &locked), [true; 2]);
         assert_eq!(reaches(&plain, &host), [true; 2]);
         for (from, to) in [(&plain, &locked), (&locked, &plain), (&locked, &host)] {
