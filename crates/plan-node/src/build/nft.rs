@@ -97,12 +97,18 @@ fn masquerade(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
 /// it forwards to a Service must not get the second.
 fn host_identity(view: NetworkView<'_>) -> Vec<String> {
     let management = view.management();
-    let to_pods = view.share.host_subnets.iter().filter_map(|subnet| {
+    let local = view.share.host_subnets.iter().map(|own| ("", own));
+    // Replies to the node's address would not use the fallback tunnel.
+    let network = &view.share.network;
+    let has_fallback = view.has_tunnels() && network.transport.no_overlay().is_some();
+    let tunneled = network.subnets.iter().filter(|_| has_fallback);
+    let tunneled = tunneled.map(|range| ("oifname \"ovn-k8s-mp0\" ", &range.cidr));
+    let to_pods = local.chain(tunneled).filter_map(|(device, subnet)| {
         let ip = nft_family(subnet.family());
         let node = view.gateway_address(subnet.family())?;
         let source = of_family(&management, subnet.family())?;
         Some(format!(
-            "{ip} saddr {node} {ip} daddr {subnet} snat {ip} to {source}"
+            "{device}{ip} saddr {node} {ip} daddr {subnet} snat {ip} to {source}"
         ))
     });
     let ranges = view.node.service_cidrs.iter();
