@@ -14,9 +14,14 @@ def is_fragmented(_: World, item: Prediction) -> bool:
     return (item.verdict, item.case.protocol, item.case.size) == (PASS, "UDP", LARGE)
 
 
-def _own_sctp_node_port(_: World, item: Prediction) -> bool:
-    is_own = item.case.entry.startswith(f"NodePort:{item.case.client}:")
-    return is_own and (item.verdict, item.case.protocol, item.case.size) == (PASS, "SCTP", LARGE)
+def _large_sctp(world: World, item: Prediction) -> bool:
+    """Through a host's own node port, or over IPv6 with a node's address through another's."""
+    case = item.case
+    if (item.verdict, case.protocol, case.size) != (PASS, "SCTP", LARGE) or "/" not in case.target:
+        return False
+    own = world.networks.get(world.ends[case.client].namespace)
+    is_from_node = case.family and own != world.networks[case.target.partition("/")[0]]
+    return case.entry.startswith("NodePort:" if is_from_node else f"NodePort:{case.client}:")
 
 
 def _second_address(_: World, item: Prediction) -> bool:
@@ -30,7 +35,7 @@ def _detour(_: World, item: Prediction) -> bool:
 def faults(site: Site) -> dict[str, Fault]:
     found: dict[str, Fault] = {}
     if site.is_kernel:
-        found["Linux sizes SCTP chunks for the loopback route, before DNAT"] = _own_sctp_node_port
+        found["SCTP does not adapt to a smaller path MTU behind a node port"] = _large_sctp
         found["rules do not see the endpoint of another network's Service"] = _detour
     else:
         found["the userspace datapath does not reassemble fragments"] = is_fragmented
