@@ -84,7 +84,8 @@ def password(check: Checker) -> None:
 
 
 def upgrade(check: Checker) -> None:
-    check.status("Healthy")
+    # The release may have faults that the upgrade repairs.
+    check.status("Healthy or Degraded")
     before = _passwords(check.site)
     with check.guarded("the upgrade", only_if_right=True), check.streaming("the upgrade"):
         check.site.upgrade()
