@@ -1,5 +1,6 @@
 //! Lets the CNI server wait until a new pod's policies apply.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -107,17 +108,16 @@ fn has_any<T: Clone>(cache: &Cache<T>, namespace: &str) -> bool {
 }
 
 impl Policies {
-    /// Whether any namespace or the cluster has a policy, or the policies have not been listed yet.
+    /// The namespaces that have a policy. `None` if the cluster has one, or the policies have not been listed yet.
     #[must_use]
-    pub fn may_exist(&self) -> bool {
-        let existing = &self.existing;
-        !existing.namespaced.ready()
-            || existing.unlisted().is_some()
-            || existing.namespaced.with(|all| !all.is_empty())
-            || existing
-                .admin
-                .iter()
-                .any(|(_, cache)| cache.with(|all| !all.is_empty()))
+    pub fn namespaces(&self) -> Option<BTreeSet<String>> {
+        fn of<T: Clone>(cache: &Cache<T>) -> BTreeSet<String> {
+            cache.with(|all| all.keys().map(|key| key.namespace.clone()).collect())
+        }
+        (!self.may_exist_in("")).then(|| {
+            let admin = self.existing.admin.iter().flat_map(|(_, cache)| of(cache));
+            admin.chain(of(&self.existing.namespaced)).collect()
+        })
     }
 
     /// Whether a namespace or the cluster has a policy, or the policies have not been listed yet.

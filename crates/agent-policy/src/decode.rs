@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Node;
 use kube::ResourceExt;
-use model::node::addresses::NodeAddresses;
+use model::node::addresses::{HOST_PORTS, NodeAddresses};
 use model::node::annotation;
 use plan_policy::{Labels, Protocol};
 
@@ -61,6 +61,11 @@ pub fn node_addresses(object: &Node) -> NodeAddresses {
     addresses
         .host
         .extend(others.iter().chain(decoded.encap_ips.known()).flatten());
+    addresses.host_ports = object
+        .annotations()
+        .get(HOST_PORTS)
+        .cloned()
+        .unwrap_or_default();
     addresses.subnets = decoded
         .subnets
         .known()

@@ -1,4 +1,4 @@
-//! The ACLs on the node switch that apply `spec.loadBalancerSourceRanges` to pods.
+//! The ACLs on the node switches that close frontends to pods, such as those with `spec.loadBalancerSourceRanges`.
 //!
 //! They run before load balancing and have the lowest priorities, so they never override a NetworkPolicy or a network's isolation.
 

@@ -13,7 +13,7 @@ use agent_core::resync::Resync;
 use agent_core::transact::{TransactionFailed, transact};
 use model::ObjectKey;
 use ovsdb::{AccessError, Changes, Client, MonitorTable, Replica, Transaction, Uuid};
-use plan_services::{Claims, Cluster, HostPlan, Plan};
+use plan_services::{Claims, Cluster, HostPlan, Plan, host_ports};
 use pod_network::Networks;
 use reconcile::Backoff;
 use telemetry::{Chain, WarnOnce};
@@ -29,7 +29,7 @@ use crate::node::{NodeReceiver, NodeState, Underlay, UnderlayReceiver};
 use crate::north::{Batch, LOAD_BALANCER, ServiceId};
 use crate::problems::Problems;
 use crate::stale::NewVips;
-use crate::{acls, groups, meters, node_ports, north};
+use crate::{acls, groups, meters, node_ports, north, unrestricted};
 
 /// The number of changed rows that ends a transaction. It bounds memory, while each transaction costs ovn-northd a run.
 const BATCH_ROWS: usize = 1000;
@@ -41,6 +41,7 @@ pub(crate) fn monitor() -> Vec<MonitorTable> {
     north::monitor()
         .into_iter()
         .chain(meters::monitor())
+        .chain(unrestricted::monitor())
         .collect()
 }
 
@@ -77,6 +78,8 @@ pub(crate) struct Controller {
     written: BTreeSet<Uuid>,
     /// The Services whose network or pods are not known yet.
     held: BTreeSet<ObjectKey>,
+    /// The plans that depend on all frontends: the host ports, and Services with endpoints that are not pods.
+    dependents: BTreeSet<ObjectKey>,
     is_attached: bool,
     /// The rows whose session affinity must end.
     expired: BTreeSet<Uuid>,
@@ -107,6 +110,7 @@ impl Controller {
             generation: 0,
             written: BTreeSet::new(),
             held: BTreeSet::new(),
+            dependents: BTreeSet::new(),
             is_attached: false,
             expired: BTreeSet::new(),
         }
@@ -185,7 +189,9 @@ impl Controller {
         let mut changed = changed.filter(|_| is_current && is_same_zone && !rows_edited);
         self.ingress
             .set_routing(Routing::new(networks, &state.through_host).with_uplinks(&underlay.links));
-        let affected = self.node_ports.update(underlay, &self.caches.services);
+        let affected = self
+            .node_ports
+            .update(underlay, &self.caches.services, &self.dependents);
         if let Some(keys) = &mut changed {
             keys.extend(affected);
         }
@@ -193,7 +199,9 @@ impl Controller {
             && let Some(keys) = &mut changed
         {
             keys.extend(self.caches.with_listed_addresses());
+            keys.extend(self.dependents.iter().cloned());
         }
+        self.exempt_pods(networks).await?;
         // A new switch also needs the ACLs.
         if (changed.is_none() || datapaths_changed) && self.attach(networks).await? {
             changed = None;
@@ -229,6 +237,16 @@ impl Controller {
         };
         self.state = state;
         true
+    }
+
+    async fn exempt_pods(&mut self, networks: &Networks) -> Result<(), Error> {
+        let transaction =
+            self.read(|replica| unrestricted::update(replica, networks, &self.node_ports.ports))?;
+        if !transaction.is_empty() {
+            self.transact(&transaction.comment("noverlay: pods without policies"))
+                .await?;
+        }
+        Ok(())
     }
 
     async fn end_affinity(&mut self) -> Result<(), Error> {
@@ -291,6 +309,8 @@ impl Controller {
     async fn sync_all(&mut self, networks: &Networks) -> Result<(), Error> {
         self.caches.watch_pods(networks);
         let mut keys = self.caches.take_all();
+        keys.insert(host_ports::key());
+        self.dependents = [host_ports::key()].into();
         let known = keys.iter().map(ServiceId::new).collect();
         let mut batch = Batch::default();
         self.read(|replica| batch.delete_others(replica, &known))?;
@@ -309,6 +329,7 @@ impl Controller {
         mut keys: BTreeSet<ObjectKey>,
         networks: &Networks,
     ) -> Result<(), Error> {
+        let revision = self.claims.revision();
         let mut rivals = BTreeSet::new();
         self.caches.services.with(|services| {
             for key in &keys {
@@ -317,7 +338,20 @@ impl Controller {
             }
         });
         keys.extend(rivals);
+        if revision != self.claims.revision() {
+            keys.extend(self.dependents.iter().cloned());
+        }
         let mut batch = self.batch();
+        let owner = host_ports::key();
+        if keys.remove(&owner)
+            && let Some(network) = networks.default_network()
+        {
+            let rows = host_ports::plan(
+                (networks, network),
+                (&self.claims, &self.cluster, &self.node_ports.ports),
+            );
+            self.read(|replica| batch.set(replica, &owner, Some((&network.network, &rows))))?;
+        }
         let mut hosts = Vec::new();
         for key in keys {
             if let Some(host) = self.plan(&key, networks, &mut batch)? {
@@ -343,9 +377,10 @@ impl Controller {
         networks: &Networks,
         batch: &mut Batch,
     ) -> Result<Option<HostPlan>, Error> {
+        self.dependents.remove(key);
         let Some(entry) = self.caches.services.get(key) else {
             self.read(|replica| batch.set(replica, key, None))?;
-            self.read(|replica| batch.set_acls(replica, key, None))?;
+            self.read(|replica| batch.set_acls(replica, key, &[]))?;
             self.problems.update(key, "", BTreeSet::new());
             return Ok(Some(HostPlan::default()));
         };
@@ -353,17 +388,27 @@ impl Controller {
         let Some(network) = network.filter(|_| self.caches.knows_pods(&key.namespace)) else {
             return Ok(None);
         };
+        let (plan, others) = self.caches.plan(
+            (key, &entry.value),
+            (networks, network),
+            (&self.claims, &self.cluster, &self.node_ports.ports),
+        );
         let Plan {
             load_balancers,
             host,
             pod_filter,
             problems,
-        } = self.caches.plan(
-            (key, &entry.value),
-            (networks, network),
-            (&self.claims, &self.cluster, &self.node_ports.ports),
-        );
-        self.read(|replica| batch.set_acls(replica, key, Some((network, &pod_filter))))?;
+        } = plan;
+        let mut filters = vec![(network, &pod_filter)];
+        if let Some(others) = &others {
+            self.dependents.insert(key.clone());
+            filters.extend(
+                others
+                    .iter()
+                    .filter_map(|(name, filter)| Some((networks.built.get(name)?, filter))),
+            );
+        }
+        self.read(|replica| batch.set_acls(replica, key, &filters))?;
         self.read(|replica| batch.set(replica, key, Some((&network.network, &load_balancers))))?;
         self.problems.update(key, &entry.uid, problems);
         Ok(Some(host))

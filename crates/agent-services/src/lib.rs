@@ -19,6 +19,7 @@ pub mod decode;
 mod filter;
 mod groups;
 mod health;
+mod host_ports;
 mod ingress;
 mod meters;
 mod metrics;
@@ -29,6 +30,7 @@ mod object;
 mod problems;
 mod remove;
 mod stale;
+mod unrestricted;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -40,6 +42,7 @@ use model::ovs::INTEGRATION_BRIDGE;
 pub use plan_services::Cluster;
 
 use crate::controller::Controller;
+pub use crate::host_ports::publish_host_ports;
 use crate::ingress::Ingress;
 use crate::metrics::Metrics;
 pub use crate::node::{NodeReceiver, NodeState, Underlay, UnderlayReceiver};

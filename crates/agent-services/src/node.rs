@@ -29,8 +29,8 @@ pub struct Underlay {
     pub links: Vec<String>,
     /// See [`plan_services::NodePorts::vrfs_use_host_routes`].
     pub vrfs_use_host_routes: bool,
-    /// See [`plan_services::NodePorts::is_unrestricted`].
-    pub is_unrestricted: bool,
+    /// See [`plan_services::NodePorts::restricted`].
+    pub restricted: Option<std::collections::BTreeSet<String>>,
 }
 
 /// Like [`NodeReceiver`].

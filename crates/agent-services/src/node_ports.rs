@@ -18,10 +18,12 @@ pub(crate) struct Tracker {
 }
 
 impl Tracker {
+    /// The result includes `dependents` if a node port or host port may have changed.
     pub(crate) fn update(
         &mut self,
         underlay: Arc<Underlay>,
         services: &Cache<Service>,
+        dependents: &BTreeSet<ObjectKey>,
     ) -> BTreeSet<ObjectKey> {
         let has_other_nodes = !Arc::ptr_eq(&underlay, &self.underlay);
         if has_other_nodes {
@@ -31,7 +33,7 @@ impl Tracker {
                 revision: None,
             };
             self.ports.vrfs_use_host_routes = self.underlay.vrfs_use_host_routes;
-            self.ports.is_unrestricted = self.underlay.is_unrestricted;
+            self.ports.restricted.clone_from(&self.underlay.restricted);
         }
         let revision = services.revision();
         if self.revision.replace(revision) == Some(revision) {
@@ -39,7 +41,11 @@ impl Tracker {
         }
         services.with(|all| {
             let all = all.iter().map(|(key, entry)| (key, &entry.value));
+            let before = self.ports.revision();
             let mut affected = self.ports.set_services(all.clone());
+            if has_other_nodes || before != self.ports.revision() {
+                affected.extend(dependents.iter().cloned());
+            }
             let listening = all.filter(|(_, service)| {
                 has_other_nodes && service.ports.iter().any(|port| port.node_port.is_some())
             });

@@ -92,18 +92,19 @@ impl Batch {
         &mut self,
         replica: &Replica,
         key: &ObjectKey,
-        planned: Option<(&NodeNetwork, &PodFilter)>,
+        planned: &[(&NodeNetwork, &PodFilter)],
     ) -> Result<(), AccessError> {
         let id = ServiceId::new(key);
         let existing = replica.table(ACL)?.range(id.uuid(0)..=id.uuid(u32::MAX));
-        let mut switches = replica.table(groups::SWITCH)?.iter();
+        let switches = replica.table(groups::SWITCH)?;
         let mut wanted = Vec::new();
-        if let Some((built, filter)) = planned
-            && let Some((switch, _)) = switches.find(|(_, row)| {
+        for (built, filter) in planned {
+            let Some((switch, _)) = switches.iter().find(|(_, row)| {
                 row.get::<&str>("name")
                     .is_ok_and(|name| name == built.switch)
-            })
-        {
+            }) else {
+                continue;
+            };
             let [high, low] = built.network.id.to_be_bytes();
             for (priority, acl) in acls::wanted(filter, *switch, &key.to_string()) {
                 wanted.push(acl.at(id.uuid(u32::from_be_bytes([high, low, 0, priority]))));

@@ -12,7 +12,7 @@ use reconcile::Backoff;
 use telemetry::{Chain, WarnOnce};
 
 use crate::filter::{self, Routing};
-use crate::{acls, groups, meters, north};
+use crate::{acls, groups, meters, north, unrestricted};
 
 #[derive(Debug, thiserror::Error)]
 enum Error {
@@ -68,7 +68,12 @@ async fn attempt(north: &Client, transactions: &IntCounterVec) -> Result<(), Err
 
 fn deletions(replica: &Replica) -> Result<Transaction, AccessError> {
     let mut transaction = groups::delete_all(replica)?;
-    for table in [north::LOAD_BALANCER, meters::COPP, meters::METER] {
+    for table in [
+        north::LOAD_BALANCER,
+        meters::COPP,
+        meters::METER,
+        unrestricted::GROUP,
+    ] {
         for uuid in replica.table(table)?.keys() {
             transaction = transaction.delete(table, vec![Condition::uuid(*uuid)]);
         }

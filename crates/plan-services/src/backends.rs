@@ -5,6 +5,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::{IpAddr, SocketAddr};
 
 use model::address::{Family, Prefix};
+use model::node::addresses::MANAGEMENT;
 use pod_network::NodeNetwork;
 
 use crate::input::{Endpoint, Hints, Port, Protocol, Slice, TrafficPolicy};
@@ -201,6 +202,16 @@ pub(crate) fn address(
     let mut addresses = (inputs.pod_addresses)(pod).into_iter();
     addresses
         .find(|ip| Family::of(*ip) == Family::of(endpoint.ip) && network.holds(&Prefix::host(*ip)))
+}
+
+/// Whether an address is in the network, and is not that of a management port.
+pub(crate) fn is_pod(network: &NodeNetwork, ip: IpAddr) -> bool {
+    network.management.iter().all(|own| own.ip != ip)
+        && network.network.subnets.iter().any(|range| {
+            range.cidr.contains_ip(ip)
+                && Prefix::new(ip, range.host_len)
+                    .is_ok_and(|subnet| subnet.nth(MANAGEMENT) != Some(ip))
+        })
 }
 
 /// The number of ready endpoints on this node. A dual-stack pod counts once.

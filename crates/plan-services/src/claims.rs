@@ -22,6 +22,7 @@ pub struct Claims {
     /// Each list is sorted and not empty.
     by_frontend: BTreeMap<Frontend, Vec<Claim>>,
     by_service: BTreeMap<ObjectKey, Box<[Frontend]>>,
+    revision: u64,
 }
 
 impl Claims {
@@ -51,6 +52,7 @@ impl Claims {
                 claims.sort();
             }
             if claims.first() != owner.as_ref() {
+                self.revision += 1;
                 affected.extend(claims.iter().map(|claim| claim.service.clone()));
             }
             if !claims.is_empty() {
@@ -63,6 +65,16 @@ impl Claims {
         }
         affected.remove(key);
         affected
+    }
+
+    /// Changes whenever a frontend gets or loses an owner.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    pub(crate) fn kind(&self, frontend: &Frontend) -> Option<Kind> {
+        Some(self.by_frontend.get(frontend)?.first()?.kind)
     }
 
     pub(crate) fn owner(&self, frontend: &Frontend) -> Option<&ObjectKey> {

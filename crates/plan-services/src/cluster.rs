@@ -24,6 +24,12 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// Whether tenants cannot claim a frontend.
+    #[must_use]
+    pub fn is_reserved(&self, frontend: &Frontend) -> bool {
+        self.reserves(frontend, Kind::ExternalIp).is_some()
+    }
+
     /// What a frontend would capture, if it is reserved. Tenants write external IPs, so those get the stricter rules.
     pub(crate) fn reserves(&self, frontend: &Frontend, kind: Kind) -> Option<&'static str> {
         let Frontend { ip, protocol, port } = *frontend;

@@ -18,10 +18,13 @@ mod claims;
 mod cluster;
 mod frontends;
 mod host;
+pub mod host_ports;
 mod input;
 pub mod limits;
 mod node_ports;
+pub mod other_networks;
 mod plan;
+mod port_mappings;
 mod sources;
 
 pub use backends::{keep_positions, select_backends, select_backends_in_zone};
@@ -33,6 +36,6 @@ pub use host::{Exposure, HealthCheck, HostPlan};
 pub use input::{
     DEFAULT_AFFINITY, Endpoint, Hints, Port, Protocol, Service, Slice, SlicePort, TrafficPolicy,
 };
-pub use node_ports::{NodePorts, is_fabric_port};
+pub use node_ports::{NodePorts, UNRESTRICTED_PORTS, is_fabric_port};
 pub use plan::{Inputs, Plan, plan, plan_in, plan_with_node_ports};
 pub use sources::PodFilter;

@@ -1,10 +1,10 @@
 //! The node ports of all nodes. A pod's own switch balances them, so that policies and EgressIPs see the real ends.
 //!
 //! OVN needs a VIP for each address, so the total is limited. Beyond it, the addressed node balances the connection
-//! and hides its ends, so pods may use it only in a cluster without policies and EgressIPs.
+//! and hides its ends, so a pod may use it only if no policy or EgressIP applies to either namespace.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use model::node::addresses::{BGP_PORT, FABRIC_UDP_PORTS, NodeAddresses, cover};
@@ -17,6 +17,9 @@ use crate::limits::MAX_NODE_FRONTENDS;
 
 /// The ACLs that replace VIPs share a second budget of the same size, but each may have this many prefixes.
 const ACL_PREFIXES: usize = 32;
+
+/// The port group of the local pods that are outside [`NodePorts::restricted`].
+pub const UNRESTRICTED_PORTS: &str = "noverlay_services_unrestricted";
 
 /// Whether nodes trust each other's addresses on this port.
 #[must_use]
@@ -36,8 +39,10 @@ pub struct NodePorts {
     subnets: PrefixMap<usize>,
     /// Whether replies that leave a user-defined network through its VRF reach every client of this node.
     pub vrfs_use_host_routes: bool,
-    /// Whether the cluster is known to have no policy, EgressFirewall or EgressIP.
-    pub is_unrestricted: bool,
+    /// The namespaces to which a policy, an EgressFirewall or an EgressIP may apply. `None` means all.
+    pub restricted: Option<BTreeSet<String>>,
+    pub(crate) host_ports: BTreeMap<Frontend, SocketAddr>,
+    revision: u64,
     owners: BTreeMap<(Family, Protocol, u16), ObjectKey>,
     excess: BTreeSet<ObjectKey>,
 }
@@ -46,7 +51,10 @@ impl NodePorts {
     /// Indexes all nodes.
     #[must_use]
     pub fn new(nodes: &[Arc<NodeAddresses>]) -> Self {
-        let mut ports = Self::default();
+        let mut ports = Self {
+            host_ports: crate::port_mappings::index(nodes),
+            ..Self::default()
+        };
         for (index, node) in nodes.iter().enumerate() {
             for ip in &node.host {
                 ports.addresses.entry(*ip).or_default().push(index);
@@ -84,6 +92,7 @@ impl NodePorts {
             affected.extend(self.excess.iter().cloned());
         }
         if old_owners != self.owners {
+            self.revision += 1;
             let rivals = services.filter(|(_, service)| {
                 service
                     .external_ips
@@ -125,6 +134,32 @@ impl NodePorts {
     #[must_use]
     pub fn is_excess(&self, service: &ObjectKey) -> bool {
         self.excess.contains(service)
+    }
+
+    /// The Services that are beyond the limit.
+    #[must_use]
+    pub fn excess(&self) -> &BTreeSet<ObjectKey> {
+        &self.excess
+    }
+
+    /// Whether a namespace is among [`Self::restricted`].
+    #[must_use]
+    pub fn is_restricted(&self, namespace: &str) -> bool {
+        self.restricted
+            .as_ref()
+            .is_none_or(|all| all.contains(namespace))
+    }
+
+    /// Changes whenever a node port gets or loses an owner.
+    #[must_use]
+    pub fn revision(&self) -> u64 {
+        self.revision
+    }
+
+    /// The pod behind a `hostPort`.
+    #[must_use]
+    pub fn host_port(&self, frontend: &Frontend) -> Option<SocketAddr> {
+        self.host_ports.get(frontend).copied()
     }
 
     /// The Service whose node port this is, on any node.

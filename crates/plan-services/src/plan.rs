@@ -1,5 +1,6 @@
 //! Combines a Service's frontends and backends into its plan.
 
+mod chained;
 mod other_nodes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -88,6 +89,7 @@ pub fn plan_with_node_ports(
         cluster,
         node_ports,
         targets: Targets::new(inputs.slices),
+        runs_on_nodes: Planner::runs_on_nodes(inputs, node_ports),
         frontends: internal + external.len(),
         vips: Vips::new(service),
         plan: Plan::default(),
@@ -128,6 +130,7 @@ struct Planner<'a> {
     cluster: &'a Cluster,
     node_ports: &'a NodePorts,
     targets: Targets<'a>,
+    runs_on_nodes: bool,
     /// The number of frontends, including cluster IPs.
     frontends: usize,
     vips: Vips<'a>,
@@ -170,6 +173,7 @@ impl Planner<'_> {
         let zone = self.cluster.zone.as_deref();
         let mut selection = self.targets.select(port, family, zone, address);
         self.report_fabric_ports(port.protocol, &selection.cluster);
+        self.report_chained(port.protocol, &selection.cluster);
         let limit = self.backend_limit();
         if selection.truncate(limit, self.inputs.networks.node.as_str()) {
             let message = format!(
@@ -249,8 +253,8 @@ impl Planner<'_> {
             .map(|port| SocketAddr::new(cluster_ip, port));
         let backends = selection.of(service.internal_policy);
         let on_router = Some(self.for_router(port.protocol, backends));
-        self.vips
-            .add(port.protocol, internal, Some(backends.clone()), on_router);
+        let on_switch = Some(self.for_pods(port.protocol, backends));
+        self.vips.add(port.protocol, internal, on_switch, on_router);
         if frontends.is_empty() {
             return;
         }
@@ -264,7 +268,9 @@ impl Planner<'_> {
                     .insert(port.protocol, Role::LocalRouter, external, backends.clone());
             }
             let on_router = (!keeps_client).then(|| self.for_router(port.protocol, &backends));
-            let on_switch = self.uses_management_port().then_some(backends);
+            let on_switch = self
+                .uses_management_port()
+                .then(|| self.for_pods(port.protocol, &backends));
             self.vips.add(port.protocol, external, on_switch, on_router);
         }
         if from_host != internal && from_host != external {
@@ -346,8 +352,8 @@ impl Planner<'_> {
         let (protocol, vip) = (frontend.protocol, frontend.address());
         let on_router =
             (is_direct && !is_local).then(|| self.for_router(protocol, &selection.cluster));
-        self.vips
-            .add(protocol, vip, Some(selection.cluster.clone()), on_router);
+        let on_switch = Some(self.for_pods(protocol, &selection.cluster));
+        self.vips.add(protocol, vip, on_switch, on_router);
         if is_direct && is_local {
             self.vips
                 .insert(protocol, Role::LocalRouter, vip, selection.local.clone());

@@ -1,5 +1,6 @@
-//! Starts the Services component, and tells it about the other nodes and whether any policy or EgressIP exists.
+//! Starts the Services component, and tells it about the other nodes and the namespaces that have policies.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,19 +30,24 @@ pub(super) fn start(
         bridge: sources.settings.gateway.interface.clone(),
     };
     let node = crate::service_state::start(daemon, sources, planned.clone());
-    let is_unrestricted = move || {
-        !policies.as_ref().is_some_and(Policies::may_exist)
-            && !egress.as_ref().is_some_and(EgressIps::may_exist)
+    let restricted = move || {
+        if egress.as_ref().is_some_and(EgressIps::may_exist) {
+            return None;
+        }
+        policies
+            .as_ref()
+            .map_or_else(|| Some(BTreeSet::new()), Policies::namespaces)
     };
     let (sender, underlay) = watch::channel(None);
-    daemon.spawn_source(
-        "underlay",
-        publish(planned.clone(), sender, is_unrestricted),
-    );
+    daemon.spawn_source("underlay", publish(planned.clone(), sender, restricted));
     let (load_balancers, host) =
         agent_services::start_with_underlay(context, options, node, underlay)?;
     daemon.spawn_source("load balancers", load_balancers);
     daemon.spawn_source("node ports", host);
+    daemon.spawn_source(
+        "published host ports",
+        agent_services::publish_host_ports(context.clone()),
+    );
     Ok(())
 }
 
@@ -49,7 +55,7 @@ pub(super) fn start(
 async fn publish(
     mut planned: PlannedReceiver,
     sender: watch::Sender<Option<Arc<Underlay>>>,
-    is_unrestricted: impl Fn() -> bool,
+    restricted: impl Fn() -> Option<BTreeSet<String>>,
 ) {
     while !matches!(
         tokio::time::timeout(POLL, planned.changed()).await,
@@ -61,7 +67,7 @@ async fn publish(
             .and_then(|plan| plan.underlay.clone());
         let mut next = next.or_else(|| sender.borrow().clone());
         if let Some(underlay) = &mut next {
-            Arc::make_mut(underlay).is_unrestricted = is_unrestricted();
+            Arc::make_mut(underlay).restricted = restricted();
         }
         if next != *sender.borrow() {
             sender.send_replace(next);

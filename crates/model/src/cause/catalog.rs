@@ -265,6 +265,8 @@ catalog! {
         "Run kubectl describe pod on a pending pod of the node, and look up its CNI error.";
     PolicyFailsClosed = "PolicyFailsClosed", NewPods, Network, PodNetwork, "networkpolicies-are-not-programmed",
         "Correct the field that the message names. Until then, the policy denies more than it specifies.";
+    TooManyNodePorts = "TooManyNodePorts", NewPods, Network, PodNetwork, "a-service-or-networkpolicy-does-not-work",
+        "Let pods use the cluster IPs. Remove unused node ports, for example with allocateLoadBalancerNodePorts: false.";
     Drained = "Drained", Node, Network, Routing, GENEVE,
         "After maintenance, remove the Node's annotation noverlay.io/drain.";
     NotSteered = "NotSteered", Node, OvnRoute, Routing, GENEVE,

@@ -14,6 +14,8 @@ pub const BGP_PORT: u16 = 179;
 pub const FABRIC_UDP_PORTS: [u16; 5] = [3784, 3785, 4784, 4789, 6081];
 /// The offset of the management port's address in a node's subnet.
 pub const MANAGEMENT: u128 = 2;
+/// The Node annotation that lists the ports which the host forwards to its pods.
+pub const HOST_PORTS: &str = "noverlay.io/host-ports";
 
 /// The addresses at which a node's host answers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -23,6 +25,8 @@ pub struct NodeAddresses {
     pub host: BTreeSet<IpAddr>,
     /// The node's pod subnets, each of which has a management port.
     pub subnets: std::collections::BTreeMap<NetworkName, Vec<Prefix>>,
+    /// The value of [`HOST_PORTS`].
+    pub host_ports: String,
 }
 
 impl NodeAddresses {

@@ -1,8 +1,8 @@
 //! Keeps a Service from hiding the real ends of a connection behind a node's address.
 
-use std::net::{IpAddr, SocketAddr};
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
 
-use model::node::addresses::MANAGEMENT;
 use model::{Family, Prefix};
 
 use super::{Planner, TOO_LARGE};
@@ -11,7 +11,7 @@ use crate::balancers::Role;
 use crate::frontends::{Frontend, Kind};
 use crate::input::{Port, Protocol, TrafficPolicy};
 use crate::limits::MAX_NODE_FRONTENDS;
-use crate::node_ports::{self, is_fabric_port};
+use crate::node_ports::{self, UNRESTRICTED_PORTS, is_fabric_port};
 use crate::sources::list;
 
 /// The backends of one Service on all other nodes' addresses together. Each VIP gets at least two.
@@ -26,6 +26,7 @@ impl Planner<'_> {
         };
         let limit = (BACKENDS / (nodes.addresses.len() * inputs.service.ports.len()).max(1)).max(2);
         let mut selection = selection.clone();
+        selection.cluster = self.for_pods(protocol, &selection.cluster);
         selection.truncate(limit, inputs.networks.node.as_str());
         let by_node = (inputs.service.external_policy == TrafficPolicy::Local).then(|| {
             let address = |endpoint: &_| backends::address(inputs, self.network, endpoint);
@@ -55,6 +56,7 @@ impl Planner<'_> {
                     .filter_map(|node| all.get(node))
                     .flatten()
                     .copied()
+                    .filter(|backend| !self.is_chained(protocol, *backend))
                     .take(limit)
                     .collect(),
                 None => selection.cluster.clone(),
@@ -66,13 +68,27 @@ impl Planner<'_> {
 
     /// Drops what [`Self::other_nodes`] has no room for, because the other node would hide the pod and the endpoint.
     pub(super) fn close_excess_node_ports(&mut self) {
-        if !self.node_ports.is_excess(self.inputs.key)
-            || self.node_ports.is_unrestricted && !self.targets_fabric_port()
+        if !self.node_ports.is_excess(self.inputs.key) {
+            return;
+        }
+        let is_closed =
+            self.node_ports.is_restricted(&self.inputs.key.namespace) || self.targets_fabric_port();
+        if !is_closed
+            && self
+                .node_ports
+                .restricted
+                .as_ref()
+                .is_some_and(BTreeSet::is_empty)
         {
             return;
         }
+        let pods = if is_closed {
+            "pods"
+        } else {
+            "pods in namespaces with policies"
+        };
         let message = format!(
-            "spec.ports.nodePort: the namespace exceeds its share of {MAX_NODE_FRONTENDS} combinations of node address and node port, and a policy, an EgressIP or the fabric guard may apply, so pods reach these ports only on their own node; use the cluster IP"
+            "spec.ports.nodePort: the namespace exceeds its share of {MAX_NODE_FRONTENDS} combinations of node address and node port, and a policy, an EgressIP or the fabric guard may apply, so {pods} reach these ports only on their own node; use the cluster IP"
         );
         self.report(TOO_LARGE, message);
         let own = Vec::from_iter(
@@ -83,19 +99,30 @@ impl Planner<'_> {
                 .copied()
                 .map(Prefix::host),
         );
+        let all = self.to_node_ports(&self.node_ports.cover);
+        let mut allowed = self.to_node_ports(&own);
+        if !is_closed {
+            allowed.extend(
+                all.iter()
+                    .map(|to| format!("(inport == @{UNRESTRICTED_PORTS} && {to})")),
+            );
+        }
         let filter = &mut self.plan.pod_filter;
-        for (acl, prefixes) in [
-            (&mut filter.drop, &self.node_ports.cover),
-            (&mut filter.allow, &own),
-        ] {
-            let mut terms = Vec::from_iter(acl.take());
-            for (family, protocol) in Family::ALL.into_iter().flat_map(|family| {
-                [Protocol::Tcp, Protocol::Udp, Protocol::Sctp].map(|protocol| (family, protocol))
-            }) {
+        for (acl, added) in [(&mut filter.drop, all), (&mut filter.allow, allowed)] {
+            let terms = Vec::from_iter(acl.take().into_iter().chain(added));
+            *acl = (!terms.is_empty()).then(|| terms.join(" || "));
+        }
+    }
+
+    /// One match for each family and protocol.
+    fn to_node_ports(&self, prefixes: &[Prefix]) -> Vec<String> {
+        let mut terms = Vec::new();
+        for family in Family::ALL {
+            let to = list(prefixes.iter().filter(|prefix| prefix.family() == family));
+            for protocol in [Protocol::Tcp, Protocol::Udp, Protocol::Sctp] {
                 let ports = node_ports::ports(self.inputs.service)
                     .filter(|port| (port.0, port.1) == (family, protocol));
                 let ports = list(ports.map(|port| port.2));
-                let to = list(prefixes.iter().filter(|prefix| prefix.family() == family));
                 if !ports.is_empty() && !to.is_empty() {
                     let (ip, protocol) = (family.ovn_protocol(), protocol.name());
                     // Routed packets are untracked, and may be replies to a client with such a source port.
@@ -104,8 +131,8 @@ impl Planner<'_> {
                     ));
                 }
             }
-            *acl = (!terms.is_empty()).then(|| terms.join(" || "));
         }
+        terms
     }
 
     fn targets_fabric_port(&self) -> bool {
@@ -115,15 +142,7 @@ impl Planner<'_> {
 
     /// The gateway router gives every client the node's address, and has no fabric guard.
     pub(super) fn would_impersonate_node(&self, protocol: Protocol, backend: &SocketAddr) -> bool {
-        is_fabric_port(protocol, backend.port()) && !self.is_pod(backend.ip())
-    }
-
-    fn is_pod(&self, ip: IpAddr) -> bool {
-        self.network.network.subnets.iter().any(|range| {
-            range.cidr.contains_ip(ip)
-                && Prefix::new(ip, range.host_len)
-                    .is_ok_and(|subnet| subnet.nth(MANAGEMENT) != Some(ip))
-        })
+        is_fabric_port(protocol, backend.port()) && !backends::is_pod(self.network, backend.ip())
     }
 
     pub(super) fn report_fabric_ports(&mut self, protocol: Protocol, backends: &Backends) {

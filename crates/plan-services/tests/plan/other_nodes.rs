@@ -22,6 +22,7 @@ fn with_nodes(count: u128) -> Case {
             NetworkName::default_network(),
             vec![pods.subnet(index, 24).unwrap()],
         );
+        node.host_ports = "TCP/0.0.0.0:81=10.128.2.3:80 TCP/127.0.0.1:82=10.128.2.3:80 TCP/0.0.0.0:179=10.128.2.3:80 x".to_owned();
         Arc::new(node)
     });
     let mut case = Case::node_port(&[ready("10.128.1.3"), ready("10.128.2.3")]);
@@ -87,7 +88,12 @@ fn the_newest_service_beyond_the_limit_is_closed_and_reported() {
     assert!(filter.drop.unwrap().contains("172.30.0.2/31"));
     assert!(filter.allow.unwrap().contains("172.30.0.1/32"));
     assert!(case.problems().concat().contains("only on their own node"));
-    case.node_ports.is_unrestricted = true;
+    for (namespace, has_exemption) in [("shop", false), ("other", true)] {
+        case.node_ports.restricted = Some([namespace.to_owned()].into());
+        let allow = case.plan().pod_filter.allow.unwrap();
+        assert_eq!(allow.contains("inport == @"), has_exemption);
+    }
+    case.node_ports.restricted = Some([].into());
     assert_eq!(case.plan().pod_filter.drop, None);
     case.slices[0].ports[0].port = 179;
     assert!(case.plan().pod_filter.drop.is_some());
@@ -144,4 +150,77 @@ fn a_tenants_local_service_keeps_clients_only_if_its_vrf_can_answer_them() {
             .contains(&format!("TCP Switch {vip} {{10.20.1.7:8080}}"))
     );
     assert!(case.flows().is_empty());
+}
+
+#[test]
+fn a_host_port_is_balanced_on_the_addresses_of_its_own_node() {
+    let case = with_nodes(3);
+    let rows = plan_services::host_ports::plan(
+        (&case.networks, case.networks.default_network().unwrap()),
+        (&case.claims, &case.cluster, &case.node_ports),
+    );
+    assert_eq!(
+        format!("{:?}", rows[0].vips),
+        "{10.128.2.2:81: {10.128.2.3:80}, 172.30.0.2:81: {10.128.2.3:80}}"
+    );
+}
+
+#[test]
+fn only_pods_lose_an_endpoint_that_is_a_frontend() {
+    for (ip, number, is_chained) in [
+        ("10.96.0.9", 80, true),
+        ("172.30.0.2", 30080, true),
+        ("172.30.0.2", 81, true),
+        ("192.0.2.1", 80, true),
+        ("192.0.2.1", 81, false),
+        ("192.0.2.2", 80, false),
+        ("172.30.0.2", 80, false),
+    ] {
+        let mut case = with_nodes(3);
+        case.service.external_ips = ips(&["192.0.2.1", "192.0.2.2", "172.30.0.2"]);
+        case.cluster.api_endpoints = ["192.0.2.2:80".parse().unwrap()].into();
+        case.node_ports
+            .set_services([(&case.key, &case.service)].into_iter());
+        case.slices[0].endpoints = [ready(ip)].into();
+        case.slices[0].ports[0].port = number;
+        let role = if is_chained { "Router" } else { "Common" };
+        let line = format!("TCP {role} 10.96.0.5:80 {{{ip}:{number}}}");
+        assert!(case.vips().contains(&line), "{line}");
+        assert_eq!(remote(&mut case).concat().contains("{}"), is_chained);
+    }
+}
+
+#[test]
+fn a_host_endpoint_closes_the_external_frontends_to_other_networks() {
+    let closed = "(ip4.dst == {192.0.2.1/32} && tcp.dst == {80}) || (ip4.dst == {172.30.0.1/32, 172.30.0.2/31} && tcp.dst == {30080})";
+    for (endpoint, expected) in [
+        ("10.128.2.3", None),
+        ("10.128.2.2", Some(closed)),
+        ("198.51.100.1", Some(closed)),
+    ] {
+        let mut case = with_nodes(3);
+        case.service.external_ips = ips(&["192.0.2.1", "10.20.1.7"]);
+        case.slices[0].endpoints = [ready(endpoint)].into();
+        let host = case.plan().host;
+        let inputs = plan_services::Inputs {
+            networks: &case.networks,
+            claims: &case.claims,
+            key: &case.key,
+            service: &case.service,
+            slices: &[&case.slices[0]],
+            pod_addresses: &|_| Vec::new(),
+        };
+        let network = case.networks.default_network().unwrap();
+        let filters = plan_services::other_networks::filters(
+            &inputs,
+            network,
+            (&case.cluster, &case.node_ports),
+            &host,
+        );
+        let drops = filters
+            .into_iter()
+            .flatten()
+            .filter_map(|(_, filter)| filter.drop);
+        assert_eq!(Vec::from_iter(drops), Vec::from_iter(expected));
+    }
 }
