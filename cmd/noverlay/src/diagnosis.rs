@@ -12,6 +12,7 @@ mod explained;
 mod finding;
 mod links;
 mod lost;
+pub(crate) mod node_ports;
 mod nodes;
 mod ovn_advertisements;
 mod peers;

@@ -20,6 +20,7 @@ mod network;
 mod outcome;
 mod policies;
 mod probes;
+mod real_ends;
 mod routes;
 mod section;
 mod service;

@@ -185,6 +185,7 @@ pub(super) fn others(
     let mut findings: Vec<Finding> = malformed.collect();
     findings.extend(outdated_definition(snapshot));
     findings.extend(invalid_policies(snapshot));
+    findings.extend(super::node_ports::excess(snapshot));
     findings.extend(super::drained::findings(snapshot));
     findings.extend(unassigned_egress_ips(snapshot));
     findings.extend(unserved_egress_ips(snapshot));

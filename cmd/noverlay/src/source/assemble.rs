@@ -106,6 +106,13 @@ async fn with_connections(
         out.policies = out.record(policies?)?;
         out.services = out.record(services?)?;
         out.slices = out.record(slices?)?;
+    } else if out
+        .settings
+        .iter()
+        .any(|settings| settings.pod_network.services)
+    {
+        // For the limit on node ports. Without the permission, the list is empty.
+        out.services = store.list(Kind::Service, None).await?.objects;
     }
     if scope.connections || out.enforces_policies() {
         let lists = join_all(Kind::ADMIN.map(|(kind, _)| store.list(kind, None))).await;

@@ -11,12 +11,13 @@ use plan_policy::Direction;
 
 use super::answer::Answer;
 use super::doubts;
-use super::endpoint::{Endpoint, Place};
+use super::endpoint::{self, Endpoint, Place};
 use super::explain;
 use super::flow::{Check, Flow, Port};
 use super::frontend::{Entry, Frontend};
 use super::outcome::{self, Outcome};
 use super::policies::{EGRESS, INGRESS, Policies};
+use super::real_ends;
 use super::service::{Balancer, SERVICE};
 use crate::diagnosis::Diagnosis;
 use crate::snapshot::{Kind, Snapshot};
@@ -135,6 +136,10 @@ impl Tracer<'_> {
                 addresses: vec![ip],
                 ..to.clone()
             };
+            if let Some(pod) = real_ends::host_port(self.snapshot, [self.source, &to], self.port) {
+                outcomes.push(self.to_host_port(client, pod, doubt.clone())?);
+                continue;
+            }
             let address = SocketAddr::new(ip, self.port.number);
             let [egress, mut ingress] = if to.pod.is_some() && to.pod == self.source.pod {
                 [EGRESS, INGRESS]
@@ -155,6 +160,21 @@ impl Tracer<'_> {
             return self.unaddressed(to);
         }
         Ok(outcomes)
+    }
+
+    fn to_host_port(
+        &self,
+        client: Prefix,
+        pod: SocketAddr,
+        doubt: Option<String>,
+    ) -> anyhow::Result<Outcome> {
+        let to = endpoint::of_address(self.snapshot, pod.ip())?;
+        let checks = self.checks(&to, [pod; 2], client);
+        let mut flow = Flow::new(&to.label, Some(pod), checks.into());
+        let evidence = format!("hostPort {} leads to {pod}", self.port);
+        flow.prepend(Check::allowed(SERVICE, evidence).unless(doubt));
+        let routes = self.routes(&to)?;
+        Ok(Outcome { flow, routes })
     }
 
     /// The source's policies see the destination `sent`. Those of `to` see `received`, and `client` as the source.

@@ -109,21 +109,52 @@ fn network_of(end: &Endpoint) -> Option<NetworkName> {
     end.network().cloned().or(host)
 }
 
+/// The user-defined network whose management port a pod of another network addresses, in build mode.
+fn management_network(snapshot: &Snapshot, [source, to]: [&Endpoint; 2]) -> Option<NetworkName> {
+    let (own, address) = (source.network()?, *to.addresses.first()?);
+    if !to.is_host() || !super::doubts::is_build_mode(snapshot) {
+        return None;
+    }
+    let mut found = None;
+    for node in snapshot
+        .nodes
+        .iter()
+        .map(agent_policy::decode::node_addresses)
+    {
+        // Networks may overlap.
+        if node.seen_from(own, &[]).any(|ip| ip == address)
+            || node
+                .subnets_of(own)
+                .iter()
+                .any(|subnet| subnet.contains_ip(address))
+        {
+            return None;
+        }
+        let mut networks = node.subnets.keys();
+        let network = networks.find(|network| node.management(network).any(|ip| ip == address));
+        found = found.or(network.cloned());
+    }
+    found
+}
+
 fn isolated(snapshot: &Snapshot, ends: [&Endpoint; 2]) -> Option<(Step, Delivery)> {
     let [source, destination] = ends;
-    let (first, second) = (network_of(source)?, network_of(destination)?);
+    let first = network_of(source)?;
+    let second = management_network(snapshot, ends).or_else(|| network_of(destination))?;
     if first == second {
         return None;
     }
     let place = |end: &Endpoint, network: &NetworkName| {
-        if end.is_host() {
+        if end.is_host() && !network.is_default() {
+            format!("{} is a management port of network {network}", end.label)
+        } else if end.is_host() {
             format!("{} is on a host network", end.label)
         } else {
             format!("{} is in network {network}", end.label)
         }
     };
     let evidence = [place(source, &first), place(destination, &second)].join(", and ");
-    if destination.is_host() {
+    if destination.is_host() && second.is_default() {
         let step = StepName::Network.unknown(evidence + "; only the pod can open connections");
         let delivery = Delivery::Unknown("no probe tests traffic to a node's address");
         return Some((step, delivery));
@@ -138,7 +169,11 @@ fn isolated(snapshot: &Snapshot, ends: [&Endpoint; 2]) -> Option<(Step, Delivery
         return Some((step, Delivery::Unknown(reason)));
     }
     let step = StepName::Network.failed("NetworksIsolated", evidence + "; they are isolated");
-    let fix = "Put both pods in one network. A ClusterNetworkConnect is not evaluated.";
+    let fix = if destination.is_host() {
+        "Use the node's InternalIP."
+    } else {
+        "Put both pods in one network. A ClusterNetworkConnect is not evaluated."
+    };
     Some((step.fix(fix).docs(Section::START), Delivery::Lost))
 }
 

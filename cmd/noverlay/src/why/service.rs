@@ -3,6 +3,7 @@
 //! Invariant: a check without endpoints never allows the connection.
 //! Not here: policies and routes on the way to the endpoints (`connection`).
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
@@ -17,10 +18,11 @@ use super::answer::listed;
 use super::endpoint::{self, Endpoint};
 use super::flow::{Check, Port};
 use super::frontend::{Entry, Frontend};
+use super::real_ends;
+use crate::diagnosis::node_ports::{self, PROXY_NAME};
 use crate::snapshot::Snapshot;
 
 pub(super) const SERVICE: &str = "service";
-const PROXY_NAME: &str = "service.kubernetes.io/service-proxy-name";
 
 /// A Service as one node balances it.
 pub(super) struct Balancer<'a> {
@@ -30,7 +32,8 @@ pub(super) struct Balancer<'a> {
     /// The primary network of the Service's namespace.
     pub(super) network: NetworkName,
     policy: TrafficPolicy,
-    is_excess: bool,
+    node_ports: plan_services::NodePorts,
+    owners: OnceCell<Vec<Endpoint>>,
     /// The node whose topology hints apply.
     near: Option<&'a str>,
     objects: Vec<&'a EndpointSlice>,
@@ -80,7 +83,8 @@ impl<'a> Balancer<'a> {
             node,
             network,
             policy,
-            is_excess: is_excess(snapshot, key),
+            node_ports: node_ports::index(snapshot),
+            owners: OnceCell::new(),
             near,
             slices: slices.collect(),
             objects,
@@ -110,45 +114,62 @@ impl<'a> Balancer<'a> {
         if !super::doubts::is_build_mode(self.snapshot) {
             return None;
         }
-        if client.network() != Some(&self.network) {
-            let evidence = format!(
-                "Service {key} would give the client a node's address on port {target} of {}",
-                to.label
-            );
-            let is_refused = to.network().is_none()
-                && plan_services::is_fabric_port(target.protocol, target.number);
-            return is_refused.then(|| {
-                Check::denied(
-                    SERVICE,
-                    "FabricPortDenied",
-                    evidence,
-                    "Connect to the endpoint directly.".to_owned(),
-                )
-            });
-        }
-        let evidence = format!(
-            "Service {key} exceeds its namespace's share of node ports and a guard may apply, so pods reach it only on their own node"
-        );
-        let is_guarded = !self.snapshot.policies.is_empty()
-            || !self.snapshot.admin_policies.is_empty()
-            || self
-                .snapshot
-                .egress_ips
-                .as_ref()
-                .is_some_and(|all| !all.is_empty())
-            || self
-                .slices
-                .iter()
-                .flat_map(|slice| &slice.ports)
-                .any(|port| plan_services::is_fabric_port(port.protocol, port.port));
-        (client.node() != self.node && self.is_excess && is_guarded).then(|| {
+        let deny = |cause, problem: String, fix: &str| {
             Check::denied(
                 SERVICE,
-                "ServiceTooLarge",
-                evidence,
-                "Use the cluster IP.".to_owned(),
+                cause,
+                format!("Service {key} {problem}"),
+                fix.to_owned(),
             )
-        })
+        };
+        let (label, directly) = (&to.label, "Connect to the endpoint directly.");
+        if client.network() != Some(&self.network) {
+            if to.network().is_none()
+                && plan_services::is_fabric_port(target.protocol, target.number)
+            {
+                let problem =
+                    format!("would give the client a node's address on port {target} of {label}");
+                return Some(deny("FabricPortDenied", problem, directly));
+            }
+            let is_closed = client.network().is_some()
+                && self.frontend.entry != Entry::ClusterIp
+                && self
+                    .owners()
+                    .iter()
+                    .any(|owner| owner.network() != Some(&self.network) && !owner.is_nowhere());
+            let problem = format!(
+                "has an endpoint that is not a pod of network {}, so it is closed to the pods of other networks",
+                self.network
+            );
+            return is_closed.then(|| deny("ServiceOfAnotherNetwork", problem, directly));
+        }
+        let exempt = (to.is_host() && self.owners().iter().all(Endpoint::is_host)).then_some(key);
+        if real_ends::is_chained(self.snapshot, &self.node_ports, (to, target), exempt) {
+            let problem = format!(
+                "lists port {target} of {label}, which is a Service's frontend or a hostPort, so pods do not use that endpoint"
+            );
+            let fix = "List the server's own address and port in the EndpointSlice.";
+            return Some(deny("ChainedEndpoint", problem, fix));
+        }
+        let mut ends = client.pod.iter().chain([key]);
+        let mut targets = self.slices.iter().flat_map(|slice| &slice.ports);
+        let is_guarded = ends.any(|end| self.node_ports.is_restricted(&end.namespace))
+            || targets.any(|port| plan_services::is_fabric_port(port.protocol, port.port));
+        let problem = "exceeds its namespace's share of node ports and a guard may apply, so the pod reaches it only on its own node";
+        (client.node() != self.node && self.node_ports.is_excess(key) && is_guarded)
+            .then(|| deny("ServiceTooLarge", problem.to_owned(), "Use the cluster IP."))
+    }
+
+    /// The pods and hosts behind all ports and families.
+    fn owners(&self) -> &[Endpoint] {
+        self.owners
+            .get_or_init(|| {
+                let entries = self.slices.iter().flat_map(|slice| &slice.endpoints);
+                entries
+                    .filter_map(|entry| self.owner(self.address(entry)?).ok())
+                    .collect::<Vec<_>>()
+            })
+            .as_slice()
     }
 
     pub(super) fn families(&self) -> BTreeSet<Family> {
@@ -330,23 +351,6 @@ impl<'a> Balancer<'a> {
             ),
         }
     }
-}
-
-fn is_excess(snapshot: &Snapshot, key: &model::ObjectKey) -> bool {
-    let nodes = snapshot
-        .nodes
-        .iter()
-        .map(|node| agent_policy::decode::node_addresses(node).into());
-    let mut ports = plan_services::NodePorts::new(&Vec::from_iter(nodes));
-    let proxied = snapshot
-        .services
-        .iter()
-        .filter(|object| !object.labels().contains_key(PROXY_NAME));
-    let services = BTreeMap::from_iter(
-        proxied.map(|object| (endpoint::key_of(object), decode::service(object))),
-    );
-    ports.set_services(services.iter());
-    ports.is_excess(key)
 }
 
 const fn address_type(family: Family) -> &'static str {

@@ -452,3 +452,43 @@ fn the_fabric_guard_covers_all_node_addresses_unless_the_namespace_is_exempt() {
     let answer = ask(&cluster.snapshot(), ["app/p1", "172.30.0.2"], 179, Tcp);
     assert_eq!(json!(answer.unwrap())["connection"]["verdict"], "Allowed");
 }
+
+#[test]
+fn a_host_port_leads_to_its_pod_and_is_no_endpoint() {
+    let mut cluster = cluster("build");
+    cluster.get("Node", "n2")["metadata"]["annotations"]["noverlay.io/host-ports"] =
+        json!("TCP/0.0.0.0:8443=10.128.2.3:80");
+    policy(&mut cluster, "closed", "p2", json!({}));
+    expect(
+        &cluster,
+        ["app/p1", "172.30.0.2"],
+        8443,
+        Broken,
+        "app/closed",
+    );
+    for address in ["172.30.0.2", "172.31.0.10"] {
+        cluster.get("EndpointSlice", "web")["endpoints"] = json!([{"addresses": [address]}]);
+        expect(&cluster, WEB, 443, Broken, "pods do not use that endpoint");
+    }
+}
+
+#[test]
+fn another_network_is_no_way_to_a_host() {
+    let mut cluster = cluster("build");
+    super::add_blue(&mut cluster);
+    expect(
+        &cluster,
+        ["app/p1", "10.150.2.2"],
+        80,
+        Broken,
+        "is a management port",
+    );
+    cluster.get("EndpointSlice", "web")["endpoints"] = json!([{"addresses": ["198.51.100.1"]}]);
+    expect(
+        &cluster,
+        ["app/p1", "192.0.2.10"],
+        443,
+        Broken,
+        "closed to the pods of other networks",
+    );
+}
