@@ -6,9 +6,9 @@ use std::net::IpAddr;
 
 use agent_core::nft::Keeper;
 use host::nft::elements::{self, BaseChain, ElementTable, Elements};
-use model::Family;
 use model::egress::{Service, segment};
 use model::kernel::LinkFact;
+use model::{Family, Mac};
 use plan_egress::claims::{Claims, Holder, State};
 use plan_egress::hosting::TABLE;
 use plan_egress::neighbor::{Claim, Message, table_family, yield_rules, yield_set};
@@ -141,14 +141,21 @@ impl Claiming {
     pub(crate) fn obstacle(&self, address: IpAddr, state: State) -> Option<Service> {
         let link = &self.segments.link(address)?.name;
         if let State::InUse(mac) = state {
-            return Some(Service::InUse(format!(
-                "the device {mac} answers for it on link {link}; for proxy ARP, annotate the EgressIP {IGNORE_CONFLICTS}=true"
-            )));
+            return Some(Service::InUse(conflict(mac, link)));
         }
         let error = self.unsent.get(&address).filter(|_| state != State::Held)?;
         Some(Service::Unable(format!(
             "cannot send probes on link {link}: {error}"
         )))
+    }
+
+    /// The report for an address that this node serves.
+    pub(crate) fn served(&self, address: IpAddr) -> Service {
+        let rival = self.claims.rival(address, self.start.elapsed());
+        match rival.zip(self.segments.link(address)) {
+            Some((mac, link)) => Service::Contested(conflict(mac, &link.name)),
+            None => Service::Served,
+        }
     }
 
     /// Writes the rules that stand in for a stopped node-agent. The addresses also work on a kernel that rejects them.
@@ -201,4 +208,10 @@ impl Claiming {
             chains: vec![input, output],
         })
     }
+}
+
+fn conflict(mac: Mac, link: &str) -> String {
+    format!(
+        "the device {mac} answers for it on link {link}; for proxy ARP, annotate the EgressIP {IGNORE_CONFLICTS}=true"
+    )
 }

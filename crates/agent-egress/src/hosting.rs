@@ -156,7 +156,7 @@ impl EgressNode<'_> {
             let service = (host.refusal(&wanted.site, address))
                 .or_else(|| self.claiming.obstacle(address, *states.get(&address)?))
                 .or_else(|| host.obstacle(address))
-                .or_else(|| is_served(&address).then_some(Service::Served));
+                .or_else(|| is_served(&address).then(|| self.claiming.served(address)));
             Some((address, service?))
         });
         self.report(&services.collect());

@@ -169,6 +169,8 @@ pub enum Service {
     Unable(String),
     /// What else has it. No node may announce it.
     InUse(String),
+    /// What else answers for an address that this node holds. The node keeps it, because a move would not help.
+    Contested(String),
 }
 
 /// The assigned addresses of one EgressIP that lose traffic, each with the cause and a message.

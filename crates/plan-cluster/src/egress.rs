@@ -150,11 +150,8 @@ impl<'a> Allocator<'a> {
         problems.extend(self.dropped_family(request, &networks));
         let faults = nodes.iter().filter_map(|(address, node)| {
             let fault = self.placement.fault(*address, node, &networks).or_else(|| {
-                let what = self.observed?.contested.get(address)?;
-                Some((
-                    Cause::EgressIpInUse,
-                    format!("{address} is also {what}, which external clients may not reach"),
-                ))
+                let message = self.observed?.later_conflict(node, *address)?;
+                Some((Cause::EgressIpInUse, message))
             });
             Some((*address, fault?))
         });

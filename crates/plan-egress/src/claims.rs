@@ -20,6 +20,8 @@ const PROBES: u8 = 3;
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 /// The interval between probes for an address that was in use.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A conflict ends after this much silence, in which the holder sends two more probes.
+const CONFLICT_LIFETIME: Duration = Duration::from_secs(12);
 
 /// The node that an EgressIP's status names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,6 +60,8 @@ struct Entry {
     holder: Holder,
     /// The administrator has declared the address free.
     ignores_devices: bool,
+    /// The last device that answered while this node held the address, and when.
+    rival: Option<(Mac, Duration)>,
     probes_left: u8,
     due: Duration,
 }
@@ -103,6 +107,7 @@ impl Claims {
             predecessor: None,
             holder,
             ignores_devices: false,
+            rival: None,
             probes_left: 0,
             due: now,
         });
@@ -134,6 +139,14 @@ impl Claims {
             .is_some_and(|entry| entry.state == State::Held && entry.is_foreign(heard))
     }
 
+    /// The other device that has recently answered for an address that this node holds.
+    #[must_use]
+    pub fn rival(&self, address: IpAddr, now: Duration) -> Option<Mac> {
+        let entry = self.0.get(&address)?;
+        let (mac, heard) = entry.rival.filter(|_| !entry.ignores_devices)?;
+        (entry.state == State::Held && now < heard + CONFLICT_LIFETIME).then_some(mac)
+    }
+
     /// Forgets all other addresses.
     pub fn retain(&mut self, is_wanted: impl Fn(&IpAddr) -> bool) {
         self.0.retain(|address, _| is_wanted(address));
@@ -162,7 +175,8 @@ impl Claims {
             match before {
                 State::Probing => entry.enter(State::InUse(heard.from), now + RECHECK_INTERVAL),
                 State::InUse(_) => entry.probes_left = PROBES,
-                State::Standby | State::Held | State::Yielded(_) => {}
+                State::Held => entry.rival = Some((heard.from, now)),
+                State::Standby | State::Yielded(_) => {}
             }
         }
         entry.state != before

@@ -57,7 +57,7 @@ impl Context<'_> {
             Some((cause @ Cause::EgressIpNotServed, why)) => {
                 return step.failed(cause.name(), format!("{evidence}; but {why}"));
             }
-            Some((Cause::EgressIpHeldTwice, why)) => {
+            Some((Cause::EgressIpHeldTwice | Cause::EgressIpInUse, why)) => {
                 return step.unknown(format!("{evidence}; but {why}"));
             }
             _ => {}

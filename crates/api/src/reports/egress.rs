@@ -27,6 +27,8 @@ pub fn conditions<C>(
             new(&kind, false, Cause::EgressIpInUse.name(), why.clone())
         } else if let Service::Unable(why) = service {
             new(&kind, false, Cause::EgressIpNotServed.name(), why.clone())
+        } else if let Service::Contested(why) = service {
+            new(&kind, true, Cause::EgressIpInUse.name(), why.clone())
         } else {
             new(&kind, true, "Served", format!("the node holds {address}"))
         }
@@ -46,12 +48,14 @@ pub fn services(status: &NodeRoutesStatus) -> Option<BTreeMap<IpAddr, Service>> 
         .find(|condition| condition.type_ == REPORTED)?;
     let all = status.conditions.iter().filter_map(|condition| {
         let address = condition.type_.strip_prefix(PREFIX)?.split('-').nth(1)?;
-        let service = if condition.status == "True" {
-            Service::Served
-        } else if condition.reason == Cause::EgressIpInUse.name() {
-            Service::InUse(condition.message.clone())
-        } else {
-            Service::Unable(condition.message.clone())
+        let service = match (
+            condition.status == "True",
+            condition.reason == Cause::EgressIpInUse.name(),
+        ) {
+            (true, false) => Service::Served,
+            (true, true) => Service::Contested(condition.message.clone()),
+            (false, true) => Service::InUse(condition.message.clone()),
+            (false, false) => Service::Unable(condition.message.clone()),
         };
         Some((address.replace('_', ":").parse().ok()?, service))
     });

@@ -155,7 +155,8 @@ impl<'a> Health<'a> {
             return Some(why.clone());
         }
         let is_older = report.is_some_and(|report| report.addresses.is_none());
-        let is_set_up = candidate.is_holder && (is_older || service == Some(&Service::Served));
+        let is_set_up =
+            candidate.is_holder && (is_older || observed.holds(name, candidate.address));
         if self.is_silent(name) && !is_set_up {
             return Some("its node-agent is not reporting".to_owned());
         }
@@ -190,7 +191,7 @@ impl<'a> Health<'a> {
                 .get(*name)
                 .is_some_and(|report| report.lost_peers.is_some());
             *name != holder
-                && observed.service(name, address) == Some(&Service::Served)
+                && observed.holds(name, address)
                 && !self.is_cut_off(name)
                 && self
                     .world

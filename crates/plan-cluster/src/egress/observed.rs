@@ -47,6 +47,24 @@ impl Observed {
         self.reports.get(node)?.addresses.as_ref()?.get(&address)
     }
 
+    pub(super) fn holds(&self, node: &NodeName, address: IpAddr) -> bool {
+        matches!(
+            self.service(node, address),
+            Some(Service::Served | Service::Contested(_))
+        )
+    }
+
+    /// Describes a conflict that has appeared since the address was assigned.
+    pub(super) fn later_conflict(&self, holder: &NodeName, address: IpAddr) -> Option<String> {
+        if let Some(Service::Contested(why)) = self.service(holder, address) {
+            return Some(format!("node {holder} holds {address}, but {why}"));
+        }
+        let what = self.contested.get(&address)?;
+        Some(format!(
+            "{address} is also {what}, which external clients may not reach"
+        ))
+    }
+
     /// Why no node may announce the address. `is_new`: it is not assigned yet.
     pub(super) fn conflict(&self, address: IpAddr, is_new: bool) -> Option<String> {
         let contested = self.contested.get(&address).filter(|_| is_new);

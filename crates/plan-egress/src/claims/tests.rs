@@ -152,3 +152,15 @@ fn answers_for_the_previous_holder_do_not_delay_a_failover() {
     node.assign(Holder::Own, "7");
     assert_eq!(node.after(200, Some(PEER)), State::Held);
 }
+
+#[test]
+fn a_conflict_ends_when_the_other_device_is_silent() {
+    let mut node = Node::holding("5");
+    node.hear(ROUTER, None);
+    for (seconds, rival) in [(11, Some(ROUTER)), (12, None)] {
+        assert_eq!(
+            node.claims.rival(ADDRESS, Duration::from_secs(seconds)),
+            rival
+        );
+    }
+}

@@ -213,3 +213,12 @@ fn a_family_without_an_address_is_reported_unless_another_object_has_one() {
     request(&mut cluster.world, "b", &["2001:db8::1"]);
     assert_eq!(cluster.settle(), "n1");
 }
+
+#[test]
+fn a_later_conflict_is_reported_and_moves_nothing() {
+    let mut cluster = Cluster::served_by_n1(ON_LINK);
+    cluster.says("n1", Service::Contested("theirs".into()));
+    assert!(cluster.settle().starts_with("n1 EgressIpInUse"));
+    cluster.observed.silent.insert("n1".into());
+    assert!(cluster.settle().starts_with("n1 EgressIpInUse"));
+}
