@@ -114,8 +114,13 @@ impl Session<'_> {
             )
         };
         // The other pods start even if the write fails.
-        let selected =
+        let mut selected =
             Vec::from_iter(settled.extract_if(.., |port, _| plan.selected.contains(port)));
+        // A pod of an unknown network has no rows yet, and would leave with the node's address.
+        selected.retain(|(port, _)| {
+            let pod = self.pods.as_ref().and_then(|pods| pods.by_port.get(port));
+            pod.is_some_and(|pod| site.subnets(&pod.network).is_some())
+        });
         let transaction = self
             .north
             .with_replica(|replica| north::diff(replica, &plan.rows, &unknown))

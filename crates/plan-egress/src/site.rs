@@ -101,6 +101,12 @@ impl Site {
             .collect()
     }
 
+    /// A network's subnets. `None` if its rows cannot be planned.
+    #[must_use]
+    pub fn subnets(&self, network: &NetworkName) -> Option<&[Prefix]> {
+        Some(self.networks.get(network)?.subnets.as_slice())
+    }
+
     /// The default network's subnets.
     #[must_use]
     pub fn default_subnets(&self) -> &[Prefix] {
