@@ -74,6 +74,7 @@ pub(crate) async fn run(context: &Context, mut inputs: Inputs, check: Check) {
 struct Wanted {
     site: Arc<Site>,
     exits: Vec<Hosted>,
+    flows: Vec<survey::Flow>,
     /// The node's own addresses, and all others if it has the label.
     addresses: Assignments,
 }
@@ -102,6 +103,7 @@ impl EgressNode<'_> {
         }
         let exits = plan_egress::hosting::plan(&site, &requests);
         Ok(Wanted {
+            flows: survey::flows(&site, &requests),
             site,
             exits,
             addresses,
@@ -133,7 +135,7 @@ impl EgressNode<'_> {
         let (host, configured) = if wanted.addresses.is_empty() {
             Default::default()
         } else {
-            survey::read(&wanted.site).await?
+            survey::read(&wanted.site, &wanted.flows).await?
         };
         let mut usable = wanted.addresses.clone();
         usable.retain(|address, _| host.refusal(&wanted.site, *address).is_none());

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use host::nft::forward_rules::ForwardRules;
 use host::nft::{self, NftError};
-use model::egress::DEVICE_PREFIX;
+use model::egress::{DEVICE_PREFIX, Requests, Slot};
 use model::route::{MAIN_TABLE, PROTOCOL_BGP};
 use model::{Family, Prefix};
 use netlink::egress::EgressError;
@@ -13,8 +14,25 @@ use plan_egress::host::Host;
 
 use crate::error::Error;
 
+/// An address, one of its slots, and a pod subnet that uses the slot.
+pub(crate) type Flow = (IpAddr, Slot, Prefix);
+
+/// The flows of all addresses, whichever node holds them.
+pub(crate) fn flows(site: &Site, requests: &Requests) -> Vec<Flow> {
+    let mut flows = Vec::new();
+    for ((address, network), slot) in requests
+        .values()
+        .flat_map(|request| request.assignment.slots.iter().flatten())
+    {
+        let subnets = site.subnets(network).unwrap_or_default().iter();
+        let own = subnets.filter(|subnet| subnet.family() == Family::of(*address));
+        flows.extend(own.map(|subnet| (*address, *slot, *subnet)));
+    }
+    flows
+}
+
 /// Also returns the egress addresses that the links have.
-pub(crate) async fn read(site: &Site) -> Result<(Host, BTreeSet<IpAddr>), Error> {
+pub(crate) async fn read(site: &Site, flows: &[Flow]) -> Result<(Host, BTreeSet<IpAddr>), Error> {
     let found = netlink::egress::survey().await?;
     let mut host = Host::default();
     (host.links, host.running, host.routes) = (found.links, found.running, found.routes);
@@ -40,6 +58,15 @@ pub(crate) async fn read(site: &Site) -> Result<(Host, BTreeSet<IpAddr>), Error>
             tracing::debug!(%error, "cannot read the forward chains");
             Vec::new()
         });
+    let rules = ForwardRules::read().await.unwrap_or_else(|error| {
+        tracing::debug!(%error, "cannot read the forward rules");
+        ForwardRules::default()
+    });
+    for &(address, slot, subnet) in flows {
+        if let Some(rule) = rules.dropping(subnet, &slot.device(), host.uplink(address)) {
+            host.drop_rules.insert(address, (rule, subnet));
+        }
+    }
     Ok((host, found.addresses))
 }
 

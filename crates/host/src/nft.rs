@@ -5,6 +5,7 @@
 //! Not here: which rules (planners).
 
 pub mod elements;
+pub mod forward_rules;
 mod forwarding;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -28,6 +28,8 @@ pub struct Host {
     pub not_forwarding: BTreeSet<Family>,
     /// The forward chains whose policy is drop, with the pod subnets that they do not accept.
     pub dropping: Vec<(String, Vec<Prefix>)>,
+    /// For each address, a forward rule and the pod subnet whose external traffic it drops.
+    pub drop_rules: BTreeMap<IpAddr, (String, Prefix)>,
 }
 
 impl Host {
@@ -64,6 +66,8 @@ impl Host {
             format!("IP{version} forwarding is off")
         } else if !has_route && self.link_routes(address).is_empty() {
             format!("it has no usable IP{version} default route")
+        } else if let Some((rule, subnet)) = self.drop_rules.get(&address) {
+            format!("the nftables rule {rule} drops the external traffic of {subnet}")
         } else {
             self.dropping.iter().find_map(|(chain, subnets)| {
                 let subnet = subnets.iter().find(|subnet| subnet.family() == family)?;
@@ -73,6 +77,19 @@ impl Host {
             })?
         };
         Some(Service::Unable(why))
+    }
+
+    /// The link of the default route that the address's traffic takes, if there is exactly one.
+    #[must_use]
+    pub fn uplink(&self, address: IpAddr) -> Option<&str> {
+        let own = self.link_routes(address);
+        let own = own.iter().find(|(prefix, _)| prefix.is_default());
+        let index = match (own, self.default_paths(Family::of(address))) {
+            (Some((_, path)), _) | (None, [path]) => path.oif,
+            _ => return None,
+        };
+        let link = self.links.iter().find(|link| link.index == index)?;
+        Some(&link.name)
     }
 
     /// The paths of the default route that the host itself uses.

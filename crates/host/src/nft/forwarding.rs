@@ -89,7 +89,7 @@ fn is_accept(statements: &[Value], field: &str, subnet: &Prefix) -> bool {
 }
 
 /// Counters and iptables comments match every packet.
-fn is_neutral(statement: &Value) -> bool {
+pub(super) fn is_neutral(statement: &Value) -> bool {
     statement.get("counter").is_some()
         || statement.get("xt") == Some(&json!({"type": "match", "name": "comment"}))
 }
