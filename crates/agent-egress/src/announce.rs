@@ -144,12 +144,17 @@ fn open(link: &LinkFact, family: Family) -> io::Result<Socket> {
         socket.set_multicast_loop_v6(false)?;
         return Ok(socket);
     }
+    packet_socket(link, ETH_P_ARP)
+}
+
+/// A nonblocking socket for the link's frames of one EtherType.
+pub(crate) fn packet_socket(link: &LinkFact, ether_type: u16) -> io::Result<Socket> {
     let mut links = getifaddrs()?.filter_map(|found| found.address?.as_link_addr().copied());
     let address = links.find(|found| u32::try_from(found.ifindex()) == Ok(link.index));
     let socket = Socket::new(
         Domain::PACKET,
-        kind,
-        Some(i32::from(ETH_P_ARP.to_be()).into()),
+        Type::RAW.nonblocking(),
+        Some(i32::from(ether_type.to_be()).into()),
     )?;
     nix::sys::socket::bind(socket.as_raw_fd(), &address.ok_or(nix::Error::ENODEV)?)?;
     Ok(socket)

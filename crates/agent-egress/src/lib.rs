@@ -16,6 +16,7 @@ mod removal;
 mod steering;
 mod survey;
 mod switch;
+mod tunnels;
 
 use std::sync::Arc;
 

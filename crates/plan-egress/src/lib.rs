@@ -15,5 +15,6 @@ mod site;
 pub mod steering;
 #[cfg(test)]
 mod tests;
+pub mod tunnels;
 
 pub use site::Site;

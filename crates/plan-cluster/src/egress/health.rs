@@ -63,7 +63,12 @@ impl<'a> Health<'a> {
         health.live = live.map(|node| &node.name).collect();
         let reports = observed.into_iter().flat_map(|observed| &observed.reports);
         for (node, report) in reports.filter(|(node, _)| health.live.contains(node)) {
-            for peer in report.lost_peers.iter().flatten() {
+            for peer in report
+                .lost_peers
+                .iter()
+                .chain(&report.lost_tunnels)
+                .flatten()
+            {
                 health.lost_peers.entry(peer).or_default().insert(node);
                 health
                     .lost_peers
@@ -185,11 +190,16 @@ impl<'a> Health<'a> {
     /// A node other than `holder` that still runs, and held the address when it last reported.
     pub(super) fn former_holder(&self, address: IpAddr, holder: &NodeName) -> Option<&NodeName> {
         let observed = self.observed?;
+        let lost = observed
+            .reports
+            .get(holder)
+            .and_then(|report| report.lost_tunnels.as_ref());
         observed.silent.iter().find(|name| {
             let is_probed = observed
                 .reports
                 .get(*name)
-                .is_some_and(|report| report.lost_peers.is_some());
+                .is_some_and(|report| report.lost_peers.is_some())
+                || lost.is_some_and(|lost| !lost.contains(*name));
             *name != holder
                 && observed.holds(name, address)
                 && !self.is_cut_off(name)

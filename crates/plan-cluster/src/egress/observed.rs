@@ -18,6 +18,8 @@ pub struct NodeReport {
     pub frozen: Option<String>,
     /// The nodes that its tunnels do not reach. `None` without probes.
     pub lost_peers: Option<BTreeSet<NodeName>>,
+    /// The same on a Geneve network, where only egress nodes probe.
+    pub lost_tunnels: Option<BTreeSet<NodeName>>,
     /// Whether it has lost all BGP routes to other nodes' pods.
     pub has_lost_routes: bool,
 }

@@ -222,3 +222,11 @@ fn a_later_conflict_is_reported_and_moves_nothing() {
     cluster.observed.silent.insert("n1".into());
     assert!(cluster.settle().starts_with("n1 EgressIpInUse"));
 }
+
+#[test]
+fn an_egress_nodes_own_probes_move_the_address() {
+    let mut cluster = Cluster::served_by_n1(ON_LINK);
+    cluster.report("n1").lost_tunnels = Some(["n2".into(), "n3".into()].into());
+    cluster.report("n2").lost_tunnels = Some(["n1".into()].into());
+    assert_eq!(cluster.settle(), "n2");
+}
