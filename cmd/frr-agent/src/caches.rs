@@ -59,7 +59,7 @@ impl Caches {
     }
 }
 
-fn decode(object: &DynamicObject) -> Source {
+pub(crate) fn decode(object: &DynamicObject) -> Source {
     let key = ObjectKey::new(
         object.metadata.namespace.clone().unwrap_or_default(),
         object.metadata.name.clone().unwrap_or_default(),

@@ -16,6 +16,7 @@ use crate::applier::{Applier, Outcome};
 use crate::beside::{self, Beside};
 use crate::bootstrap::{self, Bootstrap};
 use crate::caches::Caches;
+use crate::egress::Confirmation;
 use crate::key::{Configuration, Report};
 use crate::merged::{self, Merged};
 use crate::metrics::Metrics;
@@ -36,6 +37,7 @@ pub(crate) struct ConfigurationReconciler {
     merged: Merged,
     caches: Caches,
     secrets: Secrets,
+    egress: Confirmation,
     applier: Applier,
     board: Board,
     reports: WorkQueue<Report>,
@@ -68,6 +70,7 @@ impl ConfigurationReconciler {
             is_bootstrapping: shared.frr.loaded().is_none() && shared.frr.kept().is_none(),
             merged: Merged::new(shared.frr.clone()),
             caches: shared.caches.clone(),
+            egress: shared.egress.clone(),
             secrets: Secrets::new(shared.client.clone(), &shared.namespace, queue.clone()),
             applier: Applier::new(
                 shared.frr.clone(),
@@ -291,7 +294,7 @@ impl ConfigurationReconciler {
             Err(problems) => return Wanted::Refused(problems),
         };
         let config = frr::with_router_ids(config, node.is_ipv6_only());
-        let (config, mut lints) = frr::without_self(config, &node.own_addresses());
+        let (mut config, mut lints) = frr::without_self(config, &node.own_addresses());
         lints.extend(frr::lint(&config, &node.own_addresses()));
         if lints != self.linted {
             for lint in &lints {
@@ -303,6 +306,8 @@ impl ConfigurationReconciler {
         if !refused.is_empty() {
             return Wanted::Refused(refused);
         }
+        let routes = frr::egress::routes(&selected.objects, &node.own_addresses());
+        self.egress.apply(&mut config, &routes);
         Wanted::Config(Box::new(config), selected.left_out)
     }
 }

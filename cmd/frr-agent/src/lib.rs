@@ -15,6 +15,7 @@ mod beside;
 mod bootstrap;
 mod caches;
 mod configuration;
+mod egress;
 mod key;
 mod liveness;
 mod lost_routes;
@@ -140,6 +141,7 @@ struct Shared {
     frr: Frr,
     mgmtd: mgmtd::Access,
     board: Board,
+    egress: egress::Confirmation,
     hung: watch::Sender<Hung>,
     /// Whether FRRNodeState is up to date.
     state_written: Written,
@@ -181,6 +183,7 @@ impl Shared {
             frr,
             mgmtd: mgmtd::Access::default(),
             board: Board::default(),
+            egress: egress::Confirmation::default(),
             hung: watch::Sender::default(),
             state_written: Written::default(),
             sessions_written: Written::default(),
@@ -203,6 +206,12 @@ fn spawn_tasks(daemon: &mut Daemon, shared: Shared, bootstrap_file: Option<PathB
     let sessions = SessionReconciler::new(&shared);
     daemon.spawn_source("heartbeat", heartbeat(&shared));
     let (frr, queues) = (shared.frr, shared.queues);
+    let checks = shared.egress.run(
+        shared.client,
+        shared.caches.sources,
+        queues.configuration.clone(),
+    );
+    daemon.spawn_source("egress addresses", checks);
     let routes = lost_routes::Monitor {
         frr: frr.clone(),
         reloads: shared.mgmtd.clone(),

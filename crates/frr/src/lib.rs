@@ -6,6 +6,7 @@
 pub mod attribution;
 pub mod compare;
 pub mod config;
+pub mod egress;
 pub mod lint;
 pub mod merge;
 pub mod render;
