@@ -92,6 +92,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "netlink",
             "ovsdb",
             "plan-egress",
+            "probes",
             "reconcile",
             "telemetry",
         ],
