@@ -1,0 +1,119 @@
+//! Loads frr.conf into FRR's daemons, and records the result.
+
+use frr::compare::compare;
+use frr::config::NodeConfig;
+use frr_edge::ReloadError;
+use frr_edge::show::Running;
+use model::hash;
+use telemetry::Chain;
+
+use super::failure::remember;
+use super::note::fresh;
+use super::{Applier, Outcome, attributed};
+
+/// How often one load repeats its reload while the result keeps changing.
+const REPEATED_RELOADS: usize = 3;
+
+impl Applier {
+    /// Brings frr.conf, which holds `text`, into the daemons. They run `loaded`, if that is known.
+    /// Returns the result of [`Self::settle`].
+    pub(super) async fn reload(
+        &mut self,
+        text: &str,
+        loaded: Option<String>,
+        daemons: &str,
+    ) -> Result<Option<Running>, ReloadError> {
+        let _reload = self.mgmtd.reload().await;
+        let fresh = self.note().map(|note| fresh(&note.daemons, daemons));
+        // The reload tool does not give bgpd a filter that another daemon already has, so the others are filled afterwards.
+        let (before, after): (Vec<_>, Vec<_>) = fresh
+            .into_iter()
+            .flatten()
+            .partition(|name| *name == "bgpd");
+        self.frr.fill(&before).await?;
+        if let Some(loaded) = loaded {
+            self.frr.add_prefixes(&loaded, text).await?;
+        }
+        let reloaded = self.frr.reload().await;
+        let filled = self.frr.fill(&after).await;
+        reloaded?;
+        filled?;
+        self.settle(text).await
+    }
+
+    /// Reverts what others changed during a reload, which would otherwise be recorded as its result.
+    /// Returns what FRR then runs, or `None` if FRR or frr.conf keeps changing.
+    async fn settle(&mut self, text: &str) -> Result<Option<Running>, ReloadError> {
+        let mut previous = Vec::new();
+        for _ in 0..REPEATED_RELOADS {
+            // The digests come first, so that a change which the comparison misses makes them differ later.
+            let running = self.frr.running().await;
+            if !running.silent.is_empty() {
+                return Ok(Some(running));
+            }
+            let shown = match self.frr.running_config().await {
+                Ok(shown) => shown,
+                Err(error) => {
+                    tracing::warn!(error = %Chain(&error), "cannot compare FRR with frr.conf");
+                    return Ok(Some(running));
+                }
+            };
+            let found = compare(&shown, text);
+            if found == previous || found.iter().all(|one| self.lasting.contains(one)) {
+                self.lasting = found;
+                return Ok(Some(running));
+            }
+            if self.frr.config().as_deref() != Some(text) {
+                break;
+            }
+            tracing::info!("FRR differs from frr.conf after the reload, reloading again");
+            previous = found;
+            self.frr.reload().await?;
+        }
+        Ok(None)
+    }
+
+    pub(super) async fn load(
+        &mut self,
+        text: &str,
+        loaded: Option<String>,
+        daemons: String,
+        config: &NodeConfig,
+    ) -> Outcome {
+        let digest = hash::short(text);
+        let timer = self.metrics.reload_seconds.start_timer();
+        let outcome = self.reload(text, loaded, &daemons).await;
+        let seconds = timer.stop_and_record();
+        // What FRR took may be another's text.
+        let ours = self.frr.config().is_some_and(|t| t == text);
+        if ours && matches!(outcome, Ok(_) | Err(ReloadError::Refused(_))) {
+            self.keep(text).await;
+        }
+        let why = match outcome {
+            Ok(Some(running)) if ours => {
+                tracing::info!(seconds, "FRR loaded its configuration");
+                self.metrics.reloads.with_label_values(&["success"]).inc();
+                self.unloaded = None;
+                self.write_note(digest, daemons, running).await;
+                self.metrics.held_since(self.frr.loaded_at());
+                return Outcome::Holds;
+            }
+            Ok(None) if ours => "another process keeps changing FRR's configuration".to_owned(),
+            Ok(_) => "another process modified frr.conf during the reload".to_owned(),
+            Err(ReloadError::Refused(lines)) => format!(
+                "FRR rejected {}; the rest of the configuration is applied",
+                attributed(config, &lines)
+            ),
+            Err(error) if error.is_interruption() => {
+                if error.is_timeout() {
+                    // No backoff: the timeout already spaces the attempts, and sessions may be missing.
+                    self.unloaded = None;
+                }
+                format!("{}; FRR may be partly configured", Chain(&error))
+            }
+            Err(error) => Chain(&error).to_string(),
+        };
+        self.metrics.reloads.with_label_values(&["failure"]).inc();
+        remember(&mut self.unloaded, digest, daemons, why, false)
+    }
+}
