@@ -150,7 +150,15 @@ impl Inputs {
     }
 
     pub(crate) async fn changed(&mut self) {
+        let installed = self.objects.as_mut().map(|(_, installed)| installed);
+        let definitions = async move {
+            match installed {
+                Some(installed) => installed.changed().await,
+                None => std::future::pending().await,
+            }
+        };
         tokio::select! {
+            () = definitions => {}
             Ok(()) = self.changes.changed() => {}
             Ok(()) = self.site.changed() => {}
             _ = self.succeeded.changed() => {}

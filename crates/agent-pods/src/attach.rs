@@ -1,6 +1,6 @@
 //! ADD and CHECK, and the restoration of a running pod's ports.
 //!
-//! Invariant: a port carries traffic only after the pod's network policies and EgressIP apply.
+//! Invariant: a port carries traffic only after the fabric guard and the pod's network policies and EgressIP apply.
 
 use std::time::Duration;
 
@@ -109,7 +109,7 @@ async fn reserve(
     });
     let mut ports: Vec<Port> = ports.collect();
     for port in &mut ports {
-        wait_for_guard(node, port).await?;
+        wait_for_guard(node, port).await.map_err(Ambiguous)?;
         node.claims
             .assign(&networks, port)
             .await
@@ -122,14 +122,14 @@ async fn reserve(
     Ok((node.north.apply(change).await?, false))
 }
 
-/// The guard is committed before the port, so ovn-northd never sees the port without it.
-async fn wait_for_guard(node: &Node, port: &Port) -> Result<(), AddError> {
+/// The guard is committed before the port is created or enabled, so ovn-northd never sees an open port without it.
+async fn wait_for_guard(node: &Node, port: &Port) -> Result<(), Failure> {
     let Some(guarded) = &node.guarded else {
         return Ok(());
     };
     let management = port.network.management_lsp(&node.networks()?.node);
     let result = guarded.wait(&management).await;
-    result.map_err(|error| Ambiguous(Failure::try_again(error.to_string())))
+    result.map_err(|error| Failure::try_again(error.to_string()))
 }
 
 /// The addresses of all connected pods. The Northbound database lacks them if it has lost their ports.
@@ -265,6 +265,9 @@ impl<'a> Attaching<'a> {
     async fn plug(&self) -> Result<(), Failure> {
         let ports = || self.ports.to_vec();
         if self.attachment.existing {
+            for port in self.ports {
+                wait_for_guard(self.node, port).await?;
+            }
             self.node
                 .north
                 .apply(north::Change::Enable(ports()))

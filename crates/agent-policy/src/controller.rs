@@ -110,6 +110,7 @@ impl Controller {
 
     pub(crate) async fn run(mut self, mut check: Check) {
         let mut resync = Resync::default();
+        let mut definitions = self.inputs.admin.existing.installed.clone();
         let mut status = self.client.watch();
         let mut south = self.south.as_ref().unwrap_or(&self.client).watch();
         loop {
@@ -148,6 +149,7 @@ impl Controller {
             let event = async {
                 tokio::select! {
                     () = self.wake.notified() => {}
+                    () = definitions.changed() => {}
                     Ok(()) = status.changed() => {}
                     Ok(()) = south.changed() => {}
                     Ok(()) = self.context.networks.changed() => {}

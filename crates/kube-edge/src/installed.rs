@@ -127,6 +127,15 @@ impl Installed {
         }
     }
 
+    /// Returns when a CRD has changed since the last call on this clone. It can be canceled.
+    ///
+    /// A cache that the API server keeps refusing reports no change when its CRD is installed.
+    pub async fn changed(&mut self) {
+        if self.changes.changed().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+
     fn definition(&self, name: &str) -> Definition {
         let all = &self.definitions;
         // One that came while the watch fails is not in the map.
