@@ -9,9 +9,7 @@ use std::io;
 use std::path::Path;
 use std::process::Command;
 
-use cni_protocol::{
-    HOST_CLIENTS_TABLE as TABLE, TRUSTED_MARK_BIT, TRUSTED_RULE, UNTRUSTED_MARK_BIT,
-};
+use cni_protocol::{HOST_CLIENTS_TABLE as TABLE, UNTRUSTED_MARK_BIT, trusted_rule};
 
 const UNTRUSTED: [&str; 4] = ["kubepods.slice", "kubepods", "user.slice", "machine.slice"];
 
@@ -65,15 +63,14 @@ fn script(own: &str, exists: impl Fn(&str) -> bool) -> String {
             "add rule inet {TABLE} output oifname ovn-k8s-mp0 {client} meta mark set meta mark | {mark}"
         )
     }));
-    let trust = format!("meta mark set meta mark | {}", 1_u32 << TRUSTED_MARK_BIT);
-    lines.push(format!(
-        "add rule inet {TABLE} output oifname ovn-k8s-mp0 meta mark & {mark} == 0 {trust} comment \"{TRUSTED_RULE}\""
-    ));
+    lines.push(format!("add rule inet {TABLE} output {}", trusted_rule()));
     lines.join("; ")
 }
 
 #[cfg(test)]
 mod tests {
+    use cni_protocol::TRUSTED_RULE;
+
     use super::*;
 
     #[test]

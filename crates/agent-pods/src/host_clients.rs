@@ -1,13 +1,14 @@
 //! Follows the CNI plugin's nftables table, which tells the kubelet from other host processes.
 //!
-//! Out: what locked ports admit, and the condition `HostClientsMarked`. Only the plugin can write the table.
+//! Out: what locked ports admit, and the condition `HostClientsMarked`. Only the plugin can create the table.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use agent_core::nft::Keeper;
 use api::reports::HOST_CLIENTS_MARKED;
-use cni_protocol::{HOST_CLIENTS_TABLE, TRUSTED_RULE};
+use cni_protocol::{HOST_CLIENTS_TABLE, TRUSTED_RULE, trusted_rule};
+use host::nft::{NftError, elements};
 use model::Cause;
 use telemetry::{Chain, Condition, WarnOnce};
 
@@ -21,12 +22,12 @@ pub(crate) async fn run(node: Arc<Node>) {
     let (mut keeper, mut switch) = (Keeper::of(HOST_CLIENTS_TABLE), node.switch.watch());
     let mut warned = WarnOnce::<&str>::default();
     loop {
-        let listing = host::nft::elements::listing("inet", HOST_CLIENTS_TABLE).await;
+        let listing = read_upgraded().await;
         if let Err(error) = &listing {
             warned.warn(
                 "list",
                 format!(
-                    "cannot read table inet {HOST_CLIENTS_TABLE}: {}",
+                    "cannot read or upgrade table inet {HOST_CLIENTS_TABLE}: {}",
                     Chain(error)
                 ),
             );
@@ -40,6 +41,17 @@ pub(crate) async fn run(node: Arc<Node>) {
             }
         }
     }
+}
+
+/// Lists the table. An older plugin's table first gets the trusted rule, which names no cgroup. Without it, the ports could not
+/// require a mark, and a firewall reload would open them.
+async fn read_upgraded() -> Result<String, NftError> {
+    let listing = elements::listing("inet", HOST_CLIENTS_TABLE).await?;
+    if supported(&listing) != Some(Admit::Unmarked) {
+        return Ok(listing);
+    }
+    elements::append(HOST_CLIENTS_TABLE, "output", &trusted_rule()).await?;
+    elements::listing("inet", HOST_CLIENTS_TABLE).await
 }
 
 /// The strictest mode in which the listed rules let the kubelet in.
@@ -113,7 +125,7 @@ mod tests {
         let older = "meta skuid != 0 meta mark set meta mark | 0x00200000";
         assert_eq!(supported(older), Some(Admit::Unmarked));
         assert_eq!(
-            supported(&format!("{older}\ncomment \"{TRUSTED_RULE}\"")),
+            supported(&format!("{older}\n{}", trusted_rule())),
             Some(Admit::Trusted)
         );
         assert_eq!(supported("table inet noverlay-host-clients {\n}"), None);

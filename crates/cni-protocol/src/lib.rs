@@ -32,6 +32,15 @@ pub const HOST_CLIENTS_TABLE: &str = "noverlay-host-clients";
 /// The comment of the rule that sets [`TRUSTED_MARK_BIT`]. Older plugins lack that rule.
 pub const TRUSTED_RULE: &str = "system-services";
 
+/// The last rule of that table's chain `output`. It trusts what the rules before it have not marked.
+#[must_use]
+pub fn trusted_rule() -> String {
+    let (untrusted, trusted) = (1_u32 << UNTRUSTED_MARK_BIT, 1_u32 << TRUSTED_MARK_BIT);
+    format!(
+        "oifname ovn-k8s-mp0 meta mark & {untrusted} == 0 meta mark set meta mark | {trusted} comment \"{TRUSTED_RULE}\""
+    )
+}
+
 /// The maximum length of a message, in bytes.
 pub const MAX_MESSAGE: u64 = 1 << 20;
 

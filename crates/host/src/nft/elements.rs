@@ -34,6 +34,16 @@ pub async fn delete(family: &str, name: &str) -> Result<bool, NftError> {
     }
 }
 
+/// Appends a rule to a chain in family `inet`.
+///
+/// # Errors
+/// If nft cannot be run, or the chain does not exist.
+pub async fn append(table: &str, chain: &str, rule: &str) -> Result<(), NftError> {
+    // The listing keeps nft from reading other tables (see `confined`).
+    let script = format!("add rule {INET} {table} {chain} {rule}\nlist table {INET} {table}\n");
+    run(&["--terse", "-f", "-"], Some(script)).await.map(drop)
+}
+
 /// The definition of a table.
 #[derive(Debug, Clone)]
 pub struct ElementTable {
