@@ -155,9 +155,10 @@ rules:
   resources: [clusteruserdefinednetworks]
   verbs: [list, watch]
 # Adopt mode without FRR's sockets: a rollback waits until FRR no longer advertises the node's pod subnets.
+# Build mode: the fabric guard covers the peers of bootstrap files.
 - apiGroups: [frrk8s.metallb.io]
   resources: [frrnodestates]
-  verbs: [get]
+  verbs: [get, list, watch]
 - apiGroups: [noverlay.io]
   resources: [noderoutes]
   verbs: [get, create, patch]

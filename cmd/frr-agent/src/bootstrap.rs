@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use api::frr_state::peers::{self, Peer};
 use frr::config::{NodeConfig, NodeInput};
 use frr_edge::Frr;
 use model::frr::FrrConfiguration;
@@ -29,6 +30,7 @@ pub(crate) struct Bootstrap {
     /// Their namespace is the file's path, so that messages name it.
     pub(crate) objects: Vec<Arc<FrrConfiguration>>,
     pub(crate) config: NodeConfig,
+    pub(crate) peers: BTreeSet<Peer>,
 }
 
 /// The file on disk. The reconciler loads it, and a clone watches it.
@@ -109,6 +111,7 @@ fn parse(file: &input::File, node: &NodeName) -> Result<Bootstrap> {
         bail!("{duplicate}");
     }
     let (mut objects, mut names) = (Vec::new(), BTreeSet::new());
+    let mut peers = BTreeSet::new();
     for object in documents.objects() {
         let object = object?;
         let decoded = decode(&file.name, &object).with_context(|| object.place.to_string())?;
@@ -119,6 +122,7 @@ fn parse(file: &input::File, node: &NodeName) -> Result<Bootstrap> {
             object.place
         );
         objects.push(decoded);
+        peers.extend(peers::decode(&object.value));
     }
     ensure!(!objects.is_empty(), "{} has no FRRConfiguration", file.name);
     let config = frr::merge(&NodeInput {
@@ -136,7 +140,11 @@ fn parse(file: &input::File, node: &NodeName) -> Result<Bootstrap> {
         "{}: routers[].id is required, because setting it later resets the sessions; use the node's IPv4 address",
         file.name
     );
-    Ok(Bootstrap { objects, config })
+    Ok(Bootstrap {
+        objects,
+        config,
+        peers,
+    })
 }
 
 fn decode(file: &str, object: &input::Object) -> Result<Arc<FrrConfiguration>> {
@@ -200,6 +208,17 @@ mod tests {
     fn the_example_is_valid() {
         let config = parsed(EXAMPLE.to_owned()).unwrap().config;
         assert!(frr::render(&config).contains("neighbor eth1 interface remote-as external"));
+    }
+
+    #[test]
+    fn only_numbered_neighbors_are_peers_to_guard() {
+        let file = parsed(
+            EXAMPLE
+                .replace("interface: eth0", "address: 192.0.2.1")
+                .replace("neighbor eth0", "neighbor 192.0.2.1"),
+        )
+        .unwrap();
+        assert_eq!(peers::to_annotation(&file.peers), "192.0.2.1/32:179");
     }
 
     #[tokio::test]

@@ -24,6 +24,7 @@ use crate::report::{MANAGED_BY, Said};
 pub(crate) struct Caches {
     pub(crate) sources: Cache<Source>,
     pub(crate) node: Cache<Node>,
+    pub(crate) is_shutting_down: tokio::sync::watch::Receiver<bool>,
 }
 
 impl Caches {
@@ -38,7 +39,13 @@ impl Caches {
             move |_: Option<&ObjectKey>| queue.enqueue(Configuration)
         };
         let nodes: kube::Api<KubeNode> = kube::Api::all(client.clone());
+        let (shutdown, is_shutting_down) = tokio::sync::watch::channel(false);
+        let decode_node = move |node: &KubeNode| {
+            shutdown.send_replace(crate::shutdown::is_reported(node));
+            api::decode_node(node)
+        };
         Self {
+            is_shutting_down,
             sources: installed.watch(
                 untyped::<FRRConfiguration>(client.clone(), Some(namespace)),
                 None,
@@ -48,7 +55,7 @@ impl Caches {
             node: watch(
                 nodes,
                 Some(&format!("metadata.name={node}")),
-                api::decode_node,
+                decode_node,
                 enqueue(),
             ),
         }
@@ -103,6 +110,9 @@ fn decode_state(object: &DynamicObject) -> State {
             conversion: text("lastConversionResult").unwrap_or_default(),
             reload: text("lastReloadResult"),
             running: text("runningConfig"),
+            bootstrap_peers: Some(api::frr_state::peers::from_annotations(
+                kube::ResourceExt::annotations(object),
+            )),
         },
     }
 }

@@ -141,6 +141,11 @@ impl ConfigurationReconciler {
             conversion,
             reload: outcome.map(|outcome| self.evaluate(outcome)),
             running: None,
+            bootstrap_peers: self
+                .bootstrap
+                .as_ref()
+                .ok()
+                .map(|file| file.iter().flat_map(|file| &file.peers).copied().collect()),
         });
         self.reports.enqueue(Report);
         Action::Done

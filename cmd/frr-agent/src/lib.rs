@@ -25,6 +25,7 @@ mod mgmtd;
 mod report;
 mod secrets;
 mod sessions;
+mod shutdown;
 
 use std::future::Future;
 use std::path::PathBuf;
@@ -204,6 +205,11 @@ fn spawn_tasks(daemon: &mut Daemon, shared: Shared, bootstrap_file: Option<PathB
     }
     let report = ReportReconciler::new(&shared);
     let sessions = SessionReconciler::new(&shared);
+    let marker = shutdown::keep_marker(
+        frr.vty_socket.clone(),
+        shared.caches.is_shutting_down.clone(),
+    );
+    daemon.spawn_source("node shutdown", marker);
     daemon.spawn_source("heartbeat", heartbeat(&shared));
     let (frr, queues) = (shared.frr, shared.queues);
     let checks = shared.egress.run(

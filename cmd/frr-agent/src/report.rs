@@ -4,11 +4,13 @@
 //! Invariant: a status fits into the API server's store; without a Node there is no report of it; what frr-k8s writes is left
 //! alone. Not here: what happened.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use api::frr_state::FRRNodeState;
+use api::frr_state::peers::{self, BOOTSTRAP_PEERS, Peer};
 use frr_edge::Frr;
 use kube_edge::heartbeat::Written;
 use kube_edge::{Cache, Entry, WriteError, Writer};
@@ -54,6 +56,8 @@ pub(crate) struct Said {
     pub(crate) conversion: String,
     pub(crate) reload: Option<String>,
     pub(crate) running: Option<String>,
+    /// For the fabric guard. Unknown while the bootstrap file is invalid.
+    pub(crate) bootstrap_peers: Option<BTreeSet<Peer>>,
 }
 
 /// What the configuration loop has to say; cheap to clone.
@@ -221,6 +225,7 @@ impl ReportReconciler {
             }),
             running: (running.map(|text| fitting(text, LONGEST_RUNNING)))
                 .or(before.running.clone()),
+            bootstrap_peers: said.bootstrap_peers.or(before.bootstrap_peers.clone()),
         };
         if exists && before == wanted {
             self.readiness.set("first pass", true);
@@ -233,8 +238,8 @@ impl ReportReconciler {
             self.enqueue_at(*at + ECHO);
             return Ok(());
         }
-        if !exists {
-            let body = json!({"metadata": {"labels": {MANAGED_BY.0: MANAGED_BY.1}}, "spec": {}});
+        if !exists || before.bootstrap_peers != wanted.bootstrap_peers {
+            let body = json!({"metadata": metadata(&wanted), "spec": {}});
             self.writer.apply::<FRRNodeState>(key, None, body).await?;
         }
         let status = json!({
@@ -261,6 +266,20 @@ impl Reconciler for ReportReconciler {
     /// May be cancelled anywhere: the next one compares with what stands there.
     async fn reconcile(&mut self, _: &Report) -> Action {
         self.report().await
+    }
+}
+
+fn metadata(report: &Said) -> serde_json::Value {
+    match report
+        .bootstrap_peers
+        .as_ref()
+        .filter(|all| !all.is_empty())
+    {
+        Some(all) => json!({
+            "labels": {MANAGED_BY.0: MANAGED_BY.1, BOOTSTRAP_PEERS: "true"},
+            "annotations": {BOOTSTRAP_PEERS: peers::to_annotation(all)},
+        }),
+        None => json!({"labels": {MANAGED_BY.0: MANAGED_BY.1}}),
     }
 }
 

@@ -47,7 +47,8 @@ pub(crate) fn start(
         world.networks.installed.clone(),
         &sources.settings.managed.frr_namespace,
     );
-    let (guarded, guard) = agent_policy::fabric::start(context, installed, namespace, receiver);
+    let (guarded, guard) =
+        agent_policy::fabric::start(context, installed, namespace, is_required, receiver);
     let (sources, nodes, mut planned) = (sources.clone(), world.nodes.clone(), planned.clone());
     let publish = async move {
         while !leave && planned.changed().await.is_ok() {

@@ -1,10 +1,11 @@
 //! Keeps the fabric guard's ACLs on every pod switch, in both modes and without `[pod-network] network-policy`.
 //!
-//! In: the nodes' addresses, FRRConfigurations, exempt namespaces and the switch ports. Out: one port group per switch.
+//! In: the nodes' addresses, their BGP peers, exempt namespaces and the switch ports. Out: one port group per switch.
 //! Invariant: while an input is unknown, existing rows stay, and a switch without any is guarded with what is known.
 //! Not here: what the ACLs match (`plan_policy::fabric`).
 
 mod admission;
+mod peers;
 mod switches;
 
 use std::sync::Arc;
@@ -13,25 +14,21 @@ use std::time::Duration;
 use agent_core::readiness::Check;
 use agent_core::transact::transact;
 use agent_core::{COMPONENT, Context};
-use api::frr_configuration::FRRConfiguration;
 use k8s_openapi::api::core::v1::Namespace;
-use kube::api::{Api, ApiResource, DynamicObject};
+use kube::api::Api;
 use kube_edge::{Cache, Installed};
 use model::ObjectKey;
 use model::node::addresses::NodeAddresses;
 use ovsdb::{AccessError, Client, Condition, Datum, MonitorTable, Replica, Transaction};
-use plan_policy::fabric::{EXEMPT_LABEL, Fabric, Peer};
+use plan_policy::fabric::{EXEMPT_LABEL, Fabric};
 use telemetry::{Chain, WarnOnce};
 use tokio::sync::{Notify, watch};
 
 pub use self::admission::{Guarded, Unguarded};
-use crate::decode;
+use self::peers::Peers;
 use crate::north::{ACL, PORT, PORT_GROUP, diff};
 
 const NAME: &str = "fabric-guard";
-/// Generated objects exist for each node, and name only nodes or the neighbors of other objects.
-const NOT_GENERATED: &str =
-    "!k8s.ovn.org/route-advertisements,!k8s.ovn.org/managed-internal-fabric";
 const RETRY: Duration = Duration::from_secs(1);
 
 /// What the node-agent asks of the guard.
@@ -51,8 +48,7 @@ pub enum Wanted {
 struct Guard {
     context: Context,
     client: Client,
-    installed: Installed,
-    peers: Cache<Vec<Peer>>,
+    peers: Peers,
     exempt: Cache<()>,
     /// The destinations, and the nodes and the revision of `peers` that they were made from.
     fabric: (Fabric, Wanted, u64),
@@ -61,20 +57,19 @@ struct Guard {
 /// Registers the readiness check, and returns the handle for admitting pods and the loop, which never ends.
 pub fn start(
     context: Context,
-    installed: Installed,
+    mut installed: Installed,
     frr_namespace: &str,
+is_build_mode: bool,
     mut wanted: watch::Receiver<Wanted>,
 ) -> (Guarded, impl Future<Output = ()> + Send + use<>) {
     let wake = Arc::<Notify>::default();
     let waker = Arc::clone(&wake);
     let changed = move |_: Option<&ObjectKey>| waker.notify_one();
-    let api = kube_edge::untyped::<FRRConfiguration>(context.kube.clone(), Some(frr_namespace));
-    let peers = |object: &DynamicObject| decode::peers::decode(&object.data);
     let namespaces = Api::<Namespace>::all(context.kube.clone());
     let mut check = Check::new(NAME, &context.readiness);
     let mut guard = Guard {
         client: context.connect_north(monitor()),
-        peers: installed.watch_labeled(api, NOT_GENERATED, peers, changed.clone()),
+        peers: Peers::watch(&context.kube, &installed, frr_namespace, is_build_mode, changed.clone()),
         exempt: kube_edge::cache::watch_labelled(
             namespaces,
             &format!("{EXEMPT_LABEL}=true"),
@@ -82,7 +77,6 @@ pub fn start(
             changed,
         ),
         fabric: (Fabric::default(), Wanted::Unknown, 0),
-        installed,
         context,
     };
     let guarded = Guarded(guard.client.clone());
@@ -102,6 +96,7 @@ pub fn start(
             check.record(cause.as_deref());
             tokio::select! {
                 () = wake.notified() => {}
+                () = installed.changed() => {}
                 Ok(()) = status.changed() => {}
                 Ok(()) = wanted.changed() => {}
                 () = tokio::time::sleep(RETRY), if cause.is_some() => {}
@@ -147,10 +142,8 @@ impl Guard {
             Wanted::Off => missing = None,
             Wanted::On(_) if (&wanted, revision) == (&self.fabric.1, self.fabric.2) => {}
             Wanted::On(nodes) => {
-                let peers = self
-                    .peers
-                    .with(|all| Vec::from_iter(all.values().flat_map(|entry| entry.value.clone())));
-                let fabric = Fabric::new(&Vec::from_iter(nodes.iter().map(Arc::as_ref)), &peers);
+                let peers = self.peers.all();
+let fabric = Fabric::new(&Vec::from_iter(nodes.iter().map(Arc::as_ref)), &peers);
                 self.fabric = (fabric, wanted.clone(), revision);
             }
         }
@@ -174,16 +167,7 @@ impl Guard {
     }
 
     fn missing(&self) -> Option<String> {
-        let (resource, refusal) = if !self.exempt.ready() {
-            ("namespaces", self.exempt.refused())
-        } else if self
-            .installed
-            .is_complete(&ApiResource::erase::<FRRConfiguration>(&()), &self.peers)
-        {
-            return None;
-        } else {
-            ("frrconfigurations", self.peers.refused())
-        };
+        let (resource, refusal) = if self.exempt.ready() { self.peers.unlisted()? } else { ("namespaces", self.exempt.refused()) };
         let advice =
             refusal.map(|code| format!(" (status {code}); apply this release's manifests"));
         Some(format!(

@@ -49,7 +49,7 @@ const NODE: Fields = fields!("",
 const CUSTOM: Fields = fields!("spec status", "metadata": METADATA);
 
 const FRR_NODE_STATE: Fields = fields!("",
-    "metadata": only("name labels creationTimestamp"),
+    "metadata": fields!("name labels creationTimestamp", "annotations": only("noverlay.io/")),
     "status": only("lastConversionResult lastReloadResult"),
 );
 

@@ -22,7 +22,10 @@ pub(super) fn load(snapshot: &Snapshot) -> Option<Fabric> {
         .frr_configurations
         .iter()
         .flat_map(serde_json::to_value);
-    let peers = Vec::from_iter(objects.flat_map(|object| decode::peers::decode(&object)));
+    let mut peers = Vec::from_iter(objects.flat_map(|object| decode::peers::decode(&object)));
+    for state in &snapshot.frr_states {
+        peers.extend(decode::peers::from_annotations(state.annotations()));
+    }
     Some(Fabric::new(&Vec::from_iter(&nodes), &peers))
 }
 

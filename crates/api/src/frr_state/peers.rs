@@ -1,11 +1,40 @@
-//! Finds the BGP peers of an FRRConfiguration, for the fabric guard.
+//! Finds the BGP peers of an FRRConfiguration or a bootstrap file, for the fabric guard.
 //!
 //! An invalid object counts too, because FRR may still run an earlier version of it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use model::Prefix;
 use model::node::addresses::BGP_PORT;
-use plan_policy::fabric::Peer;
 use serde_json::Value;
+
+/// The annotation of an FRRNodeState with the peers of the node's bootstrap file. A label with this key selects such objects.
+pub const BOOTSTRAP_PEERS: &str = "noverlay.io/bootstrap-peers";
+
+/// A BGP neighbor or listen range, with its TCP port.
+pub type Peer = (Prefix, u16);
+
+/// The value of [`BOOTSTRAP_PEERS`], such as `192.0.2.1/32:179,fd00::/64:179`.
+#[must_use]
+pub fn to_annotation(peers: &BTreeSet<Peer>) -> String {
+    Vec::from_iter(
+        peers
+            .iter()
+            .map(|(prefix, port)| format!("{prefix}:{port}")),
+    )
+    .join(",")
+}
+
+/// Reads [`BOOTSTRAP_PEERS`], and skips malformed entries.
+#[must_use]
+pub fn from_annotations(annotations: &BTreeMap<String, String>) -> BTreeSet<Peer> {
+    let text = annotations.get(BOOTSTRAP_PEERS).map_or("", String::as_str);
+    let entry = |entry: &str| -> Option<Peer> {
+        let (prefix, port) = entry.rsplit_once(':')?;
+        Some((prefix.parse().ok()?, port.parse().ok()?))
+    };
+    text.split(',').filter_map(entry).collect()
+}
 
 /// The neighbors and listen ranges of an object, including those in its raw configuration.
 #[must_use]
@@ -53,6 +82,14 @@ fn peer(address: &str, port: Option<u16>) -> Option<Peer> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn the_annotation_keeps_its_valid_entries() {
+        let valid = "192.0.2.1/32:1179,fd00::/64:179";
+        let text = format!("x,{valid},192.0.2.2/32:65536,");
+        let peers = super::from_annotations(&[(super::BOOTSTRAP_PEERS.to_owned(), text)].into());
+        assert_eq!(super::to_annotation(&peers), valid);
+    }
+
     #[test]
     fn declared_and_raw_peers_are_found() {
         let object = serde_json::json!({"spec": {
