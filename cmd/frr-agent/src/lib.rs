@@ -206,7 +206,7 @@ fn spawn_tasks(daemon: &mut Daemon, shared: Shared, bootstrap_file: Option<PathB
     let report = ReportReconciler::new(&shared);
     let sessions = SessionReconciler::new(&shared);
     let marker = shutdown::keep_marker(
-        frr.vty_socket.clone(),
+        shared.frr.vty_socket.clone(),
         shared.caches.is_shutting_down.clone(),
     );
     daemon.spawn_source("node shutdown", marker);

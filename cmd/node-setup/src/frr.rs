@@ -4,6 +4,7 @@
 
 mod daemons;
 pub(crate) mod sessions;
+mod shutdown;
 pub(crate) mod standby;
 
 use anyhow::Result;
@@ -16,12 +17,21 @@ use crate::vswitch::Directories;
 
 pub(crate) fn run(directories: &Directories) -> Result<()> {
     let mut termination = Termination::watch()?;
+    let shutdown = shutdown::Detector::watch()?;
     daemons::configure_vtysh()?;
     let locks = daemons::locks()?;
     log("FRR starts when the external bridge exists");
     let mut running = None;
     let mut known = None;
-    while !termination.requested() {
+    loop {
+        // SIGCONT counts only if SIGTERM came before it, so it is read first.
+        let was_continued = shutdown.take_signal();
+        if termination.requested() {
+            if running.is_some() && (was_continued || shutdown.is_under_way()) {
+                shutdown::withdraw_routes();
+            }
+            return Ok(());
+        }
         let moved = bridge::last_move(directories);
         if moved != known {
             if known.is_some() {
@@ -40,5 +50,4 @@ pub(crate) fn run(directories: &Directories) -> Result<()> {
         }
         std::thread::sleep(2 * TICK);
     }
-    Ok(())
 }
