@@ -30,6 +30,7 @@ mod network_in_force;
 pub mod networks;
 pub mod paths;
 mod planned;
+mod pod_bypass;
 mod pod_network;
 mod probing;
 mod refused_vrfs;
@@ -199,6 +200,10 @@ fn start_build(daemon: &mut Daemon, sources: &Sources, planned: &PlannedReceiver
     spawn::bridge(daemon, sources, planned.clone());
     spawn::south(daemon, sources, planned.clone(), south);
     spawn::port(daemon, sources, planned.clone());
+    if sources.settings.gateway.pod_bypass {
+        let faults = daemon.readiness.faults().clone();
+        daemon.spawn_source("pod bypass", pod_bypass::report(planned.clone(), faults));
+    }
 }
 
 /// Starts what only adopt mode has, and returns its state machine.

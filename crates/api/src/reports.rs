@@ -15,3 +15,5 @@ mod tests;
 
 /// A node condition: present and False while locked pods lack the CNI plugin's nftables rules.
 pub const HOST_CLIENTS_MARKED: &str = "HostClientsMarked";
+/// A node condition: present with `[gateway] pod-bypass`, and True while the node uses the bypass. False is no fault.
+pub const POD_BYPASS: &str = "PodBypass";

@@ -31,6 +31,14 @@ pub(super) fn render(view: &View<'_>, is_wide: bool, color: Color) -> String {
         text.push_str(&node_networks(&view.nodes));
     }
     if view.is_single {
+        for is_used in view.nodes.iter().filter_map(|node| node.pod_bypass) {
+            let state = if is_used {
+                "in use"
+            } else {
+                "configured, but not in use"
+            };
+            text.push_str(&format!("\nconntrack bypass: {state}\n"));
+        }
         text.push_str(&peers(&view.nodes));
     } else {
         text.push_str(&view.report.cluster_tables());

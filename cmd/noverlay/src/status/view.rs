@@ -48,6 +48,9 @@ pub(super) struct NodeView<'a> {
     pub(super) is_silent: bool,
     /// Sessions whose BFD is configured and not up.
     pub(super) bfd_down: Option<usize>,
+    /// Whether the conntrack bypass is in use, if it is configured and the report is current.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) pod_bypass: Option<bool>,
     pub(super) networks: Vec<NetworkView<'a>>,
     /// Only if this node was asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -134,6 +137,11 @@ impl<'a> NodeView<'a> {
         let sessions_stale = is_lost || node.sessions_are_stale();
         let networks = node.routes.into_iter().flat_map(|status| &status.networks);
         let network = |network| NetworkView::of(network, !routes_stale, !is_silent);
+        let mut conditions = node
+            .routes
+            .into_iter()
+            .flat_map(|status| &status.conditions);
+        let bypass = conditions.find(|condition| condition.type_ == api::reports::POD_BYPASS);
         let sessions = node.sessions.iter();
         let bfd_down = sessions.clone().filter(|session| session.bfd_down).count();
         let peers = sessions.map(|session| PeerView::of(session, !sessions_stale));
@@ -148,6 +156,9 @@ impl<'a> NodeView<'a> {
             sessions_stale,
             is_silent,
             bfd_down: (!sessions_stale && line.knows_sessions()).then_some(bfd_down),
+            pod_bypass: bypass
+                .filter(|_| !is_silent)
+                .map(|condition| condition.status == "True"),
             networks: networks.map(network).collect(),
             peers: with_peers.then(|| peers.collect()),
         }

@@ -13,6 +13,18 @@ use crate::snapshot::{NetworkView, PodBypass};
 
 const CHAIN: &str = "noverlay-untracked";
 
+impl crate::Plan {
+    /// Whether the plan has the conntrack bypass of either gateway mode.
+    #[must_use]
+    pub fn has_pod_bypass(&self) -> bool {
+        self.nft.chains.contains_key(CHAIN)
+            || self
+                .learn
+                .values()
+                .any(|inputs| inputs.bypass == PodBypass::On)
+    }
+}
+
 /// The node's subnets, if nothing on the host translates their traffic with remote pods.
 ///
 /// A third-party Service proxy might. Without outbound SNAT, a remote pod can reach a host port with its own address.
