@@ -259,7 +259,7 @@ mod tests {
             ("/32", "/33", "/33"),
             ("bfdProfile: leaf", "bfdProfile: other", "other"),
             (
-                "bfdProfile: leaf",
+                "password: CHANGE-ME",
                 "passwordSecret: {name: a}",
                 "use password",
             ),

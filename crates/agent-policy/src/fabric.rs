@@ -59,7 +59,7 @@ pub fn start(
     context: Context,
     mut installed: Installed,
     frr_namespace: &str,
-is_build_mode: bool,
+    is_build_mode: bool,
     mut wanted: watch::Receiver<Wanted>,
 ) -> (Guarded, impl Future<Output = ()> + Send + use<>) {
     let wake = Arc::<Notify>::default();
@@ -69,7 +69,13 @@ is_build_mode: bool,
     let mut check = Check::new(NAME, &context.readiness);
     let mut guard = Guard {
         client: context.connect_north(monitor()),
-        peers: Peers::watch(&context.kube, &installed, frr_namespace, is_build_mode, changed.clone()),
+        peers: Peers::watch(
+            &context.kube,
+            &installed,
+            frr_namespace,
+            is_build_mode,
+            changed.clone(),
+        ),
         exempt: kube_edge::cache::watch_labelled(
             namespaces,
             &format!("{EXEMPT_LABEL}=true"),
@@ -143,7 +149,7 @@ impl Guard {
             Wanted::On(_) if (&wanted, revision) == (&self.fabric.1, self.fabric.2) => {}
             Wanted::On(nodes) => {
                 let peers = self.peers.all();
-let fabric = Fabric::new(&Vec::from_iter(nodes.iter().map(Arc::as_ref)), &peers);
+                let fabric = Fabric::new(&Vec::from_iter(nodes.iter().map(Arc::as_ref)), &peers);
                 self.fabric = (fabric, wanted.clone(), revision);
             }
         }
@@ -167,7 +173,11 @@ let fabric = Fabric::new(&Vec::from_iter(nodes.iter().map(Arc::as_ref)), &peers)
     }
 
     fn missing(&self) -> Option<String> {
-        let (resource, refusal) = if self.exempt.ready() { self.peers.unlisted()? } else { ("namespaces", self.exempt.refused()) };
+        let (resource, refusal) = if self.exempt.ready() {
+            self.peers.unlisted()?
+        } else {
+            ("namespaces", self.exempt.refused())
+        };
         let advice =
             refusal.map(|code| format!(" (status {code}); apply this release's manifests"));
         Some(format!(

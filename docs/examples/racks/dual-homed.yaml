@@ -15,12 +15,14 @@ spec:
       neighbors:
       - interface: eth0
         dynamicASN: external
+        passwordSecret: {name: leaves}
         bfdProfile: leaf
         connectTime: 2s
         enableGracefulRestart: true
         toReceive: {allowed: {mode: all}}
       - interface: eth1
         dynamicASN: external
+        passwordSecret: {name: leaves}
         bfdProfile: leaf
         connectTime: 2s
         enableGracefulRestart: true

@@ -4,10 +4,10 @@ apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
 - ../../base
+- ../../base/generated-password
 - ../../crds
 - namespaces.yaml
 - frr-agent.yaml
-- generated-password.yaml
 patches:
 - path: node-agent.yaml
 configMapGenerator:

@@ -5,6 +5,7 @@ kind: Kustomization
 resources:
 - ../../base
 - ../../base/adopt
+- ../../base/generated-password
 - ../../crds/noverlay
 patches:
 - path: node-agent.yaml

@@ -19,8 +19,13 @@ pub(super) struct Peers {
 
 impl Peers {
     /// Only build mode has bootstrap files.
-    pub(super) fn watch(kube: &kube::Client, installed: &Installed, namespace: &str, is_build_mode: bool,
-        changed: impl Fn(Option<&ObjectKey>) + Clone + Send + 'static) -> Self {
+    pub(super) fn watch(
+        kube: &kube::Client,
+        installed: &Installed,
+        namespace: &str,
+        is_build_mode: bool,
+        changed: impl Fn(Option<&ObjectKey>) + Clone + Send + 'static,
+    ) -> Self {
         let api = kube_edge::untyped::<FRRConfiguration>(kube.clone(), Some(namespace));
         let declared = |object: &DynamicObject| decode(&object.data);
         let cache = installed.watch_labeled(api, NOT_GENERATED, declared, changed.clone());
@@ -28,11 +33,16 @@ impl Peers {
         if is_build_mode {
             // The status holds FRR's entire configuration.
             let api = Api::<PartialObjectMeta<FRRNodeState>>::all(kube.clone());
-            let reported = |state: &PartialObjectMeta<FRRNodeState>| Vec::from_iter(from_annotations(state.annotations()));
+            let reported = |state: &PartialObjectMeta<FRRNodeState>| {
+                Vec::from_iter(from_annotations(state.annotations()))
+            };
             let cache = installed.watch_labeled(api, BOOTSTRAP_PEERS, reported, changed);
             kinds.push((ApiResource::erase::<FRRNodeState>(&()), cache));
         }
-        Self { installed: installed.clone(), kinds }
+        Self {
+            installed: installed.clone(),
+            kinds,
+        }
     }
 
     pub(super) fn revision(&self) -> u64 {
@@ -53,7 +63,8 @@ impl Peers {
     /// A resource that may have unknown objects, and the status code of its refusal.
     pub(super) fn unlisted(&self) -> Option<(&str, Option<u16>)> {
         let mut kinds = self.kinds.iter();
-        let (resource, cache) = kinds.find(|(resource, cache)| !self.installed.is_complete(resource, cache))?;
+        let (resource, cache) =
+            kinds.find(|(resource, cache)| !self.installed.is_complete(resource, cache))?;
         Some((resource.plural.as_str(), cache.refused()))
     }
 }

@@ -1,5 +1,5 @@
 # An example of /etc/noverlay/bootstrap.yaml: a node with the address 198.18.0.12 on lo, and two unnumbered links.
-# The cluster's FRRConfigurations must use the same AS number and session settings.
+# The cluster's FRRConfigurations must use the same AS number, password and session settings.
 apiVersion: frrk8s.metallb.io/v1beta1
 kind: FRRConfiguration
 metadata: {name: uplinks}
@@ -14,6 +14,7 @@ spec:
       neighbors:
       - interface: eth0
         dynamicASN: external
+        password: CHANGE-ME
         bfdProfile: leaf
         connectTime: 2s
         enableGracefulRestart: true
@@ -21,6 +22,7 @@ spec:
         toReceive: {allowed: {mode: all}}
       - interface: eth1
         dynamicASN: external
+        password: CHANGE-ME
         bfdProfile: leaf
         connectTime: 2s
         enableGracefulRestart: true

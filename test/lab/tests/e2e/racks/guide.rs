@@ -118,6 +118,11 @@ fn the_overlay_cni_routed_runs_on_dual_homed_nodes() {
     ]);
     assert!(wait(LIMIT, || shell(&lab, "n1", "ip route show proto bgp")
         .is_empty()));
+    for leaf in ["leaf1a", "leaf1b"] {
+        let vtysh = format!("vtysh --vty_socket {}/frr", lab.dir(leaf).display());
+        let words = "-c configure -c 'router bgp' -c 'neighbor NODES password CHANGE-ME'";
+        shell(&lab, leaf, &format!("{vtysh} {words}"));
+    }
     run(&lab, dual_homed);
     assert!(wait(LIMIT, || call(&["status"]).good));
     assert_healthy();
