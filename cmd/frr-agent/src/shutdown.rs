@@ -11,7 +11,10 @@ const MARKER: &str = "node-shutdown";
 
 /// The kubelet reports it only in this message.
 pub(crate) fn is_reported(node: &Node) -> bool {
-    let conditions = node.status.iter().filter_map(|status| status.conditions.as_ref());
+    let conditions = node
+        .status
+        .iter()
+        .filter_map(|status| status.conditions.as_ref());
     conditions
         .flatten()
         .filter(|condition| condition.type_ == "Ready" && condition.status == "False")
@@ -22,8 +25,14 @@ pub(crate) fn is_reported(node: &Node) -> bool {
 pub(crate) async fn keep_marker(directory: PathBuf, mut reported: watch::Receiver<bool>) {
     let path = directory.join(MARKER);
     while reported.changed().await.is_ok() {
-        let result = if *reported.borrow() { std::fs::write(&path, "") } else { std::fs::remove_file(&path) };
-        if let Err(error) = result && error.kind() != ErrorKind::NotFound {
+        let result = if *reported.borrow() {
+            std::fs::write(&path, "")
+        } else {
+            std::fs::remove_file(&path)
+        };
+        if let Err(error) = result
+            && error.kind() != ErrorKind::NotFound
+        {
             tracing::warn!(%error, "cannot update {}", path.display());
         }
     }
@@ -35,7 +44,10 @@ mod tests {
 
     #[test]
     fn other_causes_of_not_ready_are_no_shutdown() {
-        for (message, expected) in [("node is shutting down", true), ("PLEG is not healthy", false)] {
+        for (message, expected) in [
+            ("node is shutting down", true),
+            ("PLEG is not healthy", false),
+        ] {
             let ready = json!({"type": "Ready", "status": "False", "message": message});
             let node = serde_json::from_value(json!({"status": {"conditions": [ready]}})).unwrap();
             assert_eq!(super::is_reported(&node), expected);

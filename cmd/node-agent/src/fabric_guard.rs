@@ -1,6 +1,7 @@
 //! Starts the fabric guard, and tells it the nodes' addresses after each plan.
 //!
 //! In adopt mode, the guard exists while any node routes pods, because a drained node's peers still trust its address.
+//! It also stays while OVN-Kubernetes rebuilds its database, when no node may route for a while.
 
 use std::sync::Arc;
 
@@ -14,6 +15,15 @@ use crate::planned::{NodeEntry, Planned};
 use crate::sources::Sources;
 use crate::world::World;
 use crate::{PlannedReceiver, databases};
+
+/// The reasons of a network that waits for OVN-Kubernetes' rows, and was neither rolled back nor refused.
+const REBUILDING: [&str; 5] = [
+    plan_node::NOT_LOOKED_AT,
+    "NotThere",
+    "NoVrfDevice",
+    "NoRoutesOverTunnels",
+    "NotSteered",
+];
 
 /// Returns what new pods wait for in build mode.
 pub(crate) fn start(
@@ -53,7 +63,10 @@ pub(crate) fn start(
     let publish = async move {
         while !leave && planned.changed().await.is_ok() {
             let plan = planned.borrow().clone();
-            let next = plan.map_or(Wanted::Unknown, |plan| wanted(&sources, &nodes, &plan));
+            let was_on = matches!(*sender.borrow(), Wanted::On(_));
+            let next = plan.map_or(Wanted::Unknown, |plan| {
+                wanted(&sources, &nodes, &plan, was_on)
+            });
             if next != Wanted::Unknown && next != *sender.borrow() {
                 sender.send_replace(next);
             }
@@ -65,7 +78,7 @@ pub(crate) fn start(
     Ok(is_required.then_some(guarded))
 }
 
-fn wanted(sources: &Sources, nodes: &Cache<NodeEntry>, planned: &Planned) -> Wanted {
+fn wanted(sources: &Sources, nodes: &Cache<NodeEntry>, planned: &Planned, was_on: bool) -> Wanted {
     let Some(own) = nodes.get(&ObjectKey::new("", sources.node.as_str())) else {
         return Wanted::Unknown;
     };
@@ -75,7 +88,12 @@ fn wanted(sources: &Sources, nodes: &Cache<NodeEntry>, planned: &Planned) -> Wan
             all.values()
                 .any(|entry| !entry.value.node.underlay_ready.is_empty())
         });
-        let is_needed = has_rows || is_routed;
+        let is_resuming = was_on
+            && planned
+                .unbuilt
+                .values()
+                .any(|why| REBUILDING.contains(&why.reason));
+        let is_needed = has_rows || is_routed || is_resuming;
         if own.value.uninstall || !is_needed && planned.plan.is_complete() {
             return Wanted::Off;
         } else if !is_needed {
