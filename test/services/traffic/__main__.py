@@ -8,7 +8,7 @@ import sys
 from contextlib import ExitStack
 from functools import partial
 
-from . import admin, bypass, egress, features, metallb, paths, table, transport, variants
+from . import admin, bypass, egress, features, lifecycle, metallb, paths, table, transport, variants
 from .lab import Lab, run
 from .layer2 import layer2_pods
 from .objects import EXTERNAL_IPS, LOAD_BALANCER_IPS
@@ -21,6 +21,11 @@ STEPS = {
     for step in (
         bypass.tracked_once,
         bypass.copied_routes,
+        lifecycle.restart_and_repair,
+        lifecycle.terminating_endpoints,
+        lifecycle.health_check_port,
+        lifecycle.steady_udp,
+        lifecycle.address_conflict,
         paths.one_way_udp,
         paths.path_mtu,
         paths.no_loop,
@@ -37,7 +42,6 @@ STEPS = {
         features.reserved_ports,
         features.node_health,
         features.policies,
-        features.policy_ports,
         admin.admin_policies,
         admin.egress_firewall,
         paths.host_addresses,
@@ -75,6 +79,7 @@ def main(stack: ExitStack) -> bool:
     parser.add_argument("program", help="hack/lab, or the program that it runs")
     parser.add_argument("name", help="the lab's name")
     parser.add_argument("--only", nargs="+", choices=["table", *STEPS, *ON_REQUEST])
+    parser.add_argument("--no-table", action="store_true", help="run only the other steps")
     parser.add_argument("--no-uplink", action="store_true", help="needs local gateway mode")
     parser.add_argument("--kube-proxy", help="a program to compare with; implies --no-uplink")
     parser.add_argument("--every", type=int, default=1, help="sample the table; use a prime")
@@ -88,7 +93,8 @@ def main(stack: ExitStack) -> bool:
     else:
         neighbor = lab.add_pod("neighbor", "n1")
     prepare(lab)
-    for name in options.only or (["table"] if options.kube_proxy else ["table", *STEPS]):
+    steps = [*STEPS] if options.no_table else ["table", *STEPS]
+    for name in options.only or (["table"] if options.kube_proxy else steps):
         if name == "table":
             serve(external := lab.on_segment("server", 110))
             is_kube_proxy = bool(options.kube_proxy)

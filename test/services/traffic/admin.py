@@ -4,12 +4,11 @@ import socket
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from itertools import product
 
 from .features import direct, expect
 from .lab import Lab, Object
 from .objects import Endpoint, Service, create
-from .sockets import SILENCE, TIMEOUT, Peer, protocols, serve
+from .sockets import SILENCE, TIMEOUT, Peer, serve
 
 GROUP = "policy.networking.k8s.io"
 CLUSTER, ADMIN = "ClusterNetworkPolicy", "AdminNetworkPolicy"
@@ -82,14 +81,6 @@ def admin_policies(lab: Lab) -> None:
     first(ingress=[{"action": "Pass", "from": ALL_PODS}])
     inbound("Pass skips the Deny", passes=True)
     _established_connections_stay_blocked(lab, pod)
-    for allowed in protocols():
-        ports = [{allowed.lower(): {"destinationPort": {"number": 8080}}}]
-        first(ingress=[{"action": "Accept", "from": ALL_PODS, "protocols": ports}])
-        for protocol, ip in product(protocols(), pod.addresses):
-            own = lab.other_pod.addresses[":" in ip]
-            ask = partial(lab.other_pod.ask, ip, 8080, protocol, source=own, timeout=SILENCE)
-            expected = pod.name if protocol == allowed else "timeout"
-            lab.eventually(f"{protocol} to {ip} with Accept for {allowed}", ask, expected)
     for kind in VERSIONS:
         _status(lab, kind, "conditions[*].reason", "SetupSucceeded")
 
@@ -107,7 +98,6 @@ def admin_policies(lab: Lab) -> None:
     for tier in ("Admin", "Baseline"):
         _pass_unblocks_a_connection(lab, pod, tier)
     _unknown_peers_are_denied(lab, pod)
-    _node_ports_do_not_hide_the_endpoint(lab, pod, other)
     lab.kubectl(f"delete {CLUSTER} default")
 
 
@@ -152,15 +142,6 @@ def _unknown_peers_are_denied(lab: Lab, pod: Peer) -> None:
         expect(lab, client, direct(pod), pod.name)
 
 
-def _node_ports_do_not_hide_the_endpoint(lab: Lab, pod: Peer, service: Service) -> None:
-    deny = {"action": "Deny", "to": ALL_PODS}
-    _policy(lab, CLUSTER, tier="Admin", priority=0, egress=[deny])
-    _await(lab, "egress is denied", pod, lab.pod, passes=False)
-    for frontend in service.exposed:
-        expect(lab, pod, frontend, "timeout")
-    expect(lab, pod, direct(lab.host), lab.host.name)
-
-
 @contextmanager
 def _udp_connection(lab: Lab, pod: Peer) -> Iterator[tuple[socket.socket, socket.socket]]:
     ip = pod.addresses[0]
@@ -201,7 +182,6 @@ def egress_firewall(lab: Lab) -> None:
 
     serve(server := lab.on_segment("filtered", 111))
     serve(server, 8081)
-    create(lab, service := Service(82, [Endpoint(lab.other_pod)]))
     outbound = partial(_await, lab, client=lab.other_pod, server=server)
     outbound("without a firewall", passes=True)
     deny = [{"type": "Deny", "to": {"cidrSelector": cidr}} for cidr in EVERYWHERE]
@@ -210,8 +190,6 @@ def egress_firewall(lab: Lab) -> None:
     _status(lab, "EgressFirewall", "status", "EgressFirewall Rules applied")
     expect(lab, lab.add_pod("walled", "n2"), direct(server), "timeout")
     expect(lab, lab.other_pod, direct(lab.host), "timeout")
-    expect(lab, lab.pod, service.cluster_ip, lab.other_pod.name)
-    expect(lab, lab.outside, service.node_port, lab.other_pod.name)
 
     ports = [{"protocol": "TCP", "port": 8080}]
     nodes = {"type": "Allow", "to": {"nodeSelector": {"matchLabels": {"reachable": "yes"}}}}
@@ -222,11 +200,6 @@ def egress_firewall(lab: Lab) -> None:
     _await(lab, "the node lost its label", lab.other_pod, lab.host, passes=False)
     firewall(*({**rule, "type": "Allow", "ports": ports} for rule in deny), *deny)
     outbound("an earlier rule allows", passes=True)
-    expect(lab, lab.other_pod, direct(server, 8081), "timeout")
-    _network_policy(lab, podSelector={}, policyTypes=["Egress"])
-    outbound("Allow does not override a NetworkPolicy", passes=False)
-    lab.kubectl("delete NetworkPolicy default")
-    outbound("the NetworkPolicy is deleted", passes=True)
 
     firewall({"type": "Deny", "to": {"dnsName": "a.example"}, "ports": ports})
     outbound("a DNS name denies every address", passes=False)

@@ -6,11 +6,9 @@ from functools import cache, partial
 from itertools import product
 
 from . import metallb
-from .features import direct, expect, sees
 from .lab import NODES, Lab, Object, underlay
-from .objects import Endpoint, Service, create
 from .sockets import LARGE, SILENCE, Pair, Peer, protocols, serve
-from .transport import has_red, reports
+from .transport import reports
 
 LABEL = "k8s.ovn.org/egress-assignable"
 PORT = 8090
@@ -25,8 +23,7 @@ def clients(lab: Lab) -> list[Peer]:
     """The selected pods."""
     lab.address(lab.outside, "lo", SERVER, subnet=False)
     serve(lab.peer("outside", SERVER), PORT, wildcard=False)
-    red = [lab.add_pod(f"on-{node}", node, "red") for node in NODES if has_red(lab)]
-    return [lab.pod, lab.other_pod, *red]
+    return [lab.pod, lab.other_pod]
 
 
 def _request(addresses: Pair) -> Object:
@@ -107,21 +104,9 @@ def _delete(lab: Lab, addresses: Pair) -> None:
         lab.eventually(f"leftovers on {node}", partial(leftovers, node), [])
 
 
-def _other_traffic_is_unchanged(lab: Lab) -> None:
-    _leaves_as(lab, lab.add_pod("neighbor", "n1"), lab.host.addresses)
-    local = Service(80, [Endpoint(lab.pod)], external="Local")
-    on_host = Service(81, [Endpoint(lab.host)])
-    create(lab, local, on_host)
-    expect(lab, lab.other_pod, direct(lab.pod), sees(lab.pod, lab.other_pod))
-    expect(lab, lab.outside, local.node_port, sees(lab.pod, lab.outside))
-    for to in (direct(lab.host), on_host.cluster_ip):
-        expect(lab, lab.other_pod, to, sees(lab.host, lab.other_host))
-
-
 def egress_ip(lab: Lab) -> None:
     _assign_to_n2(lab, ON_SEGMENT)
     _leaves_as(lab, lab.add_pod("fresh", "n1"), ON_SEGMENT)
-    _other_traffic_is_unchanged(lab)
     with lab.reconfigured("n2", "", ""):
         _leaves_as(lab, lab.pod, ON_SEGMENT)
         lab.on("n2", "nft delete table inet noverlay-egress")

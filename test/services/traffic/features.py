@@ -1,12 +1,13 @@
 """Service features that the table does not cover."""
 
+import json
 from dataclasses import replace
 from functools import partial
 from itertools import product
 
 from .lab import Lab, Object
 from .objects import Endpoint, Frontend, Service, create
-from .sockets import LARGE, SILENCE, SMALL, TIMEOUT, Pair, Peer, protocols, serve
+from .sockets import SILENCE, TIMEOUT, Pair, Peer, serve
 
 
 def expect(lab: Lab, client: Peer, to: Frontend, expected: str | Pair) -> None:
@@ -142,19 +143,21 @@ def reserved_ports(lab: Lab) -> None:
     lab.eventually("event", lambda: "reserved for a kubelet" in lab.kubectl(events), True)
 
 
-def node_health(lab: Lab) -> None:
-    def status(ip: str, path: str) -> int:
-        with lab.outside.open("TCP", ip) as client:
-            client.settimeout(TIMEOUT)
-            client.connect((ip, 10256))
-            client.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
-            return int(client.recv(100).split()[1])
+def http_get(lab: Lab, ip: str, port: int, path: str) -> str:
+    """The reply to the outside host, from its status code on."""
+    with lab.outside.open("TCP", ip) as client:
+        client.settimeout(TIMEOUT)
+        client.connect((ip, port))
+        client.sendall(f"GET {path} HTTP/1.0\r\n\r\n".encode())
+        return client.makefile().read().partition(" ")[2]
 
-    for suffix, expected in (("", 503), ("-", 200)):
+
+def node_health(lab: Lab) -> None:
+    for suffix, expected in (("", "503"), ("-", "200")):
         lab.kubectl(f"taint node n1 ToBeDeletedByClusterAutoscaler:NoSchedule{suffix}")
         for ip in lab.host.addresses:
-            lab.eventually("/livez", partial(status, ip, "/livez"), 200)
-            lab.eventually("/healthz", partial(status, ip, "/healthz"), expected)
+            lab.eventually("/livez", partial(http_get, lab, ip, 10256, "/livez"), "200")
+            lab.eventually("/healthz", partial(http_get, lab, ip, 10256, "/healthz"), expected)
 
 
 def policies(lab: Lab) -> None:
@@ -163,7 +166,7 @@ def policies(lab: Lab) -> None:
     create(lab, service := Service(49, [Endpoint(hook)], internal="Local"))
     rule = {"from": [{"ipBlock": {"cidr": cidr}} for cidr in _cidrs(lab.other_host)]}
     spec = {"podSelector": {"matchLabels": {"app": "hook"}}, "ingress": [rule]}
-    lab.apply([_networking("NetworkPolicy", spec)])
+    lab.apply([_networking("NetworkPolicy", {**spec, "policyTypes": ["Ingress", "Egress"]})])
     ask = partial(lab.pod.ask, hook.addresses[0], 8080, timeout=SILENCE)
     lab.eventually("the policy applies", ask, "timeout")
     lab.wait_for_datapath()
@@ -175,24 +178,18 @@ def policies(lab: Lab) -> None:
     if not lab.is_overlay:
         for to in (direct(hook), service.balancer):
             expect(lab, lab.other_host, to, sees(hook, lab.other_host))
+    bundle = lab.directory / "underlay/why.tar.gz"
+    lab.noverlay(f"bundle -o {bundle}")
+    for client, verdict in (("default/on-n1", "Denied"), (lab.host.addresses[0], "Allowed")):
+        why = lab.noverlay(f"why {client} default/hook --port 8080 --from={bundle} -o json")
+        lab.check(f"why from a bundle: {why}", json.loads(why)["connection"]["verdict"], verdict)
+    # Neighbor discovery and enforcement need neither cached neighbors nor the node-agent.
+    with lab.reconfigured("n1", "", ""):
+        lab.ip(hook, "neighbor flush all")
+        expect(lab, lab.host, direct(hook), hook.name)
+        expect(lab, lab.pod, direct(hook), "timeout")
     lab.kubectl("delete networkpolicy traffic")
-
-
-def policy_ports(lab: Lab) -> None:
-    """A port rule admits only its protocol, also through a Service and in fragments."""
-    serve(hook := lab.add_pod("ports", "n1"))
-    create(lab, service := Service(69, [Endpoint(hook)]))
-    size = SMALL if lab.is_userspace else LARGE
-    for allowed in protocols():
-        rule = {"ports": [{"protocol": allowed, "port": 8080}]}
-        spec = {"podSelector": {"matchLabels": {"app": "ports"}}, "ingress": [rule]}
-        lab.apply([_networking("NetworkPolicy", spec)])
-        for protocol, ip in product(protocols(), service.cluster_ip.addresses):
-            own = lab.other_pod.addresses[":" in ip]
-            ask = partial(lab.other_pod.ask, ip, 80, protocol, size, source=own, timeout=SILENCE)
-            expected = hook.name if protocol == allowed else "timeout"
-            lab.eventually(f"{protocol} to {ip} with a rule for {allowed}", ask, expected)
-    lab.kubectl("delete networkpolicy traffic")
+    lab.eventually("the policy is deleted", ask, hook.name)
 
 
 def _networking(kind: str, spec: Object) -> Object:

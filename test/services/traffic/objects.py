@@ -26,6 +26,10 @@ class Endpoint:
     peer: Peer
     port: int = 8080
     hints: Object | None = None
+    conditions: Object = field(default_factory=dict)
+
+    def fields(self) -> Object:
+        return {"nodeName": self.peer.node, "hints": self.hints, "conditions": self.conditions}
 
 
 @dataclass
@@ -74,7 +78,7 @@ class Service:
                 },
                 "addressType": family,
                 "ports": _ports(port=to.port),
-                "endpoints": [{"addresses": [ip], "nodeName": to.peer.node, "hints": to.hints}],
+                "endpoints": [{"addresses": [ip], **to.fields()}],
             }
             for index, to in enumerate(self.endpoints)
             for family, ip in zip(("IPv4", "IPv6"), to.peer.addresses, strict=True)

@@ -53,13 +53,14 @@ class Peer:
         size: int = SMALL,
         *,
         source: str = "",
+        source_port: int = 0,
         timeout: float = TIMEOUT,
     ) -> str:
         """Returns the server's name and the address that it saw, "refused" or "timeout"."""
         with self.open(protocol, address) as client:
             client.settimeout(timeout)
             try:
-                client.bind((source, 0))
+                client.bind((source, source_port))
                 client.connect((address, port))
                 client.sendall(b"\n".rjust(size))
                 reply = client.makefile("rb").readline()

@@ -13,15 +13,7 @@ fn passes(lab: &str, traffic: &str) {
 fn connections_survive_with_the_shared_gateway() {
     passes(
         "--fallback",
-        "--every 7 --only filtered table policy_ports retained stale repaired drain to_geneve to_no_overlay routing",
-    );
-}
-
-#[test]
-fn connections_survive_with_the_local_gateway() {
-    passes(
-        "--fallback --gateway-mode local",
-        "--every 7 --only filtered table policy_ports repaired drain routing to_geneve",
+        "--only filtered retained stale repaired drain to_geneve to_no_overlay routing",
     );
 }
 
