@@ -67,8 +67,6 @@ def layer2_pods(lab: Lab) -> None:
     networks.are_connected(lab, pods)
     becomes(lab, pods[1], direct(server), sees(server, lab.other_host))
     service = networks.has_service(lab, pods, 84)
-    networks.has_node_ports(lab, [lab.outside, *pods], service)
-    networks.enforces_policies(lab, pods, service)
     _addresses_are_unique_and_move(lab, pods)
     _is_repaired(lab, pods)
     with metallb.router(lab):

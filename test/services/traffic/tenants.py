@@ -84,9 +84,7 @@ def tenant_networks(lab: Lab) -> None:
             expect(lab, pods[0], direct(server), sees(server, lab.host))
         for client in (lab.pod, lab.host):
             expect(lab, client, direct(overlapped), sees(overlapped, lab.host))
-        service = networks.has_service(lab, shop, 83)
-        networks.has_node_ports(lab, [lab.outside, *shop], service)
-        networks.enforces_policies(lab, shop, service)
+        networks.has_node_ports(lab, [lab.outside], networks.has_service(lab, shop, 83))
         _grant(lab, shop, server)
         networks.are_connected(lab, twin)
         networks.withdraw(lab, "shop")

@@ -83,6 +83,7 @@ def vrf_lite(lab: Lab) -> None:
             networks.cannot_reach(lab, lab.pod, pods[0])
             networks.cannot_reach(lab, pods[0], lab.other_pod)
         expect(lab, lab.pod, direct(public), sees(public, lab.host))
+        lab.check("routes in the main table", lab.on("n1", "ip route show root 10.151.0.0/16"), "")
         _equal_connections_stay_apart(lab, left, right)
         reports(lab, "Healthy")
         lab.check("why", lab.noverlay("why left/a left/b").split()[0], "Healthy:")

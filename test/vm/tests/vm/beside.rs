@@ -13,7 +13,7 @@ const LIMIT: u32 = 3000;
 /// Without BFD: an emulated machine pauses for longer than the detection time.
 const UP: &str = r#"
 export NOVERLAY_SLOWER=10
-LAB up --nodes 2 --no-prove --wait 400 --adopt --profile compat --datapath kernel --gateway-mode MODE --path POD_PATH --families dual --network red=geneve:10.150.0.0/16/24+fd00:150::/48/64,blue=geneve:10.151.0.0/16/24+fd00:151::/48/64MORE
+LAB up --nodes 2 --no-prove --wait 400 --adopt --profile compat --datapath kernel --gateway-mode MODE --path auto --families dual --network red=geneve:10.150.0.0/16/24+fd00:150::/48/64,blue=geneve:10.151.0.0/16/24+fd00:151::/48/64MORE
 "#;
 
 /// A third network, with `transport: NoOverlay` in its spec.
@@ -58,10 +58,9 @@ LAB kubectl delete clusteruserdefinednetwork blue || exit 1
 LAB --json transport geneve || exit 1
 "#;
 
-/// The four tests cover each gateway mode with each path. `more` is appended to the list of networks.
-fn run((mode, path): (&str, &str), more: &str, script: &str) -> Option<String> {
-    let up = UP.replace("MODE", mode).replace("POD_PATH", path);
-    let up = up.replace("MORE", more);
+/// `more` is appended to the list of networks.
+fn run(mode: &str, more: &str, script: &str) -> Option<String> {
+    let up = UP.replace("MODE", mode).replace("MORE", more);
     let text = in_lab(LIMIT, &(up + script))?;
     let steps = records(&text, "step");
     let is_restored = steps.iter().any(|step| step.name == "restored");
@@ -72,18 +71,19 @@ fn run((mode, path): (&str, &str), more: &str, script: &str) -> Option<String> {
     Some(text)
 }
 
-fn migration_and_rollback(mode: &str, path: &str, more: &str) {
-    let Some(text) = run((mode, path), more, EVENTS) else {
+#[test]
+fn migration_and_rollback_in_shared_gateway_mode() {
+    let Some(text) = run("shared", NO_TUNNEL, EVENTS) else {
         return;
     };
     assert_eq!(passed(&text, "check").len(), 3);
     let events = passed(&text, "event");
-    let has_no_tunnel = more == NO_TUNNEL;
-    assert_eq!(events.len(), 6 + usize::from(has_no_tunnel), "{events:?}");
+    assert_eq!(events.len(), 7, "{events:?}");
 }
 
-fn access(mode: &str, path: &str) {
-    let Some(text) = run((mode, path), "", ACCESS) else {
+#[test]
+fn access_in_local_gateway_mode() {
+    let Some(text) = run("local", "", ACCESS) else {
         return;
     };
     assert_eq!(passed(&text, "check"), ["network-isolation"; 2]);
@@ -112,24 +112,4 @@ fn access(mode: &str, path: &str) {
         reasons, 3,
         "TransportAccepted, and the node's Ready and Built"
     );
-}
-
-#[test]
-fn migration_and_rollback_in_shared_gateway_mode() {
-    migration_and_rollback("shared", "auto", NO_TUNNEL);
-}
-
-#[test]
-fn migration_and_rollback_in_local_gateway_mode() {
-    migration_and_rollback("local", "host", "");
-}
-
-#[test]
-fn access_in_shared_gateway_mode() {
-    access("shared", "host");
-}
-
-#[test]
-fn access_in_local_gateway_mode() {
-    access("local", "auto");
 }

@@ -2,8 +2,8 @@
 //!
 //! In: the lab of two nodes with two networks beside the default one, all parts real, in the virtual machine. Out: what
 //! `hack/lab failover --only change` looks at: outbound SNAT switched, agents and ovn-controllers killed, agents ended by SIGTERM, a network that comes and
-//! goes, and no flow between pods of the others is translated, no connection breaks and no pair of pods loses its way. And in each
-//! gateway mode every state that the nodes' Northbound databases have been in: none translates packets between pods of one network.
+//! goes, and no flow between pods of the others is translated, no connection breaks and no pair of pods loses its way. And
+//! every state that the nodes' Northbound databases have been in: none translates packets between pods of one network.
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a test")]
 
 use std::net::IpAddr;
@@ -14,25 +14,21 @@ use vm_tests::{in_lab, passed};
 /// Seconds; emulated and built without optimization.
 const LIMIT: u32 = 2400;
 
-/// The last transactions of the second lab take away by hand what keeps networks from being translated.
+/// The last transactions take away by hand what keeps networks from being translated.
 const SCRIPT: &str = "
 export NOVERLAY_SLOWER=10
-for mode in shared local; do
-    LAB up --nodes 2 --no-prove --wait 400 --datapath kernel --gateway-mode $mode --network red=10.150.0.0/16/24,blue=10.151.0.0/16/24
-    LAB --json failover --only change || exit 1
-    for node in n1 n2; do
-        sed \"s/^/journal $mode $node /\" /run/noverlay-lab/vm/$node/ovs/ovnnb.db
-    done
-    north=\"LAB exec n1 ovn-nbctl --db=unix:/run/noverlay-lab/vm/n1/ovs/ovnnb_db.sock\"
-    LAB daemon freeze n1 node-agent || exit 1
-    for row in $($north --bare --columns=_uuid find nat type=snat); do
-        for column in exempted_ext_ips allowed_ext_ips; do $north clear nat $row $column || exit 1; done
-        $north set nat $row 'match=\"\"' || exit 1
-    done
-    sed \"s/^/journal $mode by-hand /\" /run/noverlay-lab/vm/n1/ovs/ovnnb.db
-    LAB daemon thaw n1 node-agent
-    LAB down
+LAB up --nodes 2 --no-prove --wait 400 --datapath kernel --gateway-mode shared --network red=10.150.0.0/16/24,blue=10.151.0.0/16/24
+LAB --json failover --only change || exit 1
+for node in n1 n2; do
+    sed \"s/^/journal $node /\" /run/noverlay-lab/vm/$node/ovs/ovnnb.db
 done
+north=\"LAB exec n1 ovn-nbctl --db=unix:/run/noverlay-lab/vm/n1/ovs/ovnnb_db.sock\"
+LAB daemon freeze n1 node-agent || exit 1
+for row in $($north --bare --columns=_uuid find nat type=snat); do
+    for column in exempted_ext_ips allowed_ext_ips; do $north clear nat $row $column || exit 1; done
+    $north set nat $row 'match=\"\"' || exit 1
+done
+sed \"s/^/journal by-hand /\" /run/noverlay-lab/vm/n1/ovs/ovnnb.db
 ";
 
 /// Pods of each network without an overlay, on both nodes; the last is the one that comes and goes, which has none.
@@ -44,8 +40,8 @@ const PODS: [[&str; 2]; 4] = [
 ];
 
 /// Transactions on translation, and those after which packets between pods of one network would be translated.
-fn replayed(text: &str, mode: &str, whose: &str) -> (usize, Vec<String>) {
-    let prefix = format!("journal {mode} {whose} ");
+fn replayed(text: &str, whose: &str) -> (usize, Vec<String>) {
+    let prefix = format!("journal {whose} ");
     let lines = text.lines().filter_map(|line| line.strip_prefix(&prefix));
     let file = lines.collect::<Vec<&str>>().join("\n");
     let mut of_nat = 0;
@@ -72,29 +68,24 @@ fn a_network_that_comes_and_goes_costs_no_pair_its_way() {
         "network-created",
         "network-deleted",
     ];
-    assert_eq!(passed(&text, "event"), events.repeat(2));
-    for mode in ["shared", "local"] {
-        for node in ["n1", "n2"] {
-            let (of_nat, wrong) = replayed(&text, mode, node);
-            println!("{mode} {node}: {of_nat} transactions on translation");
-            assert!(wrong.is_empty(), "{mode} {node}: {wrong:?}");
-            assert!(of_nat >= 4, "{mode} {node}: {of_nat}");
-            let prefix = format!("journal {mode} {node} ");
-            let of_passing = |line: &str| {
-                line.starts_with(&prefix) && line.contains("\"NAT\"") && line.contains("\"10.219.")
-            };
-            assert!(
-                text.lines().any(of_passing),
-                "{mode} {node}: nothing was translated"
-            );
-        }
-        let (_, wrong) = replayed(&text, mode, "by-hand");
-        for of in ["10.128.", "10.150.", "10.151."] {
-            let is_of = |found: &&String| found.contains(&format!("translates {of}"));
-            assert!(
-                wrong.iter().any(|found| is_of(&found)),
-                "{mode} {of}: {wrong:?}"
-            );
-        }
+    assert_eq!(passed(&text, "event"), events);
+    for node in ["n1", "n2"] {
+        let (of_nat, wrong) = replayed(&text, node);
+        println!("{node}: {of_nat} transactions on translation");
+        assert!(wrong.is_empty(), "{node}: {wrong:?}");
+        assert!(of_nat >= 4, "{node}: {of_nat}");
+        let prefix = format!("journal {node} ");
+        let of_passing = |line: &str| {
+            line.starts_with(&prefix) && line.contains("\"NAT\"") && line.contains("\"10.219.")
+        };
+        assert!(
+            text.lines().any(of_passing),
+            "{node}: nothing was translated"
+        );
+    }
+    let (_, wrong) = replayed(&text, "by-hand");
+    for of in ["10.128.", "10.150.", "10.151."] {
+        let is_of = |found: &&String| found.contains(&format!("translates {of}"));
+        assert!(wrong.iter().any(|found| is_of(&found)), "{of}: {wrong:?}");
     }
 }

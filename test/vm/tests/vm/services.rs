@@ -1,4 +1,4 @@
-//! Runs `test/services/traffic` on the kernel datapath, which adds SCTP, fragments and path MTU discovery for IPv6.
+//! The steps of `test/services/traffic` that need the kernel datapath and are in no lane.
 
 use vm_tests::in_lab;
 
@@ -16,16 +16,9 @@ pub(crate) fn every_path_works(mode: &str, options: &str) {
 }
 
 #[test]
-fn every_path_works_with_the_shared_gateway() {
-    every_path_works("shared", "");
-}
-
-#[test]
-fn every_path_works_with_the_local_gateway() {
-    every_path_works("local", "");
-}
-
-#[test]
-fn every_path_works_without_an_uplink() {
-    every_path_works("local", "--no-uplink");
+fn conntrack_path_mtu_and_changes_of_routing_work() {
+    every_path_works(
+        "shared --network red=10.150.0.0/16/24+fd50::/48/64",
+        "--only tracked_once one_way_udp path_mtu routing drain",
+    );
 }

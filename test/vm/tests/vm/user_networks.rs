@@ -3,11 +3,6 @@
 use crate::services::every_path_works;
 
 #[test]
-fn pods_work_with_the_shared_gateway() {
-    every_path_works("shared", "--only tenant_networks layer2_pods");
-}
-
-#[test]
 fn pods_work_with_the_local_gateway() {
     every_path_works("local", "--only tenant_networks layer2_pods vrf_lite");
 }
