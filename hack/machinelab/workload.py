@@ -15,6 +15,7 @@ from .setups import REMOTE
 
 ANY_ADDRESS = "[0-9a-f.:]+"
 FRAGMENTED = 4000
+FITS_TUNNEL = 1300
 
 
 class Server(NamedTuple):
@@ -114,7 +115,9 @@ def check(machines: Sequence[Machine], namespace: str = "default", tunneled: boo
         for other in (m for m in machines if tunneled and m != machine):
             # A host ignores another node's path MTU errors, which would break the pods' tunnels.
             large = f"udp,{other.address},", f"udp,{other.address_v6},"
-            from_host |= {r: f"{FRAGMENTED}|.*timed out" for r in node_ports if r.startswith(large)}
+            for request in (r for r in node_ports if r.startswith(large)):
+                del from_host[request]
+                from_host[f"{request.rpartition(',')[0]},{FITS_TUNNEL}"] = str(FITS_TUNNEL)
         for server in pods.values():
             for source, *targets in zip(
                 own.addresses, server.addresses, server.cluster_ips, strict=False

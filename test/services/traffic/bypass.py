@@ -21,7 +21,7 @@ def tracked_once(lab: Lab) -> None:
 
 def copied_routes(lab: Lab) -> None:
     """The bypass router obeys an administrator's route, and gets its copies back."""
-    if "noverlay_bypass" not in lab.on("n1", "ovn-nbctl lr-list"):
+    if not lab.has_bypass:
         return
     routes = partial(lab.on, "n1", "ovn-nbctl lr-route-list noverlay_bypass")
     before, ip = routes(), lab.other_pod.addresses[0]

@@ -180,8 +180,9 @@ def policies(lab: Lab) -> None:
             expect(lab, lab.other_host, to, sees(hook, lab.other_host))
     bundle = lab.directory / "underlay/why.tar.gz"
     lab.noverlay(f"bundle -o {bundle}")
+    options = f"--from={bundle} --config={lab.directory}/underlay/cm-a/config/noverlay.conf"
     for client, verdict in (("default/on-n1", "Denied"), (lab.host.addresses[0], "Allowed")):
-        why = lab.noverlay(f"why {client} default/hook --port 8080 --from={bundle} -o json")
+        why = lab.noverlay(f"why {client} default/hook --port 8080 {options} -o json")
         lab.check(f"why from a bundle: {why}", json.loads(why)["connection"]["verdict"], verdict)
     # Neighbor discovery and enforcement need neither cached neighbors nor the node-agent.
     with lab.reconfigured("n1", "", ""):

@@ -35,6 +35,7 @@ class Lab:
         self.is_userspace = "netdev" in self.on("n1", "ovs-vsctl get bridge br-int datapath_type")
         configuration = self.directory / "n1/node-agent/config/noverlay.conf"
         self.is_overlay = "transport = geneve" in configuration.read_text()
+        self.has_bypass = not self.is_overlay and "mode = local" not in configuration.read_text()
         self.has_uplink = True
         self.created: list[str] = []
 

@@ -6,7 +6,7 @@ from itertools import product
 
 from .lab import Lab
 from .objects import Endpoint, Frontend, Service, create
-from .sockets import LARGE, SMALL, Peer, protocols
+from .sockets import LARGE, SMALL, Peer
 
 POLICIES = ("Cluster", "Local")
 
@@ -59,17 +59,11 @@ class Case:
             return False
         # The userspace datapath does not reassemble fragments, so no load balancer matches them.
         is_unsupported = self.protocol == "UDP" and lab.is_userspace
-        # SCTP sizes its chunks for the loopback route, before DNAT selects a smaller MTU.
-        is_unsupported |= (
-            self.protocol == "SCTP" and self.client.addresses == self.frontend.addresses
-        )
         return self.size == SMALL or not (is_unsupported or self.expected() == "refused")
 
     def run(self) -> str:
-        # An unbound SCTP socket would offer all of a host's addresses.
-        source = self.client.addresses[self.family] if self.protocol == "SCTP" else ""
         address = self.frontend.addresses[self.family]
-        return self.client.ask(address, self.frontend.port, self.protocol, self.size, source=source)
+        return self.client.ask(address, self.frontend.port, self.protocol, self.size)
 
 
 def _is_pod(peer: Peer) -> bool:
@@ -83,8 +77,8 @@ def check(lab: Lab, neighbor: Peer, external: Peer, every: int, *, is_kube_proxy
     services = [Service(number, *row) for number, row in enumerate(rows, 20)]
     create(lab, *services)
     clients = [lab.pod, neighbor, lab.other_pod, lab.host, lab.other_host, lab.outside]
-    # TCP comes first, because it survives the resolution of next hops.
-    for protocol in protocols():
+    # TCP comes first, because it survives the resolution of next hops. The lanes cover SCTP.
+    for protocol in ("TCP", "UDP"):
         cases = [
             Case(service, frontend, client, protocol, size, family, is_kube_proxy)
             for size, service, client, family in product((SMALL, LARGE), services, clients, (0, 1))
