@@ -191,6 +191,8 @@ fn config(lab: &Lab) -> Result<String> {
     let (native, advertises) = (native_sections(lab), lab.outward.native_no_overlay);
     let next_hops = lab.values.outside_addresses();
     let next_hops: Vec<String> = next_hops.iter().map(ToString::to_string).collect();
+    let admin_crd = "crds/policy.networking.k8s.io_adminnetworkpolicies.yaml";
+    let has_admin_policies = (lab.ovn_kubernetes.iter()).any(|dir| dir.join(admin_crd).exists());
     Ok(format!(
         "[default]
 mtu={}
@@ -201,6 +203,7 @@ service-cidrs={}
 ovn-config-namespace={NAMESPACE}
 host-network-namespace=ovn-host-network
 [ovnkubernetesfeature]
+enable-admin-network-policy={has_admin_policies}
 enable-egress-ip=true
 egressip-reachability-total-timeout=0
 enable-egress-firewall=true
