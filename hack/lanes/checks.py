@@ -133,8 +133,6 @@ class Checker:
             answer = self.site.noverlay(
                 f"why {ends} --port {item.port} --protocol {item.case.protocol}"
             )
-            if answer["state"] == "Unknown" and known.is_beyond_why(self.world, item):
-                continue
             if (answer["state"] == "Broken") == (item.verdict == PASS):
                 wrong.append(f"{item}; why reports {answer['state']}: {answer['message']}")
         _require_none(f"of {len(items)} answers of why are wrong", wrong)

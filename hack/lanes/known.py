@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from .oracle import DETOUR, DROP, PASS, Prediction
+from .oracle import DROP, PASS, Prediction
 from .probe import LARGE
 from .site import Site
 from .world import World
@@ -28,15 +28,10 @@ def _second_address(_: World, item: Prediction) -> bool:
     return item.verdict != DROP and "." in item.case.client and item.case.entry.endswith("second")
 
 
-def _detour(_: World, item: Prediction) -> bool:
-    return item.reason == DETOUR
-
-
 def faults(site: Site) -> dict[str, Fault]:
     found: dict[str, Fault] = {}
     if site.is_kernel:
         found["SCTP does not adapt to a smaller path MTU behind a node port"] = _large_sctp
-        found["rules do not see the endpoint of another network's Service"] = _detour
     else:
         found["the userspace datapath does not reassemble fragments"] = is_fragmented
     if site.is_adopted and site.is_shared:
@@ -46,10 +41,3 @@ def faults(site: Site) -> dict[str, Fault]:
 
 def unsupported_pairs(site: Site) -> set[tuple[str, str]]:
     return set() if site.is_kernel else {("UDP", "large packets")}
-
-
-def is_beyond_why(world: World, item: Prediction) -> bool:
-    """`why` cannot decide about the management port of another user-defined network."""
-    role, _, network = item.case.entry.partition(":")
-    own = world.networks[world.ends[item.case.client].namespace].name
-    return role == "management" and network not in ("default", own)

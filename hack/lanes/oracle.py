@@ -12,7 +12,6 @@ PASS, DROP, REFUSE = "pass", "drop", "refuse"
 # The specifications allow more than one result.
 OPEN = "unspecified"
 FABRIC_PORTS = (("TCP", 179), *(("UDP", port) for port in (3784, 3785, 4784, VXLAN, 6081)))
-DETOUR = "real ends behind another network's Service"
 SPEAKER_LABEL = "noverlay.io/bgp-speaker"
 
 
@@ -105,7 +104,7 @@ def _through_service(world: World, case: Case, service: Object) -> Prediction:
         result.verdict = OPEN
     elif is_internal and is_foreign:
         result.verdict, result.reason = DROP, "isolation"
-    elif is_foreign and client.namespace:
+    elif is_foreign and client.namespace and (not endpoint or endpoint[0].namespace):
         if (
             endpoint
             and not only_on
@@ -129,12 +128,10 @@ def _through_service(world: World, case: Case, service: Object) -> Prediction:
 
 def _from_another_network(world: World, result: Prediction, node: End) -> None:
     """The pod leaves its network for the node, and enters the Service's as an external client."""
-    case, server = result.case, world.ends[result.server]
+    case = result.case
     frontend = node, result.address, case.protocol, result.port
     if Side(world, "egress", world.ends[case.client], *frontend).denied_by():
         result.verdict, result.reason = DROP, "denied frontend"
-    elif not server.namespace and (result.verdict == DROP or result.reason == "EgressIP"):
-        result.reason = DETOUR
     else:
         result.verdict, result.sources = PASS if case.port == 8080 else OPEN, frozenset()
 

@@ -11,8 +11,7 @@ use kube::Api;
 use kube_edge::cache::watch_labelled;
 use kube_edge::{Cache, watch};
 use model::{NodeName, ObjectKey};
-use plan_services::other_networks::{self, Filters};
-use plan_services::{Claims, Cluster, Inputs, NodePorts, Plan, Service, Slice};
+use plan_services::{Claims, Cluster, Inputs, NodePorts, OtherNetworks, Plan, Service, Slice};
 use pod_network::{Networks, NodeNetwork};
 use tokio::sync::Notify;
 
@@ -186,7 +185,7 @@ impl Caches {
         (key, service): (&ObjectKey, &Service),
         (networks, network): (&Networks, &NodeNetwork),
         (claims, cluster, node_ports): (&Claims, &Cluster, &NodePorts),
-    ) -> (Plan, Option<Filters>) {
+    ) -> (Plan, Option<OtherNetworks>) {
         let pods = self.pods.get(&key.namespace);
         let used = RefCell::new(BTreeSet::new());
         let pod_addresses = |name: &str| {
@@ -207,10 +206,7 @@ impl Caches {
                 slices: &slices,
                 pod_addresses: &pod_addresses,
             };
-            let plan = plan_services::plan_with_node_ports(&inputs, network, cluster, node_ports);
-            let others =
-                other_networks::filters(&inputs, network, (cluster, node_ports), &plan.host);
-            (plan, others)
+            plan_services::plan_for_all_networks(&inputs, network, cluster, node_ports)
         });
         for pod in used.into_inner() {
             self.pod_users

@@ -350,7 +350,7 @@ impl Controller {
                 (networks, network),
                 (&self.claims, &self.cluster, &self.node_ports.ports),
             );
-            self.read(|replica| batch.set(replica, &owner, Some((&network.network, &rows))))?;
+            self.read(|replica| batch.set(replica, &owner, &[(vec![&network.network], &rows)]))?;
         }
         let mut hosts = Vec::new();
         for key in keys {
@@ -379,7 +379,7 @@ impl Controller {
     ) -> Result<Option<HostPlan>, Error> {
         self.dependents.remove(key);
         let Some(entry) = self.caches.services.get(key) else {
-            self.read(|replica| batch.set(replica, key, None))?;
+            self.read(|replica| batch.set(replica, key, &[]))?;
             self.read(|replica| batch.set_acls(replica, key, &[]))?;
             self.problems.update(key, "", BTreeSet::new());
             return Ok(Some(HostPlan::default()));
@@ -400,16 +400,19 @@ impl Controller {
             problems,
         } = plan;
         let mut filters = vec![(network, &pod_filter)];
+        let mut rows = vec![(vec![&network.network], &*load_balancers)];
         if let Some(others) = &others {
             self.dependents.insert(key.clone());
-            filters.extend(
-                others
-                    .iter()
-                    .filter_map(|(name, filter)| Some((networks.built.get(name)?, filter))),
-            );
+            for (name, filter) in &others.pod_filters {
+                filters.extend(networks.built.get(name).map(|built| (built, filter)));
+            }
+            for (shared, names) in &others.load_balancers {
+                let members = names.iter().filter_map(|name| networks.built.get(name));
+                rows.push((members.map(|built| &built.network).collect(), shared));
+            }
         }
         self.read(|replica| batch.set_acls(replica, key, &filters))?;
-        self.read(|replica| batch.set(replica, key, Some((&network.network, &load_balancers))))?;
+        self.read(|replica| batch.set(replica, key, &rows))?;
         self.problems.update(key, &entry.uid, problems);
         Ok(Some(host))
     }

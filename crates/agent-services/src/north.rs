@@ -121,33 +121,74 @@ impl Batch {
         }
     }
 
-    /// Makes `planned` the only rows of a Service.
+    /// Makes `planned` the only rows of a Service. The first entry is for its own network, and other networks can share rows.
     pub(crate) fn set(
         &mut self,
         replica: &Replica,
         key: &ObjectKey,
-        planned: Option<(&Network, &[LoadBalancer])>,
+        planned: &[(Vec<&Network>, &[LoadBalancer])],
     ) -> Result<(), AccessError> {
         let id = ServiceId::new(key);
         let rows = replica.table(LOAD_BALANCER)?;
         let mut existing: BTreeMap<&Uuid, &Record> =
             rows.range(id.uuid(0)..=id.uuid(u32::MAX)).collect();
-        if let Some((network, balancers)) = planned {
-            for balancer in balancers {
-                let uuid = id.row(network, balancer);
+        for (index, (networks, balancers)) in planned.iter().enumerate() {
+            let Some(first) = networks.first() else {
+                continue;
+            };
+            for balancer in *balancers {
+                let uuid = id.row(first, balancer);
                 let record = existing.remove(&uuid);
                 self.note_new_udp(balancer, record)?;
                 self.write(uuid, key, balancer, record);
-                let group = groups::of_row(&network.name, balancer.role.placement(), uuid);
-                if !groups::contains(replica, group, uuid)? {
-                    self.members.entry(group).or_default().insert(uuid);
-                    self.touched.insert(group);
+                let wanted = BTreeSet::from_iter(
+                    networks
+                        .iter()
+                        .map(|on| groups::of_row(&on.name, balancer.role.placement(), uuid)),
+                );
+                self.join(replica, uuid, &wanted)?;
+                if index > 0 {
+                    self.leave_others(replica, uuid, &wanted)?;
                 }
             }
         }
         existing
             .into_keys()
             .try_for_each(|uuid| self.delete(replica, *uuid))
+    }
+
+    fn join(
+        &mut self,
+        replica: &Replica,
+        row: Uuid,
+        wanted: &BTreeSet<Uuid>,
+    ) -> Result<(), AccessError> {
+        for group in wanted {
+            if !groups::contains(replica, *group, row)? {
+                self.members.entry(*group).or_default().insert(row);
+                self.touched.insert(*group);
+            }
+        }
+        Ok(())
+    }
+
+    fn leave_others(
+        &mut self,
+        replica: &Replica,
+        row: Uuid,
+        wanted: &BTreeSet<Uuid>,
+    ) -> Result<(), AccessError> {
+        for group in groups::containing(replica, row)? {
+            if !wanted.contains(&group) {
+                self.touched.insert(group);
+                self.operations.push(Operation::Mutate {
+                    table: groups::GROUP.into(),
+                    conditions: vec![Condition::uuid(group)],
+                    mutations: vec![Mutation::delete(groups::MEMBERS, BTreeSet::from([row]))],
+                });
+            }
+        }
+        Ok(())
     }
 
     /// Deletes the rows of all Services except `known`.

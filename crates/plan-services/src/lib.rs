@@ -22,7 +22,7 @@ pub mod host_ports;
 mod input;
 pub mod limits;
 mod node_ports;
-pub mod other_networks;
+mod other_networks;
 mod plan;
 mod port_mappings;
 mod sources;
@@ -37,5 +37,6 @@ pub use input::{
     DEFAULT_AFFINITY, Endpoint, Hints, Port, Protocol, Service, Slice, SlicePort, TrafficPolicy,
 };
 pub use node_ports::{NodePorts, UNRESTRICTED_PORTS, is_fabric_port};
-pub use plan::{Inputs, Plan, plan, plan_in, plan_with_node_ports};
+pub use other_networks::OtherNetworks;
+pub use plan::{Inputs, Plan, plan, plan_for_all_networks, plan_in, plan_with_node_ports};
 pub use sources::PodFilter;

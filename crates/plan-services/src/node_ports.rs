@@ -150,6 +150,12 @@ impl NodePorts {
             .is_none_or(|all| all.contains(namespace))
     }
 
+    /// Whether any namespace is among [`Self::restricted`].
+    #[must_use]
+    pub fn has_restrictions(&self) -> bool {
+        self.restricted.as_ref().is_none_or(|all| !all.is_empty())
+    }
+
     /// Changes whenever a node port gets or loses an owner.
     #[must_use]
     pub fn revision(&self) -> u64 {

@@ -23,6 +23,7 @@ use crate::host::{Exposure, HealthCheck, HostPlan};
 use crate::input::{DEFAULT_AFFINITY, Port, Protocol, Service, Slice, TrafficPolicy};
 use crate::limits::{self, MAX_BACKENDS, MAX_FRONTENDS, MAX_PROBLEMS, MAX_SLICE_ENTRIES};
 use crate::node_ports::NodePorts;
+use crate::other_networks::{self, OtherNetworks};
 use crate::sources::{self, PodFilter};
 
 const TOO_LARGE: &str = "ServiceTooLarge";
@@ -78,6 +79,18 @@ pub fn plan_with_node_ports(
     cluster: &Cluster,
     node_ports: &NodePorts,
 ) -> Plan {
+    plan_for_all_networks(inputs, network, cluster, node_ports).0
+}
+
+/// Like [`plan_with_node_ports`]. If an endpoint is not a pod of `network`, it also plans the other networks' switches, and the
+/// result depends on all other frontends.
+#[must_use]
+pub fn plan_for_all_networks(
+    inputs: &Inputs<'_>,
+    network: &NodeNetwork,
+    cluster: &Cluster,
+    node_ports: &NodePorts,
+) -> (Plan, Option<OtherNetworks>) {
     let Inputs {
         service, networks, ..
     } = *inputs;
@@ -97,7 +110,7 @@ pub fn plan_with_node_ports(
     planner.check();
     planner.check_size();
     if internal > MAX_FRONTENDS {
-        return planner.plan;
+        return (planner.plan, None);
     }
     let mut by_port: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (frontend, (kind, port)) in external {
@@ -112,16 +125,17 @@ pub fn plan_with_node_ports(
             planner.port(port, (*cluster_ip, aliases), &frontends.unwrap_or_default());
         }
     }
-    planner.plan.pod_filter = sources::pod_filter(&planner.plan.host.exposures, network);
-    planner.close_excess_node_ports();
+    let excess = planner.close_excess_node_ports();
     let Planner { vips, mut plan, .. } = planner;
     plan.load_balancers = vips.into_rows(inputs.key, networks);
-
+    let filter = |on: &NodeNetwork| sources::pod_filter(&plan.host.exposures, on).or(&excess);
+    let others = other_networks::plan(inputs, network, &plan.load_balancers, filter);
+    plan.pod_filter = filter(network);
     plan.host.health_check = service.health_check_port.map(|port| HealthCheck {
         port,
         local_endpoints: backends::local_ready(inputs, network),
     });
-    plan
+    (plan, others)
 }
 
 struct Planner<'a> {

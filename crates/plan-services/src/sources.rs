@@ -17,6 +17,15 @@ pub struct PodFilter {
     pub allow: Option<String>,
 }
 
+impl PodFilter {
+    pub(crate) fn or(self, other: &Self) -> Self {
+        Self {
+            drop: any(self.drop.into_iter().chain(other.drop.clone())),
+            allow: any(self.allow.into_iter().chain(other.allow.clone())),
+        }
+    }
+}
+
 /// The ranges for one address, without those that another one contains.
 pub(crate) fn admitted(ranges: &[Prefix], ip: IpAddr, networks: &Networks) -> Box<[Prefix]> {
     let mut sorted: Vec<Prefix> = ranges.to_vec();
@@ -56,11 +65,15 @@ pub(crate) fn pod_filter(exposures: &[Exposure], network: &NodeNetwork) -> PodFi
         }
         drop.push(format!("({to})"));
     }
-    let any = |terms: Vec<String>| (!terms.is_empty()).then(|| terms.join(" || "));
     PodFilter {
         drop: any(drop),
         allow: any(allow),
     }
+}
+
+pub(crate) fn any(terms: impl IntoIterator<Item = String>) -> Option<String> {
+    let terms = Vec::from_iter(terms);
+    (!terms.is_empty()).then(|| terms.join(" || "))
 }
 
 pub(crate) fn list(values: impl IntoIterator<Item = impl ToString>) -> String {

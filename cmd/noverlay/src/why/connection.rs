@@ -272,9 +272,13 @@ impl Tracer<'_> {
     ) -> anyhow::Result<Vec<Outcome>> {
         let to = balancer.owner(backend.ip())?;
         let source = self.source;
-        // Only the switch of a pod in the Service's network balances before the egress rules, and without SNAT.
-        let is_on_switch = source.network() == Some(&balancer.network)
+        // Only the client's own switch balances before the egress rules, and without SNAT.
+        let is_on_switch = balancer.is_on_switch_of(source)
             && (source.node() == balancer.node || doubts::is_build_mode(self.snapshot));
+        if is_on_switch && source.network() != to.network() && to.network().is_some() {
+            // The switch of another network skips the endpoints that are pods.
+            return Ok(Vec::new());
+        }
         let vip = frontend
             .addresses
             .iter()

@@ -122,26 +122,14 @@ impl<'a> Balancer<'a> {
                 fix.to_owned(),
             )
         };
-        let (label, directly) = (&to.label, "Connect to the endpoint directly.");
-        if client.network() != Some(&self.network) {
-            if to.network().is_none()
-                && plan_services::is_fabric_port(target.protocol, target.number)
-            {
-                let problem =
-                    format!("would give the client a node's address on port {target} of {label}");
-                return Some(deny("FabricPortDenied", problem, directly));
-            }
-            let is_closed = client.network().is_some()
-                && self.frontend.entry != Entry::ClusterIp
-                && self
-                    .owners()
-                    .iter()
-                    .any(|owner| owner.network() != Some(&self.network) && !owner.is_nowhere());
-            let problem = format!(
-                "has an endpoint that is not a pod of network {}, so it is closed to the pods of other networks",
-                self.network
-            );
-            return is_closed.then(|| deny("ServiceOfAnotherNetwork", problem, directly));
+        let label = &to.label;
+        if !self.is_on_switch_of(client) {
+            let problem =
+                format!("would give the client a node's address on port {target} of {label}");
+            let fix = "Connect to the endpoint directly.";
+            let is_fabric = plan_services::is_fabric_port(target.protocol, target.number);
+            return (to.network().is_none() && is_fabric)
+                .then(|| deny("FabricPortDenied", problem, fix));
         }
         let exempt = (to.is_host() && self.owners().iter().all(Endpoint::is_host)).then_some(key);
         if real_ends::is_chained(self.snapshot, &self.node_ports, (to, target), exempt) {
@@ -158,6 +146,18 @@ impl<'a> Balancer<'a> {
         let problem = "exceeds its namespace's share of node ports and a guard may apply, so the pod reaches it only on its own node";
         (client.node() != self.node && self.node_ports.is_excess(key) && is_guarded)
             .then(|| deny("ServiceTooLarge", problem.to_owned(), "Use the cluster IP."))
+    }
+
+    /// Whether the client's own switch balances the frontend. That of another network does if an endpoint is not a pod.
+    pub(super) fn is_on_switch_of(&self, client: &Endpoint) -> bool {
+        let is_no_pod =
+            |owner: &Endpoint| owner.network() != Some(&self.network) && !owner.is_nowhere();
+        client.network().is_some_and(|network| {
+            *network == self.network
+                || self.frontend.entry != Entry::ClusterIp
+                    && super::doubts::is_build_mode(self.snapshot)
+                    && self.owners().iter().any(is_no_pod)
+        })
     }
 
     /// The pods and hosts behind all ports and families.

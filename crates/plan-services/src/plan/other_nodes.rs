@@ -1,6 +1,5 @@
 //! Keeps a Service from hiding the real ends of a connection behind a node's address.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use model::{Family, Prefix};
@@ -12,7 +11,7 @@ use crate::frontends::{Frontend, Kind};
 use crate::input::{Port, Protocol, TrafficPolicy};
 use crate::limits::MAX_NODE_FRONTENDS;
 use crate::node_ports::{self, UNRESTRICTED_PORTS, is_fabric_port};
-use crate::sources::list;
+use crate::sources::{PodFilter, any, list};
 
 /// The backends of one Service on all other nodes' addresses together. Each VIP gets at least two.
 const BACKENDS: usize = 8192;
@@ -67,20 +66,14 @@ impl Planner<'_> {
     }
 
     /// Drops what [`Self::other_nodes`] has no room for, because the other node would hide the pod and the endpoint.
-    pub(super) fn close_excess_node_ports(&mut self) {
+    pub(super) fn close_excess_node_ports(&mut self) -> PodFilter {
         if !self.node_ports.is_excess(self.inputs.key) {
-            return;
+            return PodFilter::default();
         }
         let is_closed =
             self.node_ports.is_restricted(&self.inputs.key.namespace) || self.targets_fabric_port();
-        if !is_closed
-            && self
-                .node_ports
-                .restricted
-                .as_ref()
-                .is_some_and(BTreeSet::is_empty)
-        {
-            return;
+        if !is_closed && !self.node_ports.has_restrictions() {
+            return PodFilter::default();
         }
         let pods = if is_closed {
             "pods"
@@ -107,10 +100,9 @@ impl Planner<'_> {
                     .map(|to| format!("(inport == @{UNRESTRICTED_PORTS} && {to})")),
             );
         }
-        let filter = &mut self.plan.pod_filter;
-        for (acl, added) in [(&mut filter.drop, all), (&mut filter.allow, allowed)] {
-            let terms = Vec::from_iter(acl.take().into_iter().chain(added));
-            *acl = (!terms.is_empty()).then(|| terms.join(" || "));
+        PodFilter {
+            drop: any(all),
+            allow: any(allowed),
         }
     }
 

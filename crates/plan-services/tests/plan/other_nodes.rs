@@ -191,17 +191,20 @@ fn only_pods_lose_an_endpoint_that_is_a_frontend() {
 }
 
 #[test]
-fn a_host_endpoint_closes_the_external_frontends_to_other_networks() {
-    let closed = "(ip4.dst == {192.0.2.1/32} && tcp.dst == {80}) || (ip4.dst == {172.30.0.1/32, 172.30.0.2/31} && tcp.dst == {30080})";
-    for (endpoint, expected) in [
-        ("10.128.2.3", None),
-        ("10.128.2.2", Some(closed)),
-        ("198.51.100.1", Some(closed)),
+fn other_networks_balance_the_endpoints_that_are_not_pods() {
+    let vips = |to: &str| {
+        let frontends = ["172.30.0.1:30080", "172.30.0.2:30080", "172.30.0.3:30080"];
+        let all = frontends.into_iter().chain(["192.0.2.1:80"]);
+        Some(Vec::from_iter(all.map(|vip| format!("{vip} {{{to}}}"))))
+    };
+    for (endpoints, expected) in [
+        (["10.128.2.3", "10.128.1.3"], None),
+        (["10.128.2.2", "10.20.1.3"], vips("")),
+        (["10.128.2.3", "198.51.100.1"], vips("198.51.100.1:8080")),
     ] {
         let mut case = with_nodes(3);
         case.service.external_ips = ips(&["192.0.2.1", "10.20.1.7"]);
-        case.slices[0].endpoints = [ready(endpoint)].into();
-        let host = case.plan().host;
+        case.slices[0].endpoints = endpoints.map(ready).into();
         let inputs = plan_services::Inputs {
             networks: &case.networks,
             claims: &case.claims,
@@ -211,16 +214,13 @@ fn a_host_endpoint_closes_the_external_frontends_to_other_networks() {
             pod_addresses: &|_| Vec::new(),
         };
         let network = case.networks.default_network().unwrap();
-        let filters = plan_services::other_networks::filters(
-            &inputs,
-            network,
-            (&case.cluster, &case.node_ports),
-            &host,
-        );
-        let drops = filters
-            .into_iter()
-            .flatten()
-            .filter_map(|(_, filter)| filter.drop);
-        assert_eq!(Vec::from_iter(drops), Vec::from_iter(expected));
+        let (_, others) =
+            plan_services::plan_for_all_networks(&inputs, network, &case.cluster, &case.node_ports);
+        let found = others.map(|others| {
+            let rows = others.load_balancers.iter().flat_map(|(rows, _)| rows);
+            let all = rows.flat_map(|row| &row.vips);
+            Vec::from_iter(all.map(|(vip, to)| format!("{vip} {to:?}")))
+        });
+        assert_eq!(found, expected);
     }
 }

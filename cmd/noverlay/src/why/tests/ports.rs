@@ -473,7 +473,7 @@ fn a_host_port_leads_to_its_pod_and_is_no_endpoint() {
 }
 
 #[test]
-fn another_network_is_no_way_to_a_host() {
+fn policies_see_the_host_behind_another_networks_service() {
     let mut cluster = cluster("build");
     super::add_blue(&mut cluster);
     expect(
@@ -484,11 +484,13 @@ fn another_network_is_no_way_to_a_host() {
         "is a management port",
     );
     cluster.get("EndpointSlice", "web")["endpoints"] = json!([{"addresses": ["198.51.100.1"]}]);
-    expect(
-        &cluster,
-        ["app/p1", "192.0.2.10"],
-        443,
-        Broken,
-        "closed to the pods of other networks",
-    );
+    let verdict = |cluster: &Cluster| {
+        let answer = ask(&cluster.snapshot(), ["app/p1", "192.0.2.10"], 443, Tcp);
+        json!(answer.unwrap())["connection"]["verdict"].clone()
+    };
+    assert_eq!(verdict(&cluster), "Allowed");
+    let to_frontend = json!([{"to": [{"ipBlock": {"cidr": "192.0.2.10/32"}}]}]);
+    let spec = json!({"policyTypes": ["Egress"], "egress": to_frontend});
+    policy(&mut cluster, "frontend-only", "p1", spec);
+    assert_eq!(verdict(&cluster), "Denied");
 }
