@@ -50,5 +50,6 @@ pub(super) fn excess(snapshot: &Snapshot) -> Option<Finding> {
         plan_services::limits::MAX_NODE_FRONTENDS,
         list(&names)
     );
-    (!names.is_empty()).then(|| Finding::new(Cause::TooManyNodePorts, message))
+    (!names.is_empty() && ports.has_restrictions())
+        .then(|| Finding::new(Cause::TooManyNodePorts, message))
 }

@@ -113,6 +113,12 @@ async fn with_connections(
     {
         // For the limit on node ports. Without the permission, the list is empty.
         out.services = store.list(Kind::Service, None).await?.objects;
+        if !crate::diagnosis::node_ports::index(&out)
+            .excess()
+            .is_empty()
+        {
+            out.policies = store.list(Kind::NetworkPolicy, None).await?.objects;
+        }
     }
     if scope.connections || out.enforces_policies() {
         let lists = join_all(Kind::ADMIN.map(|(kind, _)| store.list(kind, None))).await;

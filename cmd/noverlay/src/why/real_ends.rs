@@ -41,7 +41,9 @@ pub(super) fn host_port(
     [client, to]: [&Endpoint; 2],
     port: Port,
 ) -> Option<SocketAddr> {
-    if !to.is_host() || !client.network()?.is_default() {
+    // The annotation outlasts `services = false`.
+    let is_off = (snapshot.settings.iter()).any(|settings| !settings.pod_network.services);
+    if is_off || !to.is_host() || !client.network()?.is_default() {
         return None;
     }
     node_ports::index(snapshot).host_port(&unreserved(snapshot, to, port)?)
