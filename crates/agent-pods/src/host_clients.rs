@@ -63,8 +63,7 @@ fn supported(listing: &str) -> Option<Admit> {
     }
 }
 
-/// A missing or unreadable table changes nothing. A port that requires the trusted mark stays closed, and one from an older
-/// release stays open to the kubelet, because no process may run yet that would restore the table.
+/// A missing or unreadable table changes nothing, so a port that requires the trusted mark stays closed.
 fn decide(listing: Option<&str>, is_userspace: bool) -> Option<Admit> {
     if is_userspace {
         Some(Admit::Unmarked)
