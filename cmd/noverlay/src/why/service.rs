@@ -123,6 +123,14 @@ impl<'a> Balancer<'a> {
             )
         };
         let label = &to.label;
+        if self.is_isolated_from(client) {
+            let problem = format!(
+                "is in network {}, whose cluster IPs are closed to the pods of other networks",
+                self.network
+            );
+            let fix = "Use a node port, or add a Service of the default network to [default] udn-allowed-default-services.";
+            return Some(deny("NetworksIsolated", problem, fix));
+        }
         if !self.is_on_switch_of(client) {
             let problem =
                 format!("would give the client a node's address on port {target} of {label}");
@@ -146,6 +154,16 @@ impl<'a> Balancer<'a> {
         let problem = "exceeds its namespace's share of node ports and a guard may apply, so the pod reaches it only on its own node";
         (client.node() != self.node && self.node_ports.is_excess(key) && is_guarded)
             .then(|| deny("ServiceTooLarge", problem.to_owned(), "Use the cluster IP."))
+    }
+
+    fn is_isolated_from(&self, client: &Endpoint) -> bool {
+        let key = &self.frontend.key;
+        let is_listed = |settings: &settings::Settings| settings.allowed_services.contains(key);
+        let may_be_open =
+            self.network.is_default() && self.snapshot.settings.as_ref().is_none_or(is_listed);
+        self.frontend.entry == Entry::ClusterIp
+            && client.network().is_some_and(|own| *own != self.network)
+            && !may_be_open
     }
 
     /// Whether the client's own switch balances the frontend. That of another network does if an endpoint is not a pod.
