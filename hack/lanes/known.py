@@ -5,7 +5,7 @@ from collections.abc import Callable
 from .oracle import DROP, PASS, Prediction
 from .probe import LARGE
 from .site import Site
-from .world import World
+from .world import LAYER2, TENANT, World
 
 Fault = Callable[[World, Prediction], bool]
 
@@ -15,13 +15,14 @@ def is_fragmented(_: World, item: Prediction) -> bool:
 
 
 def _large_sctp(world: World, item: Prediction) -> bool:
-    """Through a host's own node port, or over IPv6 with a node's address through another's."""
-    case = item.case
-    if (item.verdict, case.protocol, case.size) != (PASS, "SCTP", LARGE) or "/" not in case.target:
+    """From a host through a node port, or over IPv4 between a tunneled network and a host."""
+    case, client = item.case, world.ends[item.case.client]
+    if (item.verdict, case.protocol, case.size) != (PASS, "SCTP", LARGE):
         return False
-    own = world.networks.get(world.ends[case.client].namespace)
-    is_from_node = case.family and own != world.networks[case.target.partition("/")[0]]
-    return case.entry.startswith("NodePort:" if is_from_node else f"NodePort:{case.client}:")
+    if client.is_host:
+        return case.entry.startswith("NodePort")
+    is_tunneled = world.networks[client.namespace].kind in (TENANT, LAYER2)
+    return is_tunneled and not case.family and world.ends[item.server].is_host
 
 
 def _second_address(_: World, item: Prediction) -> bool:
@@ -31,7 +32,7 @@ def _second_address(_: World, item: Prediction) -> bool:
 def faults(site: Site) -> dict[str, Fault]:
     found: dict[str, Fault] = {}
     if site.is_kernel:
-        found["SCTP does not adapt to a smaller path MTU behind a node port"] = _large_sctp
+        found["a host's SCTP does not adapt to a smaller path MTU behind a node's address"] = _large_sctp
     else:
         found["the userspace datapath does not reassemble fragments"] = is_fragmented
     if site.is_adopted and site.is_shared:

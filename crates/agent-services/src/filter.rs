@@ -9,6 +9,7 @@ use host::nft::elements::{BaseChain, ElementTable, Elements};
 use model::address::{Family, Prefix};
 use model::gateway::GatewayMode;
 use model::kernel::SERVICE_MARK;
+use model::numbers::mark::NETWORKS;
 use plan_services::{Exposure, Frontend};
 use pod_network::Networks;
 
@@ -86,7 +87,9 @@ impl Rules {
         ]);
         let restrict =
             format!("ct direction original {key} @restricted-{v} {source} != @sources-{v} drop");
-        let mark = format!("ct direction original meta mark set {key} map @marks-{v}");
+        let mark = format!(
+            "ct direction original meta mark set {key} map @marks-{v} ct mark set meta mark"
+        );
         let clients = routing.clients.iter().filter(|(c, _)| c.family() == family);
         self.filter.extend(clients.map(|(client, through_host)| {
             let mark = if *through_host { SERVICE_MARK } else { 0 };
@@ -167,10 +170,17 @@ pub(crate) fn table(routing: &Routing) -> ElementTable {
         }));
     // An ICMP error matches no frontend, but must take its connection's path.
     let mark = format!("{SERVICE_MARK:#x}");
+    let to_network = format!(
+        "ct state related ct direction original ct status dnat ct mark {NETWORKS:#x}-{:#x} meta mark set ct mark",
+        2 * NETWORKS - 1
+    );
     rules.filter.extend([
         format!("meta mark {mark} ct state new ct mark set {mark}"),
         format!("ct state related ct direction original ct mark {mark} meta mark set {mark}"),
+        to_network.clone(),
     ]);
+    // The host itself reports a reply that is too large for its route to the client.
+    rules.mark_own.push(to_network);
     chains(rules)
 }
 
