@@ -126,15 +126,17 @@ class Checker:
         def keys(item: Prediction) -> list[tuple[str, str]]:
             return [(item.reason, item.case.entry[:4]), (item.verdict, item.server.split(".")[0])]
 
-        from_pods = [item for item in self.candidates if "." in item.case.client]
-        wrong = []
-        for item in (items := self.current(cases.cover(from_pods, keys, self.random)[:count])):
+        def problem(item: Prediction) -> str:
             ends = f"{item.case.client.replace('.', '/')} {item.address}"
             answer = self.site.noverlay(
                 f"why {ends} --port {item.port} --protocol {item.case.protocol}"
             )
-            if (answer["state"] == "Broken") == (item.verdict == PASS):
-                wrong.append(f"{item}; why reports {answer['state']}: {answer['message']}")
+            is_wrong = (answer["state"] == "Broken") == (item.verdict == PASS)
+            return f"{item}; why reports {answer['state']}: {answer['message']}" if is_wrong else ""
+
+        from_pods = [item for item in self.candidates if "." in item.case.client]
+        items = self.current(cases.cover(from_pods, keys, self.random)[:count])
+        wrong = [text for text in host.each(problem, items, workers=2) if text]
         _require_none(f"of {len(items)} answers of why are wrong", wrong)
 
     def converges(self, after: str, states: str = "Healthy", *texts: str) -> None:

@@ -74,8 +74,8 @@ def until(what: str, attempt: Callable[[], T], seconds: float = 420) -> T:
         time.sleep(3)
 
 
-def each(function: Callable[[T], R], items: Iterable[T]) -> list[R]:
-    with ThreadPoolExecutor() as pool:
+def each(function: Callable[[T], R], items: Iterable[T], workers: int | None = None) -> list[R]:
+    with ThreadPoolExecutor(workers) as pool:
         return list(pool.map(function, items))
 
 
