@@ -25,7 +25,7 @@ use tokio::sync::Notify;
 use crate::filter::{self, Routing};
 use crate::metrics::Metrics;
 
-/// The interval between comparisons with the bridge and nftables. While flows are missing, the host forwards their traffic.
+/// The interval between comparisons with the bridge. While flows are missing, the host forwards their traffic.
 const RESYNC: Duration = Duration::from_secs(30);
 
 type Exposures = BTreeMap<ObjectKey, Arc<[Exposure]>>;
@@ -152,6 +152,7 @@ impl Writer {
         self.pending.wake.notified().await;
         let mut keeper = Keeper::of(self.table.name);
         let (mut resync, mut compare_all) = (Resync::every(RESYNC), true);
+        let (mut is_pruned, mut compare_flows) = (false, false);
         loop {
             // Read first: the changes that completed the state are then among those taken.
             let prune = self.pending.is_complete.load(Ordering::SeqCst);
@@ -159,9 +160,13 @@ impl Writer {
             let addresses = filter::addresses(all(&self.current));
             let old_addresses = std::mem::replace(&mut self.addresses, addresses);
             let result = if self.take_routing() || compare_all {
+                is_pruned = prune;
                 check.during(self.sync_all(&mut keeper, prune)).await
             } else {
-                self.update(&mut keeper, (&old, old_addresses), &new).await
+                match self.update(&mut keeper, (&old, old_addresses), &new).await {
+                    Ok(()) if compare_flows => check.during(self.sync_flows(prune)).await,
+                    result => result,
+                }
             };
             if let Err(error) = result {
                 let message = format!(
@@ -178,10 +183,11 @@ impl Writer {
             backoff.reset();
             warned.clear(&());
             check.record(None);
-            compare_all = tokio::select! {
-                () = resync.due() => true,
-                () = keeper.disturbed() => true,
-                () = self.pending.wake.notified() => false,
+            // The kernel reports changes of the table, so the timer need not list it again.
+            (compare_all, compare_flows) = tokio::select! {
+                () = resync.due() => (!is_pruned, true),
+                () = keeper.disturbed() => (true, true),
+                () = self.pending.wake.notified() => (false, false),
             };
         }
     }
@@ -241,21 +247,21 @@ impl Writer {
         let filter = keeper
             .write(self.table.sync(&self.elements(&self.current), prune))
             .await;
-        let flows: Vec<Flow> = flows(&self.current).into_iter().collect();
-        let wrote_flows = self
-            .control
-            .sync_table(&self.bridge, FRONTEND_TABLE, &flows, prune)
-            .await?;
-        let wrote_nftables = filter?;
-        if wrote_nftables {
+        self.sync_flows(prune).await?;
+        if filter? {
             forget_udp(udp_targets(&self.current).iter()).await;
+            tracing::info!("synchronized the node ports and external IPs in nftables");
         }
-        if wrote_flows || wrote_nftables {
-            tracing::info!(
-                wrote_flows,
-                wrote_nftables,
-                "synchronized the node ports and external IPs"
-            );
+        Ok(())
+    }
+
+    async fn sync_flows(&self, prune: bool) -> Result<(), Error> {
+        let flows: Vec<Flow> = flows(&self.current).into_iter().collect();
+        let sync = self
+            .control
+            .sync_table(&self.bridge, FRONTEND_TABLE, &flows, prune);
+        if sync.await? {
+            tracing::info!("synchronized the node ports and external IPs on the bridge");
         }
         Ok(())
     }

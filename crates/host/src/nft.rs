@@ -22,8 +22,8 @@ use tokio::process::Command;
 
 pub use self::forwarding::dropping_forwarded;
 
-/// How long one call may take.
-const DEADLINE: Duration = Duration::from_secs(5);
+/// How long one call may take. A large table needs many seconds on a busy node, and a retry would need the same.
+const DEADLINE: Duration = Duration::from_secs(60);
 
 /// What nft says of a table that is not there.
 const NO_TABLE: &str = "No such file or directory";
