@@ -16,6 +16,7 @@ mod backends;
 mod balancers;
 mod claims;
 mod cluster;
+mod context;
 mod frontends;
 mod host;
 pub mod host_ports;
@@ -31,6 +32,7 @@ pub use backends::{keep_positions, select_backends, select_backends_in_zone};
 pub use balancers::{IDLE_TIMEOUT, LoadBalancer, Placement, Role};
 pub use claims::Claims;
 pub use cluster::Cluster;
+pub use context::Inputs;
 pub use frontends::Frontend;
 pub use host::{Exposure, HealthCheck, HostPlan};
 pub use input::{
@@ -38,5 +40,5 @@ pub use input::{
 };
 pub use node_ports::{NodePorts, UNRESTRICTED_PORTS, is_fabric_port};
 pub use other_networks::OtherNetworks;
-pub use plan::{Inputs, Plan, plan, plan_for_all_networks, plan_in, plan_with_node_ports};
+pub use plan::{Plan, plan, plan_for_all_networks, plan_in, plan_with_node_ports};
 pub use sources::PodFilter;

@@ -6,21 +6,20 @@ mod other_nodes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
-use model::ObjectKey;
 use model::address::Family;
 use model::gateway::GatewayMode;
 use model::problem::Problem;
 use plan_node::Reserved;
-use pod_network::{Networks, NodeNetwork};
+use pod_network::NodeNetwork;
 
 use crate::aliases::{self, Aliases};
 use crate::backends::{self, Backends, Selection, Targets};
 use crate::balancers::{LoadBalancer, Role, Vips};
-use crate::claims::Claims;
 use crate::cluster::Cluster;
+use crate::context::Inputs;
 use crate::frontends::{self, Frontend, Kind};
 use crate::host::{Exposure, HealthCheck, HostPlan};
-use crate::input::{DEFAULT_AFFINITY, Port, Protocol, Service, Slice, TrafficPolicy};
+use crate::input::{DEFAULT_AFFINITY, Port, Protocol, TrafficPolicy};
 use crate::limits::{self, MAX_BACKENDS, MAX_FRONTENDS, MAX_PROBLEMS, MAX_SLICE_ENTRIES};
 use crate::node_ports::NodePorts;
 use crate::other_networks::{self, OtherNetworks};
@@ -29,22 +28,6 @@ use crate::sources::{self, PodFilter};
 const TOO_LARGE: &str = "ServiceTooLarge";
 /// The lowest start of `ip_local_port_range` that Linux allows by default.
 const FIRST_EPHEMERAL_PORT: u16 = 1024;
-
-/// Everything that one Service's plan depends on.
-pub struct Inputs<'a> {
-    /// The node.
-    pub networks: &'a Networks,
-    /// The external frontends of all Services, including this one.
-    pub claims: &'a Claims,
-    /// The Service's namespace and name.
-    pub key: &'a ObjectKey,
-    /// The Service.
-    pub service: &'a Service,
-    /// Its EndpointSlices.
-    pub slices: &'a [&'a Slice],
-    /// Returns the addresses of a pod in the Service's namespace on its primary user-defined network.
-    pub pod_addresses: &'a dyn Fn(&str) -> Vec<IpAddr>,
-}
 
 /// The desired state of one Service on this node.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
