@@ -105,7 +105,12 @@ pub(super) fn make_ways(lab: &Lab, node: &str) -> Result<()> {
     let services = crate::services::ranges(lab)?;
     for (family, own, to_host, by_port) in [
         ("-4", "169.254.0.2/17", "169.254.0.1", "169.254.0.3"),
-        ("-6", "fd69::2/112 nodad", "fd69::1", "fd69::3"),
+        (
+            "-6",
+            "fd69::2/112 nodad preferred_lft 0",
+            "fd69::1",
+            "fd69::3",
+        ),
     ] {
         let mut of_family = services.split(',');
         let subnet = of_family.find(|range| range.contains(':') == own.contains(':'));
