@@ -2,7 +2,7 @@
 
 cni-routed and cni run on kubeadm machines. adopt-shared and adopt-local run in a lab with the
 OVN-Kubernetes simulator. lab is cni's configuration on the userspace datapath, for development.
-vm-cni-routed and vm-cni are labs on the kernel datapath, which need only one core.
+With the prefix vm-, a lane runs in a lab on the kernel datapath, which needs only one core.
 """
 
 import argparse
@@ -26,10 +26,8 @@ IN_VM = "NOVERLAY_LANE_IN_VM"
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="hack/lane", description=__doc__)
     add = parser.add_argument
-    add(
-        "lane",
-        choices=[*SETUPS, *(f"vm-{name}" for name in SETUPS), "adopt-shared", "adopt-local", "lab"],
-    )
+    names = [*SETUPS, "adopt-shared", "adopt-local"]
+    add("lane", choices=[*names, *(f"vm-{name}" for name in names), "lab"])
     seed = os.environ.get("NOVERLAY_SEED") or secrets.randbelow(1_000_000)
     add("--seed", type=int, default=seed, help="default: NOVERLAY_SEED, or a random one")
     add("--only", nargs="+", choices=EVENTS, help="run these steps, in this order")
@@ -39,20 +37,20 @@ def parse_arguments() -> argparse.Namespace:
     add("--keep", action="store_true", help="leave the cluster running")
     add("--reuse", action="store_true", help="use and keep the cluster of --keep, with its seed")
     arguments = parser.parse_args()
-    if arguments.ovn_kubernetes and not arguments.lane.startswith("adopt"):
-        parser.error("--ovn-kubernetes needs adopt-shared or adopt-local")
+    if arguments.ovn_kubernetes and not arguments.lane.startswith("vm-adopt"):
+        parser.error("--ovn-kubernetes needs vm-adopt-shared or vm-adopt-local")
     return arguments
 
 
 def site_of(arguments: argparse.Namespace) -> Site:
     if arguments.lane in SETUPS:
         return Machines(arguments.lane)
-    if arguments.lane == "lab":
-        return Lab("--settings=cni")
-    if arguments.lane.startswith("vm-"):
-        return Lab(f"--settings={arguments.lane.removeprefix('vm-')}", "--datapath=kernel")
+    name = arguments.lane.removeprefix("vm-")
+    datapath = ["--datapath=kernel"] if name != arguments.lane else []
+    if not name.startswith("adopt"):
+        return Lab(f"--settings={'cni' if name == 'lab' else name}", *datapath)
     real = arguments.ovn_kubernetes and f"--ovn-kubernetes={arguments.ovn_kubernetes}"
-    return Lab(real or "--adopt", f"--gateway-mode={arguments.lane.removeprefix('adopt-')}")
+    return Lab(real or "--adopt", f"--gateway-mode={name.removeprefix('adopt-')}", *datapath)
 
 
 def run(site: Site, arguments: argparse.Namespace) -> list[str]:

@@ -17,6 +17,7 @@ BASIC |= set(SERVERS)
 FROM_OBJECTS = {*FRONTENDS, *policies.KINDS, "Local policy", "affinity", "EgressIP", "bandwidth"}
 FROM_OBJECTS |= {"external client"}
 ON_KERNEL = {NO_OVERLAY, TENANT, LAYER2, "SCTP"}
+BUILD_MODE = {NO_OVERLAY, TENANT, LAYER2, policies.CLUSTER}
 # No connection has two features of one group.
 EXCLUSIVE: list[Sequence[str]] = [
     *(FRONTENDS, SERVERS, ("IPv4", "IPv6"), ("TCP", "UDP", "SCTP"), (*CLIENTS, policies.FIREWALL)),

@@ -10,7 +10,7 @@ from random import Random
 
 from machinelab import host
 
-from . import cases, known, policies
+from . import cases, known
 from .oracle import DROP, OPEN, PASS, REFUSE, Prediction, predict
 from .population import Population
 from .probe import LARGE, SMALL, Request
@@ -150,7 +150,7 @@ class Checker:
         items = cases.cover(self.candidates, partial(cases.table_keys, self.world), self.random)
         features = cases.BASIC | (cases.FROM_OBJECTS if self.site.has_features else set())
         features |= cases.ON_KERNEL if self.site.is_kernel else set()
-        features -= {policies.CLUSTER} if self.site.is_adopted else set()
+        features -= cases.BUILD_MODE if self.site.is_adopted else set()
         covered = {pair for item in items for pair in cases.pairs(item)}
         for first in sorted({first for first, _ in covered}):
             print(f"  {first} with {', '.join(sorted(b for a, b in covered if a == first))}")

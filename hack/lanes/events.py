@@ -18,7 +18,7 @@ from .site import Site, routes
 
 ASSIGNABLE = "k8s.ovn.org/egress-assignable"
 # The table `lab` belongs to the userspace lab's wiring.
-FLUSH = "nft list tables | grep -v 'netdev lab' | sed 's/^/delete /' | nft -f -"
+FLUSH = "nft list tables | grep -vE 'netdev lab{}' | sed 's/^/delete /' | nft -f -"
 ANY_STATE = "Healthy, Degraded or Broken"
 
 
@@ -31,7 +31,8 @@ def populate(site: Site, population: Population) -> None:
     site.apply(map(crd, kinds[:1] if site.is_adopted else kinds))
     site.kubectl("wait --for=condition=Established crds --all --timeout=5m")
     site.apply([*population.networks(), *population.policies(0)])
-    site.kubectl(f"label node n2 {ASSIGNABLE}=")
+    # OVN-Kubernetes gives a node only one address of an object.
+    site.kubectl(f"label node n2 {'n1' if site.is_adopted else ''} {ASSIGNABLE}=")
     steered = [name for name in population.namespaces if name != "flat"]
     site.apply([egress_ip("lane", site.segment["free"], steered, having("steered"))])
     site.start_probes(list(population.pods()))
@@ -94,9 +95,11 @@ def upgrade(check: Checker) -> None:
 
 
 def flush(check: Checker) -> None:
+    # In adopt mode, that table is OVN-Kubernetes' to restore.
+    script = FLUSH.format("|inet ovn-kubernetes" if check.site.is_adopted else "")
     with check.guarded("a ruleset flush"):
         for node in NODES:
-            check.site.shell(node, FLUSH)
+            check.site.shell(node, script)
         check.converges("a ruleset flush")
 
 

@@ -32,7 +32,7 @@ def _second_address(_: World, item: Prediction) -> bool:
 def faults(site: Site) -> dict[str, Fault]:
     found: dict[str, Fault] = {}
     if site.is_kernel:
-        found["a host's SCTP does not adapt to a smaller path MTU behind a node's address"] = _large_sctp
+        found["a host's SCTP ignores the path MTU behind a node's address"] = _large_sctp
     else:
         found["the userspace datapath does not reassemble fragments"] = is_fragmented
     if site.is_adopted and site.is_shared:

@@ -89,7 +89,8 @@ class Population:
     def __init__(self, seed: int, is_kernel: bool, is_adopted: bool) -> None:
         protocols = ("TCP", "UDP", "SCTP") if is_kernel else ("TCP", "UDP")
         self.seed, self.protocols, self.is_adopted = seed, protocols, is_adopted
-        self.namespaces = ["shop", "open", *(("red", "tenant", "flat") if is_kernel else ())]
+        self.namespaces = ["shop", "open"]
+        self.namespaces += ["red", "tenant", "flat"] if is_kernel and not is_adopted else []
         self.slots = [(protocol, PORTS[0]) for protocol in protocols]
         self.slots += [(protocols[(seed + port) % len(protocols)], port) for port in PORTS[1:]]
         # The firewalls' port needs a protocol that the external machine has.
