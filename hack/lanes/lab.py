@@ -133,6 +133,9 @@ class Lab(Site):
 
     def configure(self, text: str) -> None:
         for file in self.directory.glob("*/*/config/noverlay.conf"):
+            # In adopt mode, frr-agent stands in for frr-k8s, and has its own minimal file.
+            if self.is_adopted and "frr-agent" in file.parts:
+                continue
             file.with_suffix(".new").write_text(file.read_text() + text)
             file.with_suffix(".new").replace(file)
 
