@@ -160,12 +160,12 @@ def vlan(lab: Lab) -> None:
 
 
 def turn_off(lab: Lab) -> None:
-    """Nothing of the Services remains."""
+    """Nothing of the Services remains. The `hostPort` guard for another proxy is no leftover."""
     script = """
         for table in Load_Balancer Load_Balancer_Group Copp Meter; do ovn-nbctl list $table; done
         ovn-nbctl find ACL 'external_ids:"noverlay.io/component"=services'
         ovs-ofctl --no-stats dump-flows br-ex table=8
-        (nft list tables; ip rule; ip route) | grep -E 'noverlay-(serv|host)|^30:|^10.254' || true
+        (nft list tables; ip rule; ip route) | grep -E 'noverlay-(serv|.*ports)|^30:|^10.254' || true
     """
     for node in NODES:
         with lab.reconfigured(node, "services = true", "services = false"):
