@@ -165,7 +165,8 @@ def turn_off(lab: Lab) -> None:
         for table in Load_Balancer Load_Balancer_Group Copp Meter; do ovn-nbctl list $table; done
         ovn-nbctl find ACL 'external_ids:"noverlay.io/component"=services'
         ovs-ofctl --no-stats dump-flows br-ex table=8
-        (nft list tables; ip rule; ip route) | grep -E 'noverlay-(serv|.*ports)|^30:|^10.254' || true
+        (nft list tables; ip rule; ip route) |
+            grep -E 'noverlay-(services|host-ports)|^30:|^10.254' || true
     """
     for node in NODES:
         with lab.reconfigured(node, "services = true", "services = false"):
