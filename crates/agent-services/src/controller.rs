@@ -29,7 +29,7 @@ use crate::node::{NodeReceiver, NodeState, Underlay, UnderlayReceiver};
 use crate::north::{Batch, LOAD_BALANCER, ServiceId};
 use crate::problems::Problems;
 use crate::stale::NewVips;
-use crate::{acls, groups, meters, node_ports, north, unrestricted};
+use crate::{acls, groups, host_port_guard, meters, node_ports, north, unrestricted};
 
 /// The number of changed rows that ends a transaction. It bounds memory, while each transaction costs ovn-northd a run.
 const BATCH_ROWS: usize = 1000;
@@ -351,6 +351,10 @@ impl Controller {
                 (&self.claims, &self.cluster, &self.node_ports.ports),
             );
             self.read(|replica| batch.set(replica, &owner, &[(vec![&network.network], &rows)]))?;
+            self.commit(batch).await?;
+            batch = self.batch();
+            let guard = host_port_guard::elements(networks, &self.cluster, &self.node_ports.ports);
+            self.ingress.set_guard(guard);
         }
         let mut hosts = Vec::new();
         for key in keys {

@@ -13,6 +13,8 @@ use model::numbers::mark::NETWORKS;
 use plan_services::{Exposure, Frontend};
 use pod_network::Networks;
 
+use crate::host_port_guard;
+
 /// What the rules depend on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Routing {
@@ -23,6 +25,8 @@ pub(crate) struct Routing {
     /// The MTU of the route to those.
     mtu: u32,
     uplinks: Vec<String>,
+    /// This node's subnets of the default network.
+    subnets: Vec<Prefix>,
 }
 
 impl Routing {
@@ -38,6 +42,9 @@ impl Routing {
             service_cidrs: networks.service_cidrs.clone(),
             mtu: networks.default_network().map_or(0, |built| built.mtu),
             uplinks: Vec::new(),
+            subnets: (networks.default_network().iter())
+                .flat_map(|built| built.subnets.clone())
+                .collect(),
         }
     }
 
@@ -181,7 +188,10 @@ pub(crate) fn table(routing: &Routing) -> ElementTable {
     ]);
     // The host itself reports a reply that is too large for its route to the client.
     rules.mark_own.push(to_network);
-    chains(rules)
+    rules.sets.extend(host_port_guard::sets());
+    let mut table = chains(rules);
+    table.chains.push(host_port_guard::chain(&routing.subnets));
+    table
 }
 
 fn chains(rules: Rules) -> ElementTable {

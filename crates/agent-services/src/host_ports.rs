@@ -6,18 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_core::Context;
+use agent_core::readiness::Check;
 use k8s_openapi::api::core::v1::{ContainerPort, Node, Pod};
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use kube_edge::{Entry, watch};
 use model::node::addresses::HOST_PORTS;
 use model::{Family, ObjectKey, Prefix};
-use plan_services::host_ports::Mapping;
+use plan_services::host_ports::{Mapping, TRUNCATED};
+use plan_services::limits::MAX_HOST_PORTS;
 use telemetry::{Chain, WarnOnce};
 use tokio::sync::Notify;
 
-/// All annotations of a Node share 256 KiB.
-const MAX_MAPPINGS: usize = 1024;
 /// The pause after each write, which makes every node plan again.
 const PAUSE: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -39,19 +39,17 @@ pub async fn publish_host_ports(context: Context) {
     );
     let nodes = watch(api.clone(), Some(&named), published, changed);
     let (params, mut warned) = (PatchParams::default(), WarnOnce::default());
+    let mut check = Check::new("published-host-ports", &context.readiness);
+    check.record(None);
     loop {
         let node = nodes
             .get(&ObjectKey::new("", name))
             .filter(|_| pods.ready());
-        let (wanted, count) = pods.with(annotation);
+        let wanted = pods.with(annotation);
         if node.is_none_or(|node| node.value == wanted) {
+            check.record(None);
             wake.notified().await;
             continue;
-        }
-        if count > MAX_MAPPINGS {
-            tracing::warn!(
-                "the pods of Node {name} have {count} host ports, and policies see the pods behind only {MAX_MAPPINGS}; use Services"
-            );
         }
         let patch =
             Patch::Merge(serde_json::json!({"metadata": {"annotations": {HOST_PORTS: wanted}}}));
@@ -60,15 +58,15 @@ pub async fn publish_host_ports(context: Context) {
                 Ok(result) => result.err().map(|error| Chain(&error).to_string()),
                 Err(error) => Some(error.to_string()),
             };
-        if let Some(cause) = failure {
-            warned.warn(
-                (),
-                format!("cannot write annotation {HOST_PORTS} of Node {name}: {cause}"),
-            );
+        let failure = failure
+            .map(|cause| format!("cannot write annotation {HOST_PORTS} of Node {name}: {cause}"));
+        check.record(failure.as_deref());
+        if let Some(message) = failure {
+            warned.warn((), message);
         } else {
             warned.clear(&());
         }
-        tokio::time::sleep(PAUSE).await;
+        check.during(tokio::time::sleep(PAUSE)).await;
     }
 }
 
@@ -76,8 +74,8 @@ fn published(node: &Node) -> Option<String> {
     node.annotations().get(HOST_PORTS).cloned()
 }
 
-/// The value, and the number of mappings before the limit applies. Namespaces take turns.
-fn annotation(pods: &BTreeMap<ObjectKey, Entry<Vec<Mapping>>>) -> (Option<String>, usize) {
+/// Namespaces take turns up to the limit.
+fn annotation(pods: &BTreeMap<ObjectKey, Entry<Vec<Mapping>>>) -> Option<String> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     let mut turns = BTreeMap::new();
     for (key, entry) in pods {
@@ -87,8 +85,9 @@ fn annotation(pods: &BTreeMap<ObjectKey, Entry<Vec<Mapping>>>) -> (Option<String
             turns.insert((*count, key), mapping);
         }
     }
-    let words = Vec::from_iter(turns.values().take(MAX_MAPPINGS).map(ToString::to_string));
-    ((!words.is_empty()).then(|| words.join(" ")), turns.len())
+    let mut words = Vec::from_iter(turns.values().take(MAX_HOST_PORTS).map(ToString::to_string));
+    words.extend((turns.len() > MAX_HOST_PORTS).then(|| TRUNCATED.to_owned()));
+    (!words.is_empty()).then(|| words.join(" "))
 }
 
 fn mappings(pod: &Pod) -> Vec<Mapping> {

@@ -38,6 +38,8 @@ struct Pending {
     is_complete: AtomicBool,
     /// Set if the rules must be replaced.
     routing: Mutex<Option<Routing>>,
+    /// The elements of [`crate::host_port_guard`].
+    guard: Mutex<Arc<Elements>>,
     wake: Notify,
 }
 
@@ -59,6 +61,7 @@ impl Ingress {
             bridge,
             table: filter::table(&Routing::default()),
             addresses: Elements::new(),
+            guard: Arc::default(),
             metrics,
         };
         (
@@ -83,6 +86,18 @@ impl Ingress {
                 .routing
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner) = Some(routing);
+            if self.desired.is_some() {
+                self.pending.wake.notify_one();
+            }
+        }
+    }
+
+    /// Takes effect with the next [`Self::update`] at the latest.
+    pub(crate) fn set_guard(&self, elements: Elements) {
+        let guard = self.pending.guard.lock();
+        let mut guard = guard.unwrap_or_else(PoisonError::into_inner);
+        if **guard != elements {
+            *guard = Arc::new(elements);
             if self.desired.is_some() {
                 self.pending.wake.notify_one();
             }
@@ -142,6 +157,7 @@ pub(crate) struct Writer {
     table: ElementTable,
     /// The elements that Services share.
     addresses: Elements,
+    guard: Arc<Elements>,
     metrics: Metrics,
 }
 
@@ -158,12 +174,16 @@ impl Writer {
             let prune = self.pending.is_complete.load(Ordering::SeqCst);
             let (old, new) = self.take_changes();
             let addresses = filter::addresses(all(&self.current));
-            let old_addresses = std::mem::replace(&mut self.addresses, addresses);
+            let mut shared = [
+                std::mem::replace(&mut self.addresses, addresses),
+                self.addresses.clone(),
+            ];
+            self.take_guard(&mut shared);
             let result = if self.take_routing() || compare_all {
                 is_pruned = prune;
                 check.during(self.sync_all(&mut keeper, prune)).await
             } else {
-                match self.update(&mut keeper, (&old, old_addresses), &new).await {
+                match self.update(&mut keeper, [&old, &new], shared).await {
                     Ok(()) if compare_flows => check.during(self.sync_flows(prune)).await,
                     result => result,
                 }
@@ -217,21 +237,34 @@ impl Writer {
         true
     }
 
-    fn elements(&self, exposures: &Exposures) -> Elements {
-        let mut elements = filter::elements(all(exposures));
+    /// Adds the guard's old and new elements if they differ. There is one for each node address.
+    fn take_guard(&mut self, [old, new]: &mut [Elements; 2]) {
+        let guard = self.pending.guard.lock();
+        let guard = Arc::clone(&guard.unwrap_or_else(PoisonError::into_inner));
+        if !Arc::ptr_eq(&guard, &self.guard) {
+            old.extend(Elements::clone(&self.guard));
+            new.extend(Elements::clone(&guard));
+            self.guard = guard;
+        }
+    }
+
+    fn all_elements(&self) -> Elements {
+        let mut elements = filter::elements(all(&self.current));
         elements.extend(self.addresses.clone());
+        elements.extend(Elements::clone(&self.guard));
         elements
     }
 
     async fn update(
         &self,
         keeper: &mut Keeper,
-        (old, mut old_elements): (&Exposures, Elements),
-        new: &Exposures,
+        [old, new]: [&Exposures; 2],
+        [mut old_elements, mut new_elements]: [Elements; 2],
     ) -> Result<(), Error> {
         old_elements.extend(filter::elements(all(old)));
+        new_elements.extend(filter::elements(all(new)));
         let filter = keeper
-            .write(self.table.update(&old_elements, &self.elements(new)))
+            .write(self.table.update(&old_elements, &new_elements))
             .await;
         self.control
             .update(&self.bridge, &flows(old), &flows(new))
@@ -245,7 +278,7 @@ impl Writer {
 
     async fn sync_all(&self, keeper: &mut Keeper, prune: bool) -> Result<(), Error> {
         let filter = keeper
-            .write(self.table.sync(&self.elements(&self.current), prune))
+            .write(self.table.sync(&self.all_elements(), prune))
             .await;
         self.sync_flows(prune).await?;
         if filter? {

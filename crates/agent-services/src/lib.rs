@@ -19,6 +19,7 @@ pub mod decode;
 mod filter;
 mod groups;
 mod health;
+mod host_port_guard;
 mod host_ports;
 mod ingress;
 mod meters;

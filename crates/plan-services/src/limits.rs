@@ -18,6 +18,9 @@ pub const MAX_SLICE_ENTRIES: usize = 1_000_000;
 /// The most combinations of node address and node port, over all Services, that a node balances for its pods.
 pub const MAX_NODE_FRONTENDS: usize = 32_768;
 
+/// The most host ports that a node publishes, counting each family. All annotations of a Node share 256 KiB.
+pub const MAX_HOST_PORTS: usize = 1024;
+
 /// The most problems with the same reason that are reported.
 pub(crate) const MAX_PROBLEMS: usize = 10;
 

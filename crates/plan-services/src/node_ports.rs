@@ -14,6 +14,7 @@ use model::{Family, NetworkName, ObjectKey, Prefix};
 use crate::frontends::Frontend;
 use crate::input::{Protocol, Service};
 use crate::limits::MAX_NODE_FRONTENDS;
+use crate::port_mappings;
 
 /// The ACLs that replace VIPs share a second budget of the same size, but each may have this many prefixes.
 const ACL_PREFIXES: usize = 32;
@@ -41,7 +42,7 @@ pub struct NodePorts {
     pub vrfs_use_host_routes: bool,
     /// The namespaces to which a policy, an EgressFirewall or an EgressIP may apply. `None` means all.
     pub restricted: Option<BTreeSet<String>>,
-    pub(crate) host_ports: BTreeMap<Frontend, SocketAddr>,
+    pub(crate) host_ports: port_mappings::Index,
     revision: u64,
     owners: BTreeMap<(Family, Protocol, u16), ObjectKey>,
     excess: BTreeSet<ObjectKey>,
@@ -52,7 +53,7 @@ impl NodePorts {
     #[must_use]
     pub fn new(nodes: &[Arc<NodeAddresses>]) -> Self {
         let mut ports = Self {
-            host_ports: crate::port_mappings::index(nodes),
+            host_ports: port_mappings::Index::new(nodes),
             ..Self::default()
         };
         for (index, node) in nodes.iter().enumerate() {
@@ -165,7 +166,17 @@ impl NodePorts {
     /// The pod behind a `hostPort`.
     #[must_use]
     pub fn host_port(&self, frontend: &Frontend) -> Option<SocketAddr> {
-        self.host_ports.get(frontend).copied()
+        self.host_ports.pods.get(frontend).copied()
+    }
+
+    /// The indexes of the nodes whose host ports exceed a limit.
+    pub fn excess_host_ports(&self) -> impl Iterator<Item = usize> {
+        self.host_ports.limited.iter().copied()
+    }
+
+    /// The addresses of all nodes, except those of management ports.
+    pub fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.addresses.keys().copied()
     }
 
     /// The Service whose node port this is, on any node.

@@ -5,8 +5,8 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use model::NetworkName;
 use model::node::addresses::NodeAddresses;
+use model::{NetworkName, Prefix};
 
 use crate::frontends::Frontend;
 use crate::input::Protocol;
@@ -47,38 +47,65 @@ impl fmt::Display for Mapping {
     }
 }
 
-/// The pod behind each frontend. Nodes share the limit equally, and can name only their own addresses and pods.
-pub(crate) fn index(nodes: &[Arc<NodeAddresses>]) -> BTreeMap<Frontend, SocketAddr> {
-    let network = NetworkName::default_network();
-    let publishing = nodes.iter().filter(|node| !node.host_ports.is_empty());
-    let share = MAX_NODE_FRONTENDS / publishing.clone().count().max(1);
-    let mut all = BTreeMap::new();
-    for node in publishing {
-        let subnets = node.subnets_of(&network);
-        let addresses = Vec::from_iter(node.host.iter().copied().chain(node.management(&network)));
-        let mappings = node.host_ports.split(' ').filter_map(Mapping::parse);
-        let own = mappings.filter(|mapping| {
-            subnets
-                .iter()
-                .any(|subnet| subnet.contains_ip(mapping.pod.ip()))
-        });
-        let frontends = own.flat_map(
-            |Mapping {
-                 protocol,
-                 host,
-                 pod,
-             }| {
-                let (wanted, port) = (host.ip(), host.port());
-                addresses
-                    .iter()
-                    .copied()
-                    .filter(move |ip| {
-                        *ip == wanted || wanted.is_unspecified() && ip.is_ipv4() == wanted.is_ipv4()
-                    })
-                    .map(move |ip| (Frontend { ip, protocol, port }, pod))
-            },
-        );
-        all.extend(frontends.take(share));
+/// The annotation's last word if the node has more than [`MAX_HOST_PORTS`](crate::limits::MAX_HOST_PORTS).
+pub const TRUNCATED: &str = "more";
+
+/// The host ports of all nodes.
+#[derive(Debug, Default)]
+pub(crate) struct Index {
+    /// The pod behind each frontend within the limit.
+    pub(crate) pods: BTreeMap<Frontend, SocketAddr>,
+    /// The positions of the nodes that have more.
+    pub(crate) limited: Vec<usize>,
+    /// Each node's equal share of the limit.
+    pub(crate) share: usize,
+    publishing: Vec<Arc<NodeAddresses>>,
+}
+
+impl Index {
+    pub(crate) fn new(nodes: &[Arc<NodeAddresses>]) -> Self {
+        let all = nodes.iter().enumerate();
+        let publishing = all.filter(|(_, node)| !node.host_ports.is_empty());
+        let mut index = Self {
+            share: MAX_NODE_FRONTENDS / publishing.clone().count().max(1),
+            ..Self::default()
+        };
+        for (position, node) in publishing {
+            let mut own = frontends(node);
+            index.pods.extend(own.by_ref().take(index.share));
+            if own.next().is_some() || node.host_ports.ends_with(TRUNCATED) {
+                index.limited.push(position);
+            }
+            index.publishing.push(Arc::clone(node));
+        }
+        index
     }
-    all
+
+    /// All frontends of the node that has these subnets. Those within its share come first.
+    pub(crate) fn of(&self, subnets: &[Prefix]) -> impl Iterator<Item = (Frontend, SocketAddr)> {
+        let network = NetworkName::default_network();
+        let all = self.publishing.iter();
+        all.filter(move |node| node.subnets_of(&network) == subnets)
+            .flat_map(|node| frontends(node))
+    }
+}
+
+/// A node can name only its own addresses and pods.
+fn frontends(node: &NodeAddresses) -> impl Iterator<Item = (Frontend, SocketAddr)> {
+    let network = NetworkName::default_network();
+    let subnets = node.subnets_of(&network);
+    let addresses = Vec::from_iter(node.host.iter().copied().chain(node.management(&network)));
+    let mappings = node.host_ports.split(' ').filter_map(Mapping::parse);
+    let own = mappings.filter(move |mapping| {
+        subnets
+            .iter()
+            .any(|subnet| subnet.contains_ip(mapping.pod.ip()))
+    });
+    own.flat_map(move |mapping| {
+        let (protocol, wanted, port) = (mapping.protocol, mapping.host.ip(), mapping.host.port());
+        let listening = addresses.iter().copied().filter(|ip| {
+            *ip == wanted || wanted.is_unspecified() && ip.is_ipv4() == wanted.is_ipv4()
+        });
+        Vec::from_iter(listening.map(|ip| (Frontend { ip, protocol, port }, mapping.pod)))
+    })
 }

@@ -1,4 +1,4 @@
-//! Finds the Services that exceed the limit on node ports.
+//! Finds the Services and nodes that exceed the limits on node ports and host ports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,6 +7,7 @@ use agent_services::decode;
 use kube::ResourceExt;
 use model::{Cause, ObjectKey};
 use plan_services::NodePorts;
+use plan_services::limits::{MAX_HOST_PORTS, MAX_NODE_FRONTENDS};
 
 use super::finding::{Finding, list};
 use crate::snapshot::Snapshot;
@@ -39,17 +40,29 @@ pub(crate) fn index(snapshot: &Snapshot) -> NodePorts {
     ports
 }
 
-pub(super) fn excess(snapshot: &Snapshot) -> Option<Finding> {
-    if !snapshot.settings.as_ref()?.pod_network.services {
-        return None;
+pub(super) fn excess(snapshot: &Snapshot) -> Vec<Finding> {
+    let has_services = (snapshot.settings.iter()).any(|settings| settings.pod_network.services);
+    let ports = has_services.then(|| index(snapshot));
+    let Some(ports) = ports.filter(NodePorts::has_restrictions) else {
+        return Vec::new();
+    };
+    let mut findings = Vec::new();
+    let services = Vec::from_iter(ports.excess().iter().map(ToString::to_string));
+    if !services.is_empty() {
+        let message = format!(
+            "node ports times node addresses exceed {MAX_NODE_FRONTENDS}, so where a policy or an EgressIP may apply, pods reach the node ports of {} only on their own node",
+            list(&services)
+        );
+        findings.push(Finding::new(Cause::TooManyNodePorts, message));
     }
-    let ports = index(snapshot);
-    let names = Vec::from_iter(ports.excess().iter().map(ToString::to_string));
-    let message = format!(
-        "node ports times node addresses exceed {}, so where a policy or an EgressIP may apply, pods reach the node ports of {} only on their own node",
-        plan_services::limits::MAX_NODE_FRONTENDS,
-        list(&names)
-    );
-    (!names.is_empty() && ports.has_restrictions())
-        .then(|| Finding::new(Cause::TooManyNodePorts, message))
+    let nodes = ports.excess_host_ports();
+    let nodes = Vec::from_iter(nodes.filter_map(|at| Some(snapshot.nodes.get(at)?.name_any())));
+    if !nodes.is_empty() {
+        let message = format!(
+            "the host ports of {} exceed {MAX_HOST_PORTS} per node, or the node's share of {MAX_NODE_FRONTENDS} host ports times node addresses, so the rest are closed to pods and other nodes",
+            list(&nodes)
+        );
+        findings.push(Finding::new(Cause::TooManyHostPorts, message));
+    }
+    findings
 }

@@ -119,7 +119,7 @@ fn cause_of_check(check: &str) -> Cause {
     match check {
         "egress-ip" | "egress-node" => Cause::EgressIpsNotProgrammed,
         "pods" | "host-ports" | "layer2-ports" => Cause::PodsNotServed,
-        "services" | "node-ports" => Cause::ServicesNotProgrammed,
+        "services" | "node-ports" | "published-host-ports" => Cause::ServicesNotProgrammed,
         "fabric-guard" => Cause::FabricGuardNotProgrammed,
         "network-policy" => Cause::NetworkPoliciesNotProgrammed,
         _ => Cause::NotReady,

@@ -267,6 +267,8 @@ catalog! {
         "Correct the field that the message names. Until then, the policy denies more than it specifies.";
     TooManyNodePorts = "TooManyNodePorts", NewPods, Network, PodNetwork, "a-service-or-networkpolicy-does-not-work",
         "Let pods use the cluster IPs. Remove unused node ports, for example with allocateLoadBalancerNodePorts: false.";
+    TooManyHostPorts = "TooManyHostPorts", NewPods, Network, PodNetwork, "a-service-or-networkpolicy-does-not-work",
+        "Replace host ports with Services, or use hostNetwork for pods with large port ranges.";
     Drained = "Drained", Node, Network, Routing, GENEVE,
         "After maintenance, remove the Node's annotation noverlay.io/drain.";
     NotSteered = "NotSteered", Node, OvnRoute, Routing, GENEVE,

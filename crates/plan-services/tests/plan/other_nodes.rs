@@ -166,6 +166,34 @@ fn a_host_port_is_balanced_on_the_addresses_of_its_own_node() {
 }
 
 #[test]
+fn host_ports_beyond_a_nodes_share_are_translated_only_by_that_node() {
+    let mut case = with_nodes(3);
+    let nodes = (1..=128).map(|n| {
+        let mut node = NodeAddresses::default();
+        node.host.extend(ips(&[&format!("172.30.0.{n}")]));
+        let subnet = format!("10.128.{n}.0/24").parse().unwrap();
+        node.subnets.insert("default".into(), vec![subnet]);
+        let ports = (1000..1128 + u16::from(n == 1)).map(|port| format!("TCP/0.0.0.0:{port}"));
+        node.host_ports = ports.map(|to| format!("{to}=10.128.{n}.3:80 ")).collect();
+        node.host_ports += if n == 9 { "more" } else { "" };
+        Arc::new(node)
+    });
+    case.node_ports = NodePorts::new(&Vec::from_iter(nodes));
+    for built in case.networks.built.values_mut() {
+        built.subnets = vec!["10.128.1.0/24".parse().unwrap()];
+    }
+    assert!(case.node_ports.excess_host_ports().eq([0, 8]));
+    let (own, ports) = (case.networks.default_network().unwrap(), &case.node_ports);
+    let open = plan_services::host_ports::translated(own, &case.cluster, ports);
+    assert_eq!(open.map(|frontend| frontend.port).max(), Some(1127));
+    let rows = plan_services::host_ports::plan(
+        (&case.networks, own),
+        (&case.claims, &case.cluster, ports),
+    );
+    assert!(format!("{rows:?}").contains("172.30.0.1:1128"));
+}
+
+#[test]
 fn only_pods_lose_an_endpoint_that_is_a_frontend() {
     for (ip, number, is_chained) in [
         ("10.96.0.9", 80, true),

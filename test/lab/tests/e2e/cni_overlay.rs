@@ -83,15 +83,30 @@ pub(crate) fn assert_host_port(lab: &Standing) {
         kubectl(&format!("apply --namespace=default -f {}", file.display()));
     };
     let address = kubectl("get node n1 -o jsonpath={.status.addresses[0].address}");
-    let connect = format!("exec 3<>/dev/tcp/{}/8081", address.trim());
-    let answers = |client: &str| {
+    let reaches = |client: &str, port: u16| {
+        let connect = format!("exec 3<>/dev/tcp/{}/{port}", address.trim());
         lab.try_exec(client, &["timeout", "5", "bash", "-c", &connect])
             .good
     };
+    let answers = |client: &str| reaches(client, 8081);
     apply(HOST_PORT_POD);
     for client in ["outside", "n1-pod"] {
         assert!(wait(LIMIT, || answers(client)), "no answer to {client}");
     }
+    apply(&DENY.replace("app: host-port", "app: other"));
+    // A mapping that the Node does not list, as before the pod's status has an address.
+    let pod = kubectl("get pod host-port --namespace=default -o jsonpath={.status.podIP}");
+    let chain = "chain c { type nat hook prerouting priority -100";
+    let rule = format!("tcp dport 8082 dnat to {pod}:8080");
+    shell(
+        lab,
+        "n1",
+        &format!("nft 'table ip t {{ {chain}; {rule}; }}; }}'"),
+    );
+    assert!(wait(LIMIT, || !reaches("n2", 8082)));
+    assert!(!reaches("n1-pod", 8082));
+    assert!(reaches("outside", 8082) && reaches("n2", 8081));
+    shell(lab, "n1", "nft delete table ip t");
     apply(DENY);
     assert!(wait(LIMIT, || !answers("outside")));
     assert!(!answers("n1-pod"));

@@ -131,3 +131,21 @@ fn drops_that_no_rule_asks_for_are_findings() {
     );
     assert!(!verdict.message.contains("still reach"), "{verdict:?}");
 }
+
+#[test]
+fn excess_host_ports_are_a_fault_once_a_policy_exists() {
+    let mut cluster = Cluster::managed("build");
+    *cluster.config.as_mut().unwrap() += "[pod-network]\ncni = true\nservices = true\n";
+    cluster.get("Node", "n2")["metadata"]["annotations"]["noverlay.io/host-ports"] =
+        json!("TCP/0.0.0.0:80=10.128.2.3:80 more");
+    assert_eq!(verdict(&cluster).state, Healthy);
+    let metadata = json!({"namespace": "app", "name": "closed"});
+    let policy =
+        json!({"kind": "NetworkPolicy", "metadata": metadata, "spec": {"podSelector": {}}});
+    cluster.objects.push(policy);
+    let found = format!("{:?}", verdict(&cluster).findings);
+    assert!(
+        found.contains("TooManyHostPorts") && found.contains("ports of n2"),
+        "{found}"
+    );
+}
