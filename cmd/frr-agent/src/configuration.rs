@@ -16,7 +16,7 @@ use crate::applier::{Applier, Outcome};
 use crate::beside::{self, Beside};
 use crate::bootstrap::{self, Bootstrap};
 use crate::caches::Caches;
-use crate::egress::Confirmation;
+use crate::egress::{Advertised, Confirmation};
 use crate::key::{Configuration, Report};
 use crate::merged::{self, Merged};
 use crate::metrics::Metrics;
@@ -38,6 +38,8 @@ pub(crate) struct ConfigurationReconciler {
     caches: Caches,
     secrets: Secrets,
     egress: Confirmation,
+    /// Kept only while FRR runs it and it has egress routes.
+    advertised: Option<Advertised>,
     applier: Applier,
     board: Board,
     reports: WorkQueue<Report>,
@@ -58,7 +60,7 @@ enum Wanted {
     /// They do not go together; why.
     Refused(Vec<Problem>),
     /// This, and objects that are left out of it.
-    Config(Box<NodeConfig>, Vec<Problem>),
+    Config(Box<Advertised>, Vec<Problem>),
 }
 
 impl ConfigurationReconciler {
@@ -71,6 +73,7 @@ impl ConfigurationReconciler {
             merged: Merged::new(shared.frr.clone()),
             caches: shared.caches.clone(),
             egress: shared.egress.clone(),
+            advertised: None,
             secrets: Secrets::new(shared.client.clone(), &shared.namespace, queue.clone()),
             applier: Applier::new(
                 shared.frr.clone(),
@@ -118,10 +121,11 @@ impl ConfigurationReconciler {
                 self.metrics.conflicts(problems.len());
                 self.metrics.behind(true);
                 let conversion = failed(&problems, "keeping the last good configuration");
-                self.reinstate_merged(&uid).await;
+                self.prepare_last_good(&node, &uid).await;
                 (conversion, self.restore().await)
             }
-            Wanted::Config(config, left_out) => {
+            Wanted::Config(advertised, left_out) => {
+                let config = self.egress.apply(&advertised, &advertised.routes);
                 if std::mem::take(&mut self.is_bootstrapping) {
                     // If FRR rejects the merged configuration, the node still needs the file's sessions.
                     self.apply_bootstrap().await;
@@ -129,6 +133,8 @@ impl ConfigurationReconciler {
                 self.metrics.conflicts(left_out.len());
                 let outcome = self.apply_merged(&config, &uid).await;
                 self.metrics.behind(outcome != Outcome::Holds);
+                self.advertised = Some(*advertised)
+                    .filter(|own| outcome == Outcome::Holds && !own.routes.is_empty());
                 let conversion = if left_out.is_empty() {
                     SUCCESS.to_owned()
                 } else {
@@ -149,6 +155,17 @@ impl ConfigurationReconciler {
         });
         self.reports.enqueue(Report);
         Action::Done
+    }
+
+    /// The last good configuration stays during a conflict, but its egress addresses can move to other nodes.
+    async fn prepare_last_good(&mut self, node: &Node, node_uid: &str) {
+        let Some(advertised) = &self.advertised else {
+            self.reinstate_merged(node_uid).await;
+            return;
+        };
+        let current = frr::egress::routes(&self.selected(node).objects, &node.own_addresses());
+        let config = self.egress.apply(advertised, &current);
+        self.applier.apply(&frr::render(&config), &config).await;
     }
 
     async fn apply_merged(&mut self, config: &NodeConfig, node_uid: &str) -> Outcome {
@@ -254,11 +271,13 @@ impl ConfigurationReconciler {
         }
     }
 
+    fn selected(&self, node: &Node) -> frr::Selected {
+        let sources = &self.caches.sources;
+        sources.with(|map| frr::select(map.values().map(|e| &e.value), &node.labels))
+    }
+
     fn wanted(&mut self, node: &Node) -> Wanted {
-        let mut selected = self
-            .caches
-            .sources
-            .with(|map| frr::select(map.values().map(|e| &e.value), &node.labels));
+        let mut selected = self.selected(node);
         match &self.bootstrap {
             Ok(file) => selected
                 .objects
@@ -299,7 +318,7 @@ impl ConfigurationReconciler {
             Err(problems) => return Wanted::Refused(problems),
         };
         let config = frr::with_router_ids(config, node.is_ipv6_only());
-        let (mut config, mut lints) = frr::without_self(config, &node.own_addresses());
+        let (config, mut lints) = frr::without_self(config, &node.own_addresses());
         lints.extend(frr::lint(&config, &node.own_addresses()));
         if lints != self.linted {
             for lint in &lints {
@@ -312,8 +331,7 @@ impl ConfigurationReconciler {
             return Wanted::Refused(refused);
         }
         let routes = frr::egress::routes(&selected.objects, &node.own_addresses());
-        self.egress.apply(&mut config, &routes);
-        Wanted::Config(Box::new(config), selected.left_out)
+        Wanted::Config(Box::new(Advertised { config, routes }), selected.left_out)
     }
 }
 

@@ -11,8 +11,8 @@ use frr::NodeConfig;
 use frr::egress::Routes;
 use kube::api::ListParams;
 use kube_edge::{Cache, untyped};
-use model::ObjectKey;
 use model::frr::Source;
+use model::{ObjectKey, Prefix};
 use reconcile::WorkQueue;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -25,6 +25,22 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// The routes are demoted after this many failed checks in a row.
 const ATTEMPTS: u8 = 3;
 
+/// The last valid configuration and its egress routes, before any demotion.
+pub(crate) struct Advertised {
+    pub(crate) config: NodeConfig,
+    pub(crate) routes: Routes,
+}
+
+impl Advertised {
+    /// The configuration with the routes demoted that `keeps` rejects.
+    fn demoted(&self, keeps: impl Fn(&Prefix) -> bool) -> NodeConfig {
+        let (mut config, mut routes) = (self.config.clone(), self.routes.clone());
+        routes.retain(|prefix, _| !keeps(prefix));
+        frr::egress::demote(&mut config, &routes);
+        config
+    }
+}
+
 /// Clones share the state.
 #[derive(Clone, Default)]
 pub(crate) struct Confirmation {
@@ -33,13 +49,12 @@ pub(crate) struct Confirmation {
 }
 
 impl Confirmation {
-    /// Checks `routes` from now on, and demotes them if the last checks have failed.
-    pub(crate) fn apply(&self, config: &mut NodeConfig, routes: &Routes) {
+    /// Checks the node's `current` routes from now on. Demotes all others, and all if the last checks have failed.
+    pub(crate) fn apply(&self, advertised: &Advertised, current: &Routes) -> NodeConfig {
         self.objects
-            .send_replace(routes.values().cloned().collect());
-        if *self.is_lost.borrow() {
-            frr::egress::demote(config, routes);
-        }
+            .send_replace(current.values().cloned().collect());
+        let is_lost = *self.is_lost.borrow();
+        advertised.demoted(|prefix| !is_lost && current.contains_key(prefix))
     }
 
     pub(crate) async fn run(

@@ -34,6 +34,7 @@ fn objects_become_what_frr_runs_or_are_refused_by_name_and_the_rest_stands() {
     objects_of_other_namespaces_and_nodes_do_not_count(&fixture);
     an_object_that_uses_evpn_costs_itself_only(&fixture);
     a_conflict_names_both_objects_and_leaves_the_last_good_configuration(&fixture);
+    an_egress_address_that_moves_during_a_conflict_is_demoted(&fixture);
     metallb_on_the_same_neighbor_keeps_both_sides_prefixes(&fixture);
     a_line_that_frr_does_not_know_stops_the_whole_file(&fixture);
     a_line_that_frr_refuses_is_named_and_the_rest_is_applied(&fixture);
@@ -161,6 +162,23 @@ fn a_conflict_names_both_objects_and_leaves_the_last_good_configuration(fixture:
     });
     assert!(fixture.metric("noverlay_frr_merge_conflicts", "") >= 1.0);
     assert!(fixture.established(NEAR));
+    fixture.delete("other-asn");
+    fixture.state_says("lastConversionResult", "success", 10);
+}
+
+fn an_egress_address_that_moves_during_a_conflict_is_demoted(fixture: &Fixture) {
+    let peer_has = |origin: &str| {
+        until("the peer has the route with this origin", 15, || {
+            let shown = fixture.near().ask("bgpd", "show bgp ipv4 192.0.2.10/32");
+            let shown = shown.map_err(|e| e.to_string())?;
+            shown.contains(origin).then_some(()).ok_or(shown)
+        });
+    };
+    fixture.object("ovnk-generated-1", &metallb(64512, ""));
+    peer_has("Origin IGP");
+    fixture.object("other-asn", "  bgp: {routers: [{asn: 64999}]}");
+    fixture.delete("ovnk-generated-1");
+    peer_has("Origin incomplete");
     fixture.delete("other-asn");
     fixture.state_says("lastConversionResult", "success", 10);
 }
