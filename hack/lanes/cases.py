@@ -5,7 +5,7 @@ from itertools import combinations, product
 from random import Random
 
 from . import policies
-from .oracle import FABRIC_PORTS, OPEN, Case, Prediction, predict
+from .oracle import FABRIC_PORTS, HOST_PORT, OPEN, Case, Prediction, predict
 from .population import Slot
 from .probe import LARGE, SMALL
 from .world import DEFAULT, LAYER2, NO_OVERLAY, TENANT, World
@@ -33,6 +33,7 @@ def _candidates(world: World, slots: Sequence[Slot]) -> Iterator[Case]:
         for end in world.ends.values()
         for role in sorted(end.addresses)
     ]
+    targets += [(pod.name, HOST_PORT, pod.namespace, [*pod.host_ports]) for pod in world.pods]
     for name, service in world.services.items():
         ports = [(port["protocol"], port["targetPort"]) for port in service["spec"]["ports"]]
         targets += [(name, entry, name.split("/")[0], ports) for entry in world.frontends(service)]

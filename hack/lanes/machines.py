@@ -1,5 +1,6 @@
 """Two kubeadm machines, installed as the README's quick start says."""
 
+import json
 from collections.abc import Sequence
 
 from machinelab import checks, cluster, host, images, lan, machine, scenarios
@@ -109,6 +110,13 @@ class Machines(Site):
         stamp = 'echo "commonAnnotations: {lane: upgrade-$(date +%s)}"'
         self.shell("n1", f"{stamp} >>{self.directory}/kustomization.yaml")
         host.until("the rollout", self._roll_out)
+        # The changelog's last step: any new pod starts the plugin's restorer.
+        for node in NODES:
+            spec = json.dumps({"spec": {"nodeName": node}})
+            options = f"--image=busybox:1 --restart=Never --overrides='{spec}'"
+            self.kubectl(f"run upgraded-{node} {options} --command -- true")
+        self.kubectl("wait --for=jsonpath={.status.phase}=Succeeded pods -l run --timeout=5m")
+        self.kubectl("delete pods -l run --wait=false")
 
     def set_power(self, node: str, is_on: bool) -> None:
         if is_on:

@@ -12,6 +12,7 @@ PASS, DROP, REFUSE = "pass", "drop", "refuse"
 # The specifications allow more than one result.
 OPEN = "unspecified"
 FABRIC_PORTS = (("TCP", 179), *(("UDP", port) for port in (3784, 3785, 4784, VXLAN, 6081)))
+HOST_PORT = "hostPort"
 SPEAKER_LABEL = "noverlay.io/bgp-speaker"
 
 
@@ -54,6 +55,13 @@ def predict(world: World, case: Case) -> Prediction:
     client = world.ends[case.client]
     if service := world.services.get(case.target):
         result = _through_service(world, case, service)
+    elif case.entry == HOST_PORT:
+        server = world.ends[case.target]
+        address = world.ends[server.node].addresses["primary"][case.family]
+        result = Prediction(case, address, server.host_ports[case.protocol, case.port])
+        # The portmap plugin serves all other clients, and does not survive a ruleset flush.
+        if client.namespace and world.networks[client.namespace].kind == DEFAULT:
+            _between(world, result, server, "primary", keeps_source=True)
     else:
         server = world.ends[case.target]
         result = Prediction(case, server.addresses[case.entry][case.family], case.port)

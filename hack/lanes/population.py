@@ -128,7 +128,14 @@ class Population:
                 ("some", "n2", random.sample(TRAITS, 2)),
             ):
                 labels = {"app": name} | dict.fromkeys(traits, "")
-                ports = [{"name": "web", "containerPort": 8080}]
+                ports: list[Object] = [{"name": "web", "containerPort": 8080}]
+                if (namespace, name) == ("shop", "all") and not self.is_adopted:
+                    ports = [
+                        {"protocol": protocol, "containerPort": port, "hostPort": port + 20000}
+                        for protocol, port in self.slots
+                        if protocol != "SCTP"
+                    ]
+                    ports[0]["name"] = "web"
                 spec = {
                     "nodeName": node,
                     "automountServiceAccountToken": False,

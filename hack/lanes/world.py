@@ -29,6 +29,8 @@ class End:
     namespace: str = ""
     labels: Mapping[str, str] = field(default_factory=dict)
     is_limited: bool = False
+    # By protocol and container port.
+    host_ports: Mapping[tuple[str, int], int] = field(default_factory=dict)
 
     @property
     def is_host(self) -> bool:
@@ -134,7 +136,10 @@ class World:
         }
         name, node = "{namespace}.{name}".format(**data), pod["spec"]["nodeName"]
         is_limited = "kubernetes.io/egress-bandwidth" in data.get("annotations", {})
-        return End(name, addresses, node, data["namespace"], data["labels"], is_limited)
+        containers = pod["spec"].get("containers", ())
+        ports = [port for item in containers for port in item["ports"] if "hostPort" in port]
+        mapped = {(port["protocol"], port["containerPort"]): port["hostPort"] for port in ports}
+        return End(name, addresses, node, data["namespace"], data["labels"], is_limited, mapped)
 
     def frontends(self, service: Object) -> dict[str, Frontend]:
         """The external machine routes load-balancer IPs to n1, and external IPs to n2."""
