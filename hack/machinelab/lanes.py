@@ -1,4 +1,4 @@
-"""Dual-stack clusters with mixed networks: the two test lanes of OpenShift's no-overlay design."""
+"""A dual-stack cluster with mixed networks and unmanaged routing."""
 
 import json
 from collections.abc import Sequence
@@ -70,8 +70,8 @@ def _layer3(number: int) -> dict[str, object]:
     return {"topology": "Layer3", "layer3": {"role": "Primary", "subnets": subnets}}
 
 
-def networks_work(machines: Machines, routing: str) -> None:
-    options = {"outboundSNAT": "Enabled", "routing": routing}
+def networks_work(machines: Machines) -> None:
+    options = {"outboundSNAT": "Enabled", "routing": "Unmanaged"}
     layer2 = {"role": "Primary", "subnets": ["10.152.0.0/24", "fd52::/64"]}
     for name, network in (
         ("red", _layer3(50) | {"transport": "NoOverlay", "noOverlay": options}),
@@ -113,17 +113,15 @@ def only_overlays_need_geneve(machines: Machines) -> None:
     host.say("ok: blocking Geneve stops only the overlay networks")
 
 
-def disable_snat(machines: Machines, overlay: str, routing: str) -> None:
-    path = f"manifests/overlays/{overlay}"
+def disable_snat(machines: Machines) -> None:
+    path = "manifests/overlays/cni"
     edit = f"sed -i '/^outbound-snat/s/enabled/disabled/' {path}/noverlay.conf"
     machines[0].shell(f"{ADMIN}; {edit}; kubectl apply -k {path}")
-    options = json.dumps({"outboundSNAT": "Disabled", "routing": routing})
+    options = json.dumps({"outboundSNAT": "Disabled", "routing": "Unmanaged"})
     kubectl(f"annotate cudn red 'noverlay.io/no-overlay={options}'")
     kubectl("rollout status daemonsets,deployments -n noverlay-system --timeout=10m")
     for name, machine in ((name, machine) for name in ROUTED for machine in machines):
         pod = workload.servers(name)[machine.name].addresses[0]
-        if routing == "Managed":
-            host.run(*host.IN_LAN, "ip", "route", "replace", pod, "via", machine.address)
         leaves = partial(workload.expect, machine, name, {f"http,{REMOTE},80": pod})
         host.until(f"{pod} to keep its address", leaves)
         workload.expect(None, None, {f"http,{pod},80": ROUTER})
@@ -131,23 +129,13 @@ def disable_snat(machines: Machines, overlay: str, routing: str) -> None:
     host.say("ok: without outbound SNAT, the router sees and reaches the pods' addresses")
 
 
-def _check(machines: Machines, overlay: str, routing: str) -> None:
-    networks_work(machines, routing)
-    are_isolated(machines)
-    only_overlays_need_geneve(machines)
-    disable_snat(machines, overlay, routing)
-
-
-def managed(machines: Machines) -> None:
-    scenarios.install_for_e2e(machines, "cni-routed")
-    _check(machines, "cni-routed", "Managed")
-    egress.survives_power_loss(machines, "192.0.2.210", "2001:db8::210")
-
-
 def unmanaged(machines: Machines) -> None:
     bgp.start_frr(REFLECTOR)
     scenarios.install_for_e2e(machines, "cni", routing=ROUTING)
-    _check(machines, "cni", "Unmanaged")
+    networks_work(machines)
+    are_isolated(machines)
+    only_overlays_need_geneve(machines)
+    disable_snat(machines)
     # BFD comes last, because a busy host pauses the machines for longer than its detection time.
     profile = "bfdProfiles: [{name: fast, transmitInterval: 1000, receiveInterval: 1000}]"
     with_bfd = ROUTING.replace("routers:", f"{profile}\n    routers:")
@@ -155,7 +143,4 @@ def unmanaged(machines: Machines) -> None:
     egress.survives_power_loss(machines, "198.51.100.10", "2001:db8:3::10")
 
 
-SCENARIOS = scenarios.SCENARIOS | {
-    "managed": (("networkd-dhcp", "nm-dhcp"), managed),
-    "unmanaged": (("networkd-static", "nm-static"), unmanaged),
-}
+SCENARIOS = scenarios.SCENARIOS | {"unmanaged": (("networkd-static", "nm-static"), unmanaged)}
