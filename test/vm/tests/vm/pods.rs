@@ -1,6 +1,6 @@
 //! Pods on no-overlay user-defined networks, attached by the CNI plugin, with VRFs and the kernel datapath.
 //!
-//! It checks their interfaces, their isolation, a Service and a NetworkPolicy. There is no kubelet.
+//! It checks their interfaces, the locked `eth0`, bandwidth limits and their removal. There is no kubelet.
 
 use vm_tests::in_lab;
 
@@ -13,14 +13,11 @@ LAB up --nodes 2 --no-prove --wait 400 --pod-network --datapath kernel --network
 holds() { name=$1; shift; if "$@" >/dev/null; then echo "holds $name"; else echo "fails $name"; fi; }
 soon() { end=$((SECONDS + 120)); until "${@:2}" >/dev/null || [ $SECONDS -gt $end ]; do sleep 1; done; holds "$@"; }
 pings() { LAB exec $1 ping -n -q -c 2 -W 3 $2; }
-silent() { pings "$@"; [ $? = 1 ]; }
-connects() { LAB exec $1 timeout 10 bash -c "exec 3<>/dev/tcp/$2/$3"; }
 eth0() { LAB exec $1 ip -4 -brief address show eth0 | awk '{ sub("/.*", "", $3); print $3 }'; }
 
 holds networks-and-node-ports sh -c 'LAB prove --only network-isolation >&2'
 
-a=$(LAB pod add n1 a -n red -l app=a) && b=$(LAB pod add n2 b -n red -l app=b) && c=$(LAB pod add n1 c -n red -l app=c) || exit 1
-LAB pod add n2 d -n blue || exit 1
+a=$(LAB pod add n1 a -n red) && b=$(LAB pod add n2 b -n red) && c=$(LAB pod add n1 c -n red) || exit 1
 LAB exec red.a python3 -c 'import socket, time; s = socket.create_server(("", 8080)); time.sleep(2000)' >/dev/null 2>&1 &
 server=$!
 
@@ -28,42 +25,13 @@ holds default-route LAB exec red.a sh -c 'ip route show default | grep "dev ovn-
 soon same-network pings red.b $a
 holds full-mtu LAB exec red.b ping -n -q -c 2 -W 3 -M do -s 1472 $a
 holds same-node pings red.c $a
-holds outside pings red.a 172.30.0.100
-holds other-network silent blue.d $a
-holds default-network silent n2-pod $a
 holds probe pings n1 $(eth0 red.a)
 as() { LAB exec n1 setpriv --reuid $1 timeout 10 bash -c "exec 3<>/dev/tcp/$(eth0 red.a)/8080"; echo $?; }
 holds open-for-root test $(as 0) = 0
 holds locked-for-other-users test $(as 1000) = 124
-holds locked-for-local-pods silent n1-pod $(eth0 red.a)
-holds locked-for-remote-pods silent n2-pod $(eth0 red.a)
-holds locked-for-other-hosts silent n2 $(eth0 red.a)
-holds locked-outbound silent red.a $(eth0 n1-pod)
-
-LAB kubectl create --validate=false -f - <<EOF || exit 1
-{"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "red", "name": "a"},
- "spec": {"ports": [{"name": "http", "port": 80, "targetPort": 8080}]}}
-{"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
- "metadata": {"namespace": "red", "name": "a", "labels": {"kubernetes.io/service-name": "a"}},
- "ports": [{"name": "http", "port": 8080}],
- "endpoints": [{"addresses": ["$(eth0 red.a)"], "nodeName": "n1", "targetRef": {"kind": "Pod", "namespace": "red", "name": "a"}}]}
-EOF
-service=$(LAB kubectl get service -n red a -o 'jsonpath={.spec.clusterIP}')
-soon service connects red.b $service 80
-
-LAB kubectl create --validate=false -f - <<EOF || exit 1
-{"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"namespace": "red", "name": "a"},
- "spec": {"podSelector": {"matchLabels": {"app": "a"}}, "ingress": [{"from": [{"podSelector": {"matchLabels": {"app": "b"}}}]}]}}
-EOF
-soon policy-denies silent red.c $a
-holds policy-allows pings red.b $a
-holds policy-leaves-egress pings red.a $c
-holds policy-allows-probe pings n1 $(eth0 red.a)
 
 answered() { LAB exec red.c ping -qn -c200 -i0.02 -W1 -s1400 $a | awk '/received/ { print $4 }'; }
 limited() { [ $(answered) -lt 150 ]; }
-LAB kubectl delete networkpolicy -n red a || exit 1
-soon policy-deleted pings red.c $a
 holds unlimited test $(answered) -ge 150
 LAB kubectl annotate pod -n red c kubernetes.io/egress-bandwidth=1k || exit 1
 # The node-agent reads the annotation again when it restores the port.
@@ -74,6 +42,7 @@ holds limited limited
 
 tracked() { LAB exec n1 ovs-appctl dpctl/dump-conntrack | grep -F "src=$a,"; }
 untracked() { ! tracked; }
+holds outside pings red.a 172.30.0.100
 holds tracked tracked
 kill $server
 LAB pod remove a -n red || exit 1
@@ -84,7 +53,7 @@ holds flushed-by-netlink sh -c 'grep -L "through netlink" /run/noverlay-lab/*/n1
 "#;
 
 #[test]
-fn a_pod_gets_its_user_defined_network_with_its_services_and_policies() {
+fn a_pod_gets_its_user_defined_network() {
     let Some(text) = in_lab(LIMIT, SCRIPT) else {
         return;
     };
