@@ -1,7 +1,7 @@
-//! Labs of IPv6 alone and of both families, from one end to the other.
+//! A lab of IPv6 alone, from one end to the other.
 //!
-//! In: drawn values. Out: every line of the proof, for each family; what the kernel takes with a link comes back; MACs and router
-//! ids are as they must be where there is no IPv4. Not here: IPv4 alone, which most other tests are about.
+//! In: drawn values. Out: every line of the proof; what the kernel takes with a link comes back; MACs and router
+//! ids are as they must be where there is no IPv4. Not here: IPv4 alone, and dual stack (`smoke`).
 
 use std::time::Duration;
 
@@ -11,37 +11,18 @@ use crate::test_node::TestNode;
 /// What our management port is called.
 const DEVICE: &str = "ovn-k8s-mp0";
 
-fn standing(families: &str, snat: &str) -> Standing {
-    let seed = seed().to_string();
-    let drawn = ["--families", families, "--seed", &seed];
-    Standing::up(&[&drawn[..], &["--outbound-snat", snat]].concat())
-}
-
-#[test]
-fn a_lab_of_both_families_proves_all_its_lines_for_each() {
-    if !able() {
-        return;
-    }
-    let lab = standing("dual", "enabled");
-    let said = lab.prove(&["--quiet", "10"]);
-    said.assert_all_hold();
-    // A line that looks at one family only would hold just as well.
-    let pings = said.check("pod-to-pod");
-    assert_eq!(
-        ["/pairs", "/families", "/pings"].map(|key| pings.detail(key)),
-        [6, 2, 36]
-    );
-    assert_eq!(said.check("routes").detail("/imported_routes"), 4);
-    comes_back_after_a_flap(&lab);
-    lab.recovers("1,3");
-}
-
 #[test]
 fn a_lab_of_ipv6_alone_that_translates_towards_nodes_only_proves_all_its_lines() {
     if !able() {
         return;
     }
-    let lab = standing("ipv6", "disabled");
+    let seed = seed().to_string();
+    let lab = Standing::up(&[
+        "--families=ipv6",
+        "--outbound-snat=disabled",
+        "--seed",
+        &seed,
+    ]);
     let shown = lab.exec(
         &lab.node(0),
         &["ip", "-4", "address", "show", "scope", "global"],

@@ -21,6 +21,10 @@ fn run_checks(lab: &Standing, path: Option<&str>) -> Said {
     assert_eq!(checks.check("pod-to-pod").detail("/families"), 2);
     if let Some(path) = path {
         assert_eq!(checks.check("encapsulation").detail("/path"), path);
+    } else {
+        let pings = checks.check("pod-to-pod");
+        assert_eq!([pings.detail("/pairs"), pings.detail("/pings")], [6, 36]);
+        assert_eq!(checks.check("routes").detail("/imported_routes"), 4);
     }
     lab.prove(&["--only", "steady-state", "--quiet", "5"])
 }
