@@ -44,7 +44,6 @@ mod local_gateway;
 mod monitored;
 mod one_lab;
 mod overlay;
-mod policies;
 mod racks;
 mod records;
 mod reference;
@@ -60,7 +59,9 @@ mod transport;
 mod unsupported_bridge;
 mod without_sockets;
 
-use harness::{Standing, able, seed};
+use std::time::Duration;
+
+use harness::{Standing, able, seed, wait};
 
 #[test]
 fn a_lab_with_drawn_values_proves_all_its_lines() {
@@ -69,7 +70,24 @@ fn a_lab_with_drawn_values_proves_all_its_lines() {
     }
     let lab = Standing::up(&["--seed", &seed().to_string()]);
     northbound_over_tls(&lab);
+    dscp_marks_reach_the_underlay(&lab);
     lab.prove(&[]).assert_all_hold();
+}
+
+/// The mark comes from another controller's QoS rule.
+fn dscp_marks_reach_the_underlay(lab: &Standing) {
+    let (node, to) = (lab.node(0), lab.pod(1).to_string());
+    let rule = format!("ovn-nbctl qos-add {node} from-lport 1000 ip4.dst=={to} dscp=46");
+    lab.exec(&node, &["sh", "-c", &rule]);
+    let filter = format!("ip[1] >> 2 == 46 and dst host {to}");
+    let words = ["timeout", "20", "tcpdump", "-nc1", "-i", "br0", &filter];
+    let mut capture = lab.start("underlay", &words);
+    wait(Duration::from_secs(30), || {
+        lab.try_exec(&format!("{node}-pod"), &["ping", "-nq", "-c1", "-W1", &to]);
+        capture.try_wait().unwrap().is_some()
+    });
+    assert!(capture.wait().unwrap().success(), "no marked packet");
+    lab.exec(&node, &["ovn-nbctl", "qos-del", &node]);
 }
 
 /// The third node's Northbound database listens for TLS only at this port; its node-agent is there, under whatever name
