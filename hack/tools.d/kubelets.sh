@@ -15,7 +15,7 @@ kubelet_packages=(libseccomp2 iptables)
 # What the tests run inside their pods.
 conformance_packages=(bind9-dnsutils curl netcat-openbsd wget)
 
-kubelets_dir=$cache/tools/kubelets-$kubernetes_minor-$(cat "$here"/tools.d/kubelets/*/go.sum | sha256sum | cut -c1-8)
+kubelets_dir=$cache/tools/kubelets-$kubernetes_minor-$(cat "$here"/tools.d/{kubernetes,kubelets/coredns}/go.sum | sha256sum | cut -c1-8)
 # Images are made again when this file changes.
 images_stamp=.made-$(sha256sum <"${BASH_SOURCE[0]}" | cut -c1-8)
 
@@ -40,7 +40,7 @@ install_kubernetes_programs() {
     for name in "${kubernetes_programs[@]}"; do
         [ ! -x "$dir/$name" ] || continue
         prepare_go "$name"
-        build "$name" kubelets/kubernetes "k8s.io/kubernetes/cmd/$name" "$(version_flags)"
+        build "$name" kubernetes "k8s.io/kubernetes/cmd/$name" "$(version_flags)"
     done
 }
 
@@ -60,9 +60,9 @@ install_test_programs() {
     local dir=$kubelets_dir/conformance quick='-gcflags=all=-l -dwarf=false'
     mkdir -p "$dir"
     prepare_go e2e.test
-    build agnhost kubelets/kubernetes k8s.io/kubernetes/test/images/agnhost "$(version_flags)" build "$quick"
-    build ginkgo kubelets/kubernetes github.com/onsi/ginkgo/v2/ginkgo "" build "$quick"
-    build e2e.test kubelets/kubernetes k8s.io/kubernetes/test/e2e "$(version_flags)" test -c -vet=off "$quick"
+    build agnhost kubernetes k8s.io/kubernetes/test/images/agnhost "$(version_flags)" build "$quick"
+    build ginkgo kubernetes github.com/onsi/ginkgo/v2/ginkgo "" build "$quick"
+    build e2e.test kubernetes k8s.io/kubernetes/test/e2e "$(version_flags)" test -c -vet=off "$quick"
 }
 
 # add_program ROOT FILE PATH: copies a program to PATH in a root file system, with its shared libraries.

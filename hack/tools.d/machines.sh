@@ -9,7 +9,7 @@ install_kubeadm() {
     else
         mkdir -p "$dir"
         prepare_go kubeadm
-        build kubeadm kubelets/kubernetes k8s.io/kubernetes/cmd/kubeadm "$(version_flags)"
+        build kubeadm kubernetes k8s.io/kubernetes/cmd/kubeadm "$(version_flags)"
     fi
 }
 

@@ -20,7 +20,7 @@ patch_policy_suite() {
 
 # It is built with e2e.test's Kubernetes libraries and options, so that Go reuses the compiled packages.
 install_policy_suite() {
-    local dir=$policy_dir base=$here/tools.d/kubelets/kubernetes copy=$work/suite
+    local dir=$policy_dir base=$here/tools.d/kubernetes copy=$work/suite
     prepare_go policy.test
     mkdir -p "$dir"
     cp "$base/go.mod" "$work"
@@ -33,7 +33,7 @@ install_policy_suite() {
     patch_policy_suite "$copy/conformance"
     sed -n 's/^\s*ShortName: *"\(.*\)",$/\1/p' "$copy"/conformance/tests/*.go >"$dir/tests.txt"
     cp "$copy"/config/crd/experimental/*_clusternetworkpolicies.yaml "$dir/crd.yaml"
-    build policy.test kubelets/kubernetes "$policy_module/conformance" "" \
+    build policy.test kubernetes "$policy_module/conformance" "" \
         test -c -vet=off -modfile="$work/go.mod" '-gcflags=all=-l -dwarf=false'
 }
 
