@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import tempfile
 from pathlib import Path
 
 from . import host
@@ -11,12 +12,12 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR") or host.CACHE / "target").resol
 BIN = Path(os.environ.get("NOVERLAY_BIN_DIR") or TARGET / "debug").resolve()
 
 
-def _compile(source: Path, target: Path) -> None:
+def _compile(source: Path, target: Path, *options: str) -> None:
     host.say(f"building the programs of {source}")
     # The same packages and features as in hack/lab, so that both share one build.
     packages = [f"--package={name}" for name in ("lab", *PROGRAMS.split())]
     cargo = ("env", f"--chdir={source}", "cargo", "build", "--locked", f"--target-dir={target}")
-    host.run(*cargo, *packages, "--features=lab/shared-build")
+    host.run(*cargo, *packages, "--features=lab/shared-build", *options)
 
 
 def _assemble(source: Path, programs: Path, work: Path, *settings: str) -> None:
@@ -49,19 +50,35 @@ def current() -> Path:
     return host.cached("images", [file.stat().st_mtime for file in inputs], build) / "images.tar"
 
 
+def _copy_libraries(destination: Path) -> None:
+    def is_unneeded(directory: str, names: list[str]) -> list[str]:
+        is_deps = directory.endswith("/deps")
+        return [name for name in names if is_deps and Path(name).suffix in ("", ".o", ".dwo")]
+
+    for name in (".fingerprint", "build", "deps"):
+        if (built := TARGET / "debug" / name).exists():
+            shutil.copytree(built, destination / name, symlinks=True, ignore=is_unneeded)
+
+
 def released(commit: str) -> Path:
     """A directory with the commit's manifests, programs and images.tar."""
     debian = f"NOVERLAY_DEBIAN={12 if commit == 'a3b6421' else 13}"
 
     def build(directory: Path) -> None:
-        source = directory / "source"
-        host.run("git", "-C", host.CHECKOUT, "archive", "-o", directory / "source.tar", commit)
-        shutil.unpack_archive(directory / "source.tar", source)
-        _compile(source, source / "target")
-        _assemble(host.CHECKOUT, source / "target/debug", source / "work", debian)
-        for name in ("images.tar", *PROGRAMS.split()):
-            (source / "work" / name).rename(directory / name)
-        (source / "manifests").rename(directory / "manifests")
-        shutil.rmtree(source)
+        programs()
+        # Beside the checkout's build, the same Cargo configuration applies.
+        with tempfile.TemporaryDirectory(prefix="release-", dir=TARGET.parent) as scratch:
+            source, archive = Path(scratch), directory / "source.tar"
+            host.run("git", "-C", host.CHECKOUT, "archive", "-o", archive, commit)
+            # With new modification times, Cargo reuses only the copied third-party crates.
+            host.run("tar", "--touch", "-C", source, "-xf", archive)
+            archive.unlink()
+            _copy_libraries(source / "target/debug")
+            quick = [f"--config=profile.dev.{key}=false" for key in ("debug", "incremental")]
+            _compile(source, source / "target", *quick)
+            _assemble(host.CHECKOUT, source / "target/debug", source / "work", debian)
+            for name in ("images.tar", *PROGRAMS.split()):
+                shutil.move(source / "work" / name, directory)
+            shutil.move(source / "manifests", directory)
 
     return host.cached("release", commit, build)
