@@ -105,8 +105,8 @@ def flush(check: Checker) -> None:
 
 def restarts(check: Checker) -> None:
     with check.guarded("the restarts"), check.streaming("the restarts"):
-        for component in ("noverlay", "frr", "ovn"):
-            check.site.restart(component)
+        for first, second in (NODES, NODES[::-1]):
+            check.site.restart({first: ("noverlay",), second: ("frr", "ovn")})
         check.converges("the restarts")
         _streams_use(check, "underlay")
 

@@ -5,7 +5,7 @@ import os
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from machinelab import host, images
@@ -27,7 +27,9 @@ class Lab(Site):
 
     def __init__(self, *options: str) -> None:
         # hack/test sets the variable, which keeps the labs of simultaneous runs apart.
-        self.name, self.options = os.environ.get("NOVERLAY_E2E_NAME", "lane") + "xl", options
+        self.is_shared = "--settings=cni" in options or "--gateway-mode=shared" in options
+        self.name = os.environ.get("NOVERLAY_E2E_NAME", "lane") + ("xs" if self.is_shared else "xl")
+        self.options = options
         numbers = {"n1": 1, "n2": 2, "outside": 100, "free": 210, "spare": 211}
         self.segment = {name: (f"172.30.0.{n}", f"fd00:30::{n:x}") for name, n in numbers.items()}
         self.directory = Path("/run/noverlay-lab", self.name)
@@ -35,7 +37,6 @@ class Lab(Site):
         self.is_kernel = "--datapath=kernel" in options
         self.programs = Path(tempfile.gettempdir()) / f"lane-{self.name}"
         self.is_adopted = not options[0].startswith("--settings")
-        self.is_shared = "--settings=cni" in options or "--gateway-mode=shared" in options
         self.has_features = "--adopt" not in options
         self.removal = f"remove it with hack/lab --name {self.name} down"
         # hack/vm has set the environment up, and would take seconds for each call of the script.
@@ -143,9 +144,9 @@ class Lab(Site):
         for name in names:
             host.run(*self.command, "daemon", verb, place, name)
 
-    def restart(self, component: str) -> None:
-        places: dict[str, Sequence[str]] = dict.fromkeys(NODES, DAEMONS[component])
-        places |= {"underlay": ("cm-a", "cm-b")} if component == "noverlay" else {}
+    def restart(self, components: Mapping[str, Sequence[str]]) -> None:
+        places = {node: [n for c in own for n in DAEMONS[c]] for node, own in components.items()}
+        places |= {"underlay": ["cm-a", "cm-b"]} if "noverlay" in components["n1"] else {}
         for place, names in places.items():
             self._daemons("stop", place, names)
             self._daemons("start", place, names)
@@ -158,7 +159,7 @@ class Lab(Site):
             Path(self.probes, "kustomization.yaml").write_text(json.dumps(content))
             self.kubectl(f"apply --server-side --force-conflicts -k {self.probes}")
         self._install(images.programs())
-        self.restart("noverlay")
+        self.restart(dict.fromkeys(NODES, ("noverlay",)))
 
     def set_power(self, node: str, is_on: bool) -> None:
         """The node loses its link and its daemons, but its kernel and Open vSwitch keep running."""

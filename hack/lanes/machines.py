@@ -1,7 +1,7 @@
 """Two kubeadm machines, installed as the README's quick start says."""
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from machinelab import checks, cluster, host, images, lan, machine, scenarios
 from machinelab.setups import ROUTER, ROUTER_V6
@@ -94,13 +94,13 @@ class Machines(Site):
         self.shell("n1", f"{cluster.ADMIN}; kubectl apply -k {self.directory}")
         self.kubectl("rollout status daemonsets,deployments -n noverlay-system --timeout=10m")
 
-    def restart(self, component: str) -> None:
-        selector = f"app.kubernetes.io/name in ({PODS[component]})"
-        for node in NODES:
+    def restart(self, components: Mapping[str, Sequence[str]]) -> None:
+        for node, names in components.items():
+            selector = f"app.kubernetes.io/name in ({','.join(PODS[name] for name in names)})"
             own = f"--field-selector=spec.nodeName={node} -l '{selector}'"
             deleted = self.kubectl(f"delete pods -n noverlay-system {own} -o name --wait=false")
             host.require(deleted, f"{node} has no pod with {selector}")
-            host.until("the new pods", lambda: checks.daemons_are_ready(machine.load()))
+        host.until("the new pods", lambda: checks.daemons_are_ready(machine.load()))
 
     def upgrade(self) -> None:
         machines = machine.load()

@@ -77,8 +77,8 @@ class Site(ABC):
         """Appends to noverlay.conf, in which the last value of a key wins."""
 
     @abstractmethod
-    def restart(self, component: str) -> None:
-        """Restarts "noverlay", "frr" or "ovn" on all nodes."""
+    def restart(self, components: Mapping[str, Sequence[str]]) -> None:
+        """Restarts "noverlay", "frr" or "ovn", as listed for each node."""
 
     @abstractmethod
     def upgrade(self) -> None: ...

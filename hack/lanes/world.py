@@ -36,9 +36,6 @@ class End:
     def is_host(self) -> bool:
         return self.name == self.node
 
-    def all_addresses(self) -> frozenset[str]:
-        return frozenset(address for pair in self.addresses.values() for address in pair)
-
 
 class Network(NamedTuple):
     name: str
