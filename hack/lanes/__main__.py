@@ -15,7 +15,7 @@ from machinelab import host, images
 
 from .checks import Checker
 from .events import EVENTS, populate
-from .lab import Lab
+from .lab import RELEASE_DIR, Lab
 from .machines import SETUPS, Machines
 from .population import Population
 from .site import RELEASE, Site
@@ -81,13 +81,14 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
 
 def enter_vm(arguments: argparse.Namespace) -> None:
     """Runs this command again in hack/vm, whose root file system is read-only."""
-    is_plain = not (arguments.keep or arguments.reuse or arguments.from_release)
-    host.require(is_plain, f"{arguments.lane} does not support --keep, --reuse or --from-release")
+    is_plain = not (arguments.keep or arguments.reuse)
+    host.require(is_plain, f"{arguments.lane} does not support --keep or --reuse")
     vm = str(host.CHECKOUT / "hack/vm")
     host.run(vm, "--prepare")
     words = [vm, "--timeout", "7200", "--memory", "5120", "--debian", f"{IN_VM}=1", "GOGC=400"]
     words += [f"NOVERLAY_BIN_DIR={images.programs()}", f"NOVERLAY_SEED={arguments.seed}"]
     words += [f"NOVERLAY_TOOLS_DIR={host.tools('--print-dir')}", "NOVERLAY_SLOWER=10"]
+    words += [f"{RELEASE_DIR}={images.released(RELEASE)}"] if arguments.from_release else []
     os.execv(vm, [*words, str(host.CHECKOUT / "hack/lane"), *sys.argv[1:]])
 
 

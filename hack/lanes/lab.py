@@ -19,6 +19,8 @@ DAEMONS = {
     "frr": ("zebra", "bgpd", "bfdd"),
     "ovn": ("ovsdb-ovnnb", "ovsdb-ovnsb", "ovn-northd", "ovn-controller"),
 }
+# Names the built release in hack/vm, where the cache cannot be locked.
+RELEASE_DIR = "NOVERLAY_LANE_RELEASE"
 COMMON = "--no-prove --nodes 2 --families dual --wait 400"
 
 
@@ -56,7 +58,9 @@ class Lab(Site):
             Path(shutil.copy(source / name, self.programs / "new")).replace(self.programs / name)
 
     def up(self, is_released: bool) -> None:
-        root = images.released(RELEASE) if is_released else host.CHECKOUT
+        root = host.CHECKOUT
+        if is_released:
+            root = Path(os.environ.get(RELEASE_DIR) or images.released(RELEASE))
         current = images.programs()
         self._install(root if is_released else current)
         settings = [f"NOVERLAY_MANIFESTS={root}/manifests/overlays/standalone"]

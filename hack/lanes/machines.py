@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Mapping, Sequence
+from itertools import groupby
 
 from machinelab import checks, cluster, host, images, lan, machine, scenarios
 from machinelab.setups import ROUTER, ROUTER_V6
@@ -81,10 +82,14 @@ class Machines(Site):
                 "image": "busybox:1",
                 "command": command.split(),
                 "volumeMounts": [{"name": "host", "mountPath": "/host"}],
+                # User Mode Linux lacks an IPv6 module that portmap needs for host ports.
+                "ports": [{"name": "web", "containerPort": 8080}],
             }
             pod["spec"]["volumes"] = [{"name": "host", "hostPath": {"path": "/"}}]
-        self.apply(pods)
-        self.kubectl("wait --for=condition=Ready pods -A -l lane --timeout=10m")
+        # On a slow host, more ADDs at once would time out and repeat.
+        for _, group in groupby(pods, lambda pod: pod["metadata"]["namespace"]):
+            self.apply(group)
+            self.kubectl("wait --for=condition=Ready pods -A -l lane --timeout=10m")
 
     def configure(self, text: str) -> None:
         self.shell("n1", f"cat >>{self.directory}/noverlay.conf", text)
