@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use model::address::{Family, Prefix};
 use model::gateway::GatewayMode;
+use model::node::addresses::MANAGEMENT;
 use model::ovs::Flow;
 
 use super::{
@@ -39,6 +40,7 @@ pub fn full(input: &BridgeInput) -> Vec<Flow> {
         flows.extend(patch(input, network));
         for subnet in &network.pod_subnets {
             flows.extend(pods(input, network, *subnet));
+            flows.extend(management(input, network, *subnet));
         }
         for address in &input.addresses {
             flows.extend(gateway_address(input, network, *address));
@@ -194,6 +196,32 @@ fn pods(input: &BridgeInput, network: &BridgeNetwork, subnet: Prefix) -> [Flow; 
             output(*uplink),
         ),
     ]
+}
+
+/// Connections to the management port's address bypass OVN. The host replies over BGP's route, so a switch with a stateful
+/// ACL or a load balancer would see one direction and drop them.
+///
+/// Ephemeral ports are left out, because the host's own connections from that address leave through OVN.
+fn management(input: &BridgeInput, network: &BridgeNetwork, subnet: Prefix) -> Vec<Flow> {
+    let BridgeInput { uplink, mac, .. } = input;
+    let is_affected = input.mode == GatewayMode::Shared
+        && network.network_id == 0
+        && input.services.iter().any(|own| own.load_balancers);
+    let Some(address) = subnet.nth(MANAGEMENT).filter(|_| is_affected) else {
+        return Vec::new();
+    };
+    let (_, _, destination) = words(subnet.family());
+    let protocols = match subnet.family() {
+        Family::V4 => ["tcp", "sctp"],
+        Family::V6 => ["tcp6", "sctp6"],
+    };
+    let flows = protocols.map(|protocol| {
+        let matches = format!(
+            "{protocol},in_port={uplink},dl_dst={mac},{destination}={address},tp_dst=0x0/0x8000"
+        );
+        Flow::new(0, 302, matches, "LOCAL")
+    });
+    flows.into()
 }
 
 /// A network's share of an address: what its gateway router translated, and its neighbor requests.
