@@ -224,6 +224,20 @@ impl Maker<'_> {
         ))
     }
 
+    /// Open vSwitch hides the ports of fragments, and a port decides whether a connection keeps its source address.
+    fn reassemble_forwarded(&self, to: &str, forwarded: &str) -> Vec<Flow> {
+        if self.input.mode != GatewayMode::Shared {
+            return Vec::new();
+        }
+        let (ip, ..) = self.words();
+        let fragment = format!("{ip},in_port=LOCAL,{to},nw_frag=yes");
+        let reassemble = format!("ct(table={FORWARDED_TABLE},zone={HOST_ZONE})");
+        vec![
+            Flow::new(0, 501, fragment, reassemble),
+            Flow::new(FORWARDED_TABLE, 20, "reg1=0", forwarded),
+        ]
+    }
+
     /// Reverses both translations. Rejections come from ovn-controller, and such packets cannot recirculate behind a patch port.
     fn reply_to_host(&self) -> String {
         if self.services.load_balancers {
@@ -254,6 +268,9 @@ impl Maker<'_> {
             let commit = self.commit(HOST_ZONE, "", 2);
             flows.push(Flow::new(0, 550, as_it_is, commit));
             let forwarded = self.masquerade_forwarded(flows);
+            if let Some(forwarded) = &forwarded {
+                flows.extend(self.reassemble_forwarded(&to, forwarded));
+            }
             if forwarded.is_some() {
                 let own = self
                     .input
