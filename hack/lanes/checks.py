@@ -179,8 +179,10 @@ class Checker:
             items.remove(item)
         requests = self._requests(items, run := secrets.token_hex(4))
         self.site.call(self.world, "watch", requests)
-        yield
-        self.site.call(self.world, "watch", dict.fromkeys(requests, ()))
+        try:
+            yield
+        finally:
+            self.site.call(self.world, "watch", dict.fromkeys(requests, ()))
         seen = zip(items, self._arrivals(items, run), strict=True)
         leaks = [
             f"{item}; arrived from {sources}" for item, sources in seen if is_leak(item, sources)

@@ -5,9 +5,10 @@ from collections.abc import Callable
 from .oracle import DROP, PASS, Prediction
 from .probe import LARGE
 from .site import Site
-from .world import LAYER2, TENANT, World
+from .world import DEFAULT, LAYER2, TENANT, World
 
 Fault = Callable[[World, Prediction], bool]
+TUNNELED = (TENANT, LAYER2)
 
 
 def is_fragmented(_: World, item: Prediction) -> bool:
@@ -21,8 +22,24 @@ def _large_sctp(world: World, item: Prediction) -> bool:
         return False
     if client.is_host:
         return case.entry.startswith("NodePort")
-    is_tunneled = world.networks[client.namespace].kind in (TENANT, LAYER2)
+    is_tunneled = world.networks[client.namespace].kind in TUNNELED
     return is_tunneled and not case.family and world.ends[item.server].is_host
+
+
+def _large_reply(world: World, item: Prediction) -> bool:
+    """UDP over IPv4, from another node's host to a tunneled network."""
+    client = world.ends[item.case.client]
+    if not (is_fragmented(world, item) and client.namespace) or item.case.family:
+        return False
+    server, is_tunneled = world.ends[item.server], world.networks[client.namespace].kind in TUNNELED
+    return is_tunneled and server.is_host and server.node != client.node
+
+
+def _local_on_second_address(world: World, item: Prediction) -> bool:
+    server = world.ends.get(item.server)
+    is_user_defined = server and world.networks[server.namespace or "default"].kind != DEFAULT
+    is_external = item.case.client == world.outside.name and item.case.entry.endswith("second")
+    return bool(is_user_defined and is_external and item.sources)
 
 
 def _second_address(_: World, item: Prediction) -> bool:
@@ -35,6 +52,9 @@ def faults(site: Site) -> dict[str, Fault]:
         found["a host's SCTP ignores the path MTU behind a node's address"] = _large_sctp
     else:
         found["the userspace datapath does not reassemble fragments"] = is_fragmented
+    if site.is_kernel and site.is_shared and not site.is_adopted:
+        found["a host ignores the MTU that a gateway router reports"] = _large_reply
+        found["a user-defined network loses the client off the bridge"] = _local_on_second_address
     if site.is_adopted and site.is_shared:
         found["OVN-Kubernetes' shared gateway ignores the host's routes"] = _second_address
     return found

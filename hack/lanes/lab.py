@@ -67,6 +67,10 @@ class Lab(Site):
         settings += [f"NOVERLAY_BIN_DIR={self.programs}", "NOVERLAY_SKIP_BUILD=1"]
         slow = [f"--{key}-interval={5000 if self.is_kernel else 2000}" for key in ("bfd", "probe")]
         host.run("env", *settings, *self.command, "up", *COMMON.split(), *slow, *self.options)
+        # On the only CPU, ovs-vswitchd's high priority would starve the API server.
+        for file in self.directory.glob("*/ovs/ovs-vswitchd.pid") if self.is_kernel else ():
+            for thread in Path("/proc", file.read_text().strip(), "task").iterdir():
+                os.setpriority(os.PRIO_PROCESS, int(thread.name), 0)
 
     def down(self, has_failed: bool) -> None:
         host.run(*self.command, "down")
@@ -88,6 +92,8 @@ class Lab(Site):
 
     def start_probes(self, pods: Sequence[Object]) -> None:
         Path(self.probes).mkdir()
+        # A shared gateway sends a user-defined network's traffic to the default router.
+        self.shell("outside", "sysctl -q net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1")
         self._start_probe("outside", "outside", *self.segment["outside"], *REMOTE)
         for node in NODES:
             script = "ip link add second up type veth peer cable; ip link set cable up\n"
