@@ -296,5 +296,9 @@ fn guarded(view: NetworkView<'_>, family: Family) -> Vec<String> {
     let looping = format!(
         "{from_port} {to_port} {ip} saddr @{pods} {ip} daddr @{pods} ct state untracked drop"
     );
-    external.chain([looping]).collect()
+    // A container runtime, such as CRI-O, translates host ports to pod addresses.
+    let host_ports = (view.name().is_default())
+        .then(|| format!("{to_port} {ip} daddr @{pods} ct status dnat accept"));
+    let rules = host_ports.into_iter().chain(external);
+    rules.chain([looping]).collect()
 }

@@ -126,8 +126,8 @@ fn a_routed_link_gets_the_same_rules_as_the_bridge() {
     let mut view = mk_view(1);
     view.node.gateway.routed_links = vec!["eth1".to_owned()];
     let ruleset = host::ruleset(view.get(), &[]);
-    for chain in ["guard", "post"] {
-        let rules = &ruleset.chains[chain].rules;
+    for (chain, first) in [("guard", 1), ("post", 0)] {
+        let rules = &ruleset.chains[chain].rules[first..];
         assert_eq!(rules[1], rules[0].replace("br-ex", "eth1"));
     }
 }
@@ -147,8 +147,10 @@ fn the_packet_filter_is_a_table_of_our_own_with_three_chains_for_each_family() {
     assert_eq!(
         rules("guard"),
         [
+            "oifname \"ovn-k8s-mp0\" ip daddr @pods-v4 ct status dnat accept",
             "iifname \"br-ex\" oifname \"ovn-k8s-mp0\" ip daddr @pods-v4 ip saddr != @pods-v4 ct state new drop",
             "iifname \"ovn-k8s-mp0\" oifname \"ovn-k8s-mp0\" ip saddr @pods-v4 ip daddr @pods-v4 ct state untracked drop",
+            "oifname \"ovn-k8s-mp0\" ip6 daddr @pods-v6 ct status dnat accept",
             "iifname \"br-ex\" oifname \"ovn-k8s-mp0\" ip6 daddr @pods-v6 ip6 saddr != @pods-v6 ct state new drop",
             "iifname \"ovn-k8s-mp0\" oifname \"ovn-k8s-mp0\" ip6 saddr @pods-v6 ip6 daddr @pods-v6 ct state untracked drop",
         ]

@@ -47,7 +47,7 @@ fn effects(plan: &Plan) -> [bool; 4] {
         chain.is_some_and(|chain| chain.rules[0].contains(word))
     };
     [
-        has("guard", "accept"),
+        has("guard", "@internal-v4 accept"),
         has("keep", "br-ex"),
         has("masq", "masquerade"),
         !policies(plan, 90).is_empty(),

@@ -158,7 +158,7 @@ fn peer_over_another_link(lab: &Standing) {
     cluster::apply(lab, &object);
 }
 
-/// A host on that link reaches the node, but not its pods.
+/// A host on that link reaches the node and its host ports, but not its pods.
 fn assert_other_link_is_guarded(lab: &Standing) {
     shell(lab, "n2", "ip address add 198.51.100.2/24 dev side");
     let client = "ip address add 198.51.100.1/24 dev side
@@ -171,11 +171,26 @@ fn assert_other_link_is_guarded(lab: &Standing) {
             .good
     };
     let pod = lab.pod(1).to_string();
-    assert!(reaches("198.51.100.2") && !reaches(&pod));
+    let host_port = format!(
+        "nft 'table ip runtime {{ chain ports {{ type nat hook prerouting priority dstnat; ip daddr 198.51.100.9 dnat to {pod}; }}; }}'"
+    );
+    shell(lab, "n2", &host_port);
+    shell(lab, "n2", "ip address add 198.51.100.9/24 dev side");
+    let is_guarded = || reaches("198.51.100.2") && reaches("198.51.100.9") && !reaches(&pod);
+    assert!(is_guarded());
     lab.daemon("stop", "n2", "node-agent");
-    shell(lab, "n2", "nft flush chain inet noverlay guard");
+    shell(lab, "n2", "nft delete table inet noverlay");
     assert!(
         reaches(&pod),
         "something other than the guard drops the packets"
     );
+
+    let unit = include_str!("../../../../docs/examples/noverlay-boot-guard.service");
+    let command = unit.lines().find_map(|x| x.strip_prefix("ExecStart="));
+    shell(lab, "n2", command.unwrap());
+    assert!(is_guarded(), "at boot");
+    lab.daemon("start", "n2", "node-agent");
+    let guard = || shell(lab, "n2", "nft list chain inet noverlay guard");
+    assert!(wait(LIMIT, || !guard().contains("iifname !=")));
+    assert!(is_guarded(), "{}", guard());
 }
