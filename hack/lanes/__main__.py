@@ -58,7 +58,7 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
     population = Population(arguments.seed, site.is_kernel, site.is_adopted)
     if not arguments.reuse:
         site.up(arguments.from_release)
-        populate(site, population)
+        populate(site, population, arguments.from_release)
     check = Checker(site, population, arguments.patience)
     applies = {
         "password": not (arguments.from_release or site.is_adopted),

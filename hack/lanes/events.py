@@ -22,7 +22,7 @@ FLUSH = "nft list tables | grep -vE 'netdev lab{}' | sed 's/^/delete /' | nft -f
 ANY_STATE = "Healthy, Degraded or Broken"
 
 
-def populate(site: Site, population: Population) -> None:
+def populate(site: Site, population: Population, is_released: bool) -> None:
     if not site.has_features:
         site.start_probes([])
         site.add_routes()
@@ -35,7 +35,8 @@ def populate(site: Site, population: Population) -> None:
     site.kubectl(f"label node n2 {'n1' if site.is_adopted else ''} {ASSIGNABLE}=")
     steered = [name for name in population.namespaces if name != "flat"]
     site.apply([egress_ip("lane", site.segment["free"], steered, having("steered"))])
-    site.start_probes(list(population.pods()))
+    # In the release, the first ARP request of a pod with an egress limit hangs ovs-vswitchd.
+    site.start_probes(list(population.pods(["ingress"]) if is_released else population.pods()))
     site.add_routes()
     site.add_services(list(population.services(site.segment["n2"])))
 

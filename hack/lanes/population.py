@@ -118,7 +118,7 @@ class Population:
                 spec = {"namespaceSelector": named(name), "network": specs[name]}
                 yield document("ClusterUserDefinedNetwork", name, spec=spec)
 
-    def pods(self) -> Iterator[Object]:
+    def pods(self, limits: Sequence[str] = ("ingress", "egress")) -> Iterator[Object]:
         random = Random(self.seed)
         for number, namespace in enumerate(self.namespaces, self.seed):
             for name, node, traits in (
@@ -143,7 +143,7 @@ class Population:
                     "containers": [{"name": "lab", "image": "none", "ports": ports}],
                 }
                 pod = document("Pod", f"{namespace}/{name}", labels, spec=spec)
-                keys = [f"kubernetes.io/{way}-bandwidth" for way in ("ingress", "egress")]
+                keys = [f"kubernetes.io/{way}-bandwidth" for way in limits]
                 pod["metadata"]["annotations"] = {k: "100M" for k in keys if "limited" in traits}
                 yield pod
 

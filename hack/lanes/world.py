@@ -132,7 +132,7 @@ class World:
             for entry in _annotation(pod, "k8s.ovn.org/pod-networks").values()
         }
         name, node = "{namespace}.{name}".format(**data), pod["spec"]["nodeName"]
-        is_limited = "kubernetes.io/egress-bandwidth" in data.get("annotations", {})
+        is_limited = "kubernetes.io/ingress-bandwidth" in data.get("annotations", {})
         containers = pod["spec"].get("containers", ())
         ports = [port for item in containers for port in item["ports"] if "hostPort" in port]
         mapped = {(port["protocol"], port["containerPort"]): port["hostPort"] for port in ports}
