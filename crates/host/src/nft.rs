@@ -111,7 +111,11 @@ pub async fn apply(held: &Held, wanted: &Ruleset, complete: bool) -> Result<bool
     let mut changed = false;
     let comes = script(held, wanted, Part::Comes { complete });
     if let Some(script) = comes {
-        run(&["-f", "-"], Some(confined(script, wanted.table).await?)).await?;
+        run(
+            &["-f", "-"],
+            Some(confined(script, wanted.table.name()).await?),
+        )
+        .await?;
         changed = true;
     }
     if !complete && wanted.revoked.is_empty() {
@@ -129,10 +133,26 @@ pub async fn apply(held: &Held, wanted: &Ruleset, complete: bool) -> Result<bool
         revocation(held, wanted)
     };
     if let Some(script) = goes {
-        run(&["-f", "-"], Some(confined(script, wanted.table).await?)).await?;
+        run(
+            &["-f", "-"],
+            Some(confined(script, wanted.table.name()).await?),
+        )
+        .await?;
         changed = true;
     }
     Ok(changed)
+}
+
+/// Deletes the table of the optional unit `noverlay-boot-guard.service`, if it exists.
+///
+/// # Errors
+/// If nft cannot be run or refuses.
+pub async fn delete_boot_guard() -> Result<(), NftError> {
+    const TABLE: &str = "inet noverlay-boot";
+    match run(&["-f", "-"], Some(confined(deletion(TABLE), TABLE).await?)).await {
+        Err(NftError::Failed(message)) if message.contains(NO_TABLE) => Ok(()),
+        result => result.map(drop),
+    }
 }
 
 /// Has nft and the kernel check what [`apply`] would add; nothing is changed.
@@ -143,7 +163,7 @@ pub async fn check(held: &Held, wanted: &Ruleset) -> Result<(), NftError> {
     let Some(script) = script(held, wanted, Part::Comes { complete: false }) else {
         return Ok(());
     };
-    let script = confined(script, wanted.table).await?;
+    let script = confined(script, wanted.table.name()).await?;
     run(&["--check", "-f", "-"], Some(script)).await.map(drop)
 }
 
@@ -151,9 +171,9 @@ pub async fn check(held: &Held, wanted: &Ruleset) -> Result<(), NftError> {
 /// Debian 12's (1.0.6) ends with SIGSEGV at one that a newer nft (1.1.3) has declared by `type`, as OVN-Kubernetes does.
 ///
 /// Later versions get the script unchanged: nft 1.1.3 aborts if it lists an address range in a set that the same script changes.
-async fn confined(script: String, table: Table) -> Result<String, NftError> {
+async fn confined(script: String, table: &str) -> Result<String, NftError> {
     Ok(if is_before_1_1().await? {
-        format!("{script}list table {}\n", table.name())
+        format!("{script}list table {table}\n")
     } else {
         script
     })
@@ -210,13 +230,16 @@ enum Part {
     Goes,
 }
 
+fn deletion(table: &str) -> String {
+    // What `confined` lists in its place belongs to nft's process, and goes with it.
+    format!("delete table {table}\nadd table {table} {{ flags owner; }}\n")
+}
+
 /// The words of nft that make a part of the change; `None` where nothing differs.
 fn script(held: &Held, wanted: &Ruleset, part: Part) -> Option<String> {
     let table = wanted.table.name();
     if part == Part::Goes && wanted.table == Table::Own && wanted.is_empty() {
-        // What `confined` lists in its place belongs to nft's process, and goes with it.
-        let script = format!("delete table {table}\nadd table {table} {{ flags owner; }}\n");
-        return held.stands.then_some(script);
+        return held.stands.then(|| deletion(table));
     }
     let mut lines = vec![format!("add table {table}")];
     for (name, set) in &wanted.sets {

@@ -8,9 +8,11 @@ use std::sync::Arc;
 
 use agent_core::readiness::{Failing, Outcome};
 use host::nft::{self, Held, NftError};
+use model::NetworkName;
 use model::nft::Ruleset;
 use plan_node::adopt::feedback::{Applied, Dropped, HostPart};
 use plan_node::adopt::status::drops_forwarded;
+use plan_node::adopt::steps::Step;
 use reconcile::{Action, Reconciler};
 use telemetry::{Chain, Readiness, WarnOnce};
 use tokio::sync::watch;
@@ -28,6 +30,7 @@ pub(crate) struct FilterReconciler {
     failing: Failing<FilterKey>,
     /// Beside OVN-Kubernetes: who wants to know what came of it.
     feedback: Option<Feedback>,
+    is_boot_guard_deleted: bool,
 }
 
 impl FilterReconciler {
@@ -42,6 +45,7 @@ impl FilterReconciler {
             warned: WarnOnce::default(),
             failing: Failing::new("filter", readiness),
             feedback,
+            is_boot_guard_deleted: false,
         }
     }
 
@@ -62,6 +66,17 @@ impl FilterReconciler {
             }
         }
         Ok(dropped)
+    }
+
+    /// Writes the rules. The boot guard stays until the default network's own guard is in place.
+    async fn write(&mut self, planned: &Planned) -> Result<(), Failed> {
+        self.ruleset(planned).await?;
+        let step = planned.plan.steps.get(&NetworkName::default_network());
+        if !self.is_boot_guard_deleted && step >= Some(&Step::Filtered) {
+            nft::delete_boot_guard().await.map_err(Failed::Writing)?;
+            self.is_boot_guard_deleted = true;
+        }
+        Ok(())
     }
 
     async fn ruleset(&mut self, planned: &Planned) -> Result<(), Failed> {
@@ -123,7 +138,7 @@ impl Reconciler for FilterReconciler {
         let Some(planned) = self.planned.borrow().clone() else {
             return Action::AwaitChange;
         };
-        let done = match self.ruleset(&planned).await {
+        let done = match self.write(&planned).await {
             Ok(()) => self.dropping(&planned).await.map_err(Failed::Reading),
             Err(failed) => Err(failed),
         };

@@ -188,9 +188,25 @@ fn assert_other_link_is_guarded(lab: &Standing) {
     let unit = include_str!("../../../../docs/examples/noverlay-boot-guard.service");
     let command = unit.lines().find_map(|x| x.strip_prefix("ExecStart="));
     shell(lab, "n2", command.unwrap());
+    shell(
+        lab,
+        "n2",
+        "ip rule flush protocol 78; ip -6 rule flush protocol 78",
+    );
     assert!(is_guarded(), "at boot");
+
+    // Without ovn-northd, the agent does not get as far as its own guard.
+    lab.daemon("stop", "n2", "ovn-northd");
+    let socket = lab.dir("n2").join("ovs/ovnnb_db.sock");
+    let pending = format!(
+        "ovn-nbctl --db=unix:{} set NB_Global . nb_cfg=100000",
+        socket.display()
+    );
+    shell(lab, "n2", &pending);
     lab.daemon("start", "n2", "node-agent");
-    let guard = || shell(lab, "n2", "nft list chain inet noverlay guard");
-    assert!(wait(LIMIT, || !guard().contains("iifname !=")));
-    assert!(is_guarded(), "{}", guard());
+    let tables = || shell(lab, "n2", "nft list tables");
+    assert!(is_guarded() && !tables().contains("inet noverlay\n"));
+    lab.daemon("start", "n2", "ovn-northd");
+    assert!(wait(LIMIT, || !tables().contains("noverlay-boot")));
+    assert!(is_guarded(), "{}", tables());
 }
