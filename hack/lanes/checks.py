@@ -175,8 +175,10 @@ class Checker:
         small = [item for item in self.candidates if item.case.size == SMALL]
         items = self.current(cases.cover(small, keys, self.random))
         items = [item for item in items if item.verdict == DROP or item.reason == "EgressIP"]
-        for item, _ in self.mismatches(items) if only_if_right else ():
-            items.remove(item)
+        if only_if_right:
+            wrong = [item for item, _ in self.mismatches(items)]
+            # The release lets a pod reach itself through any frontend that its switch translates.
+            items = [x for x in items if x not in wrong and x.server != x.case.client]
         requests = self._requests(items, run := secrets.token_hex(4))
         self.site.call(self.world, "watch", requests)
         try:

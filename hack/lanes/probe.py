@@ -144,7 +144,7 @@ class Probe:
                     if protocol == "SCTP":
                         client.bind((self.addresses[":" in address], 0))
                     await self.loop.sock_connect(client, (address, port))
-                    if port % 1000 == 179:  # bgpd records nothing.
+                    if port in (179, 10179):  # bgpd records nothing.
                         self.file.write(f"{token} connected\n")
                         return "connected"
                     return await self.exchange(client, f"lane {token}", size)
