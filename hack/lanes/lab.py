@@ -170,6 +170,10 @@ class Lab(Site):
             self.kubectl(f"apply --server-side --force-conflicts -k {self.probes}")
         self._install(images.programs())
         self.restart(dict.fromkeys(NODES, ("noverlay",)))
+        # The changelog's last step: any new pod starts the plugin's restorer.
+        for node in () if self.is_adopted else NODES:
+            host.run(*self.command, "pod", "add", node, "upgraded")
+            host.run(*self.command, "pod", "remove", "upgraded")
 
     def set_power(self, node: str, is_on: bool) -> None:
         """The node loses its link and its daemons, but its kernel and Open vSwitch keep running."""
