@@ -188,11 +188,9 @@ fn assert_other_link_is_guarded(lab: &Standing) {
     let unit = include_str!("../../../../docs/examples/noverlay-boot-guard.service");
     let command = unit.lines().find_map(|x| x.strip_prefix("ExecStart="));
     shell(lab, "n2", command.unwrap());
-    shell(
-        lab,
-        "n2",
-        "ip rule flush protocol 78; ip -6 rule flush protocol 78",
-    );
+    let rest =
+        "for v in 4 6; do ip -$v rule flush protocol 78; ip -$v route flush table 2900000000; done";
+    shell(lab, "n2", rest);
     assert!(is_guarded(), "at boot");
 
     // Without ovn-northd, the agent does not get as far as its own guard.
@@ -205,7 +203,8 @@ fn assert_other_link_is_guarded(lab: &Standing) {
     shell(lab, "n2", &pending);
     lab.daemon("start", "n2", "node-agent");
     let tables = || shell(lab, "n2", "nft list tables");
-    assert!(is_guarded() && !tables().contains("inet noverlay\n"));
+    assert!(is_guarded(), "while the agent waits");
+    assert!(!tables().contains("inet noverlay\n"), "{}", tables());
     lab.daemon("start", "n2", "ovn-northd");
     assert!(wait(LIMIT, || !tables().contains("noverlay-boot")));
     assert!(is_guarded(), "{}", tables());
