@@ -350,7 +350,13 @@ impl Controller {
                 (networks, network),
                 (&self.claims, &self.cluster, &self.node_ports.ports),
             );
-            self.read(|replica| batch.set(replica, &owner, &[(vec![&network.network], &rows)]))?;
+            self.read(|replica| {
+                batch.set(
+                    replica,
+                    (&owner, networks),
+                    &[(vec![&network.network], &rows)],
+                )
+            })?;
             self.commit(batch).await?;
             batch = self.batch();
             let guard = host_port_guard::elements(networks, &self.cluster, &self.node_ports.ports);
@@ -383,8 +389,7 @@ impl Controller {
     ) -> Result<Option<HostPlan>, Error> {
         self.dependents.remove(key);
         let Some(entry) = self.caches.services.get(key) else {
-            self.read(|replica| batch.set(replica, key, &[]))?;
-            self.read(|replica| batch.set_acls(replica, key, &[]))?;
+            self.read(|replica| batch.remove(replica, key))?;
             self.problems.update(key, "", BTreeSet::new());
             return Ok(Some(HostPlan::default()));
         };
@@ -415,8 +420,8 @@ impl Controller {
                 rows.push((members.map(|built| &built.network).collect(), shared));
             }
         }
-        self.read(|replica| batch.set_acls(replica, key, &filters))?;
-        self.read(|replica| batch.set(replica, key, &rows))?;
+        self.read(|replica| batch.set_acls(replica, (key, networks), &filters))?;
+        self.read(|replica| batch.set(replica, (key, networks), &rows))?;
         self.problems.update(key, &entry.uid, problems);
         Ok(Some(host))
     }

@@ -13,8 +13,8 @@ use ovsdb::{
     AccessError, Atom, Condition, Datum, MonitorTable, Mutation, Operation, Record, Replica, Row,
     Schema, Transaction, Uuid,
 };
-use plan_services::{Frontend, LoadBalancer, PodFilter, Protocol, keep_positions};
-use pod_network::NodeNetwork;
+use plan_services::{Frontend, LoadBalancer, Placement, PodFilter, Protocol, keep_positions};
+use pod_network::{Networks, NodeNetwork};
 use sha2::{Digest, Sha256};
 
 use crate::acls::{self, ACL, MARKER};
@@ -87,15 +87,20 @@ impl Batch {
         }
     }
 
-    /// Makes `planned` the only ACLs of a Service. A switch that does not exist yet gets none.
+    /// Makes `planned` the only ACLs of a Service on the built networks. A switch that does not exist yet gets none.
     pub(crate) fn set_acls(
         &mut self,
         replica: &Replica,
-        key: &ObjectKey,
+        (key, networks): (&ObjectKey, &Networks),
         planned: &[(&NodeNetwork, &PodFilter)],
     ) -> Result<(), AccessError> {
         let id = ServiceId::new(key);
         let existing = replica.table(ACL)?.range(id.uuid(0)..=id.uuid(u32::MAX));
+        let existing = existing.filter(|(uuid, _)| {
+            let [.., high, low, _, _] = uuid.to_bytes();
+            let mut built = networks.built.values();
+            built.any(|built| built.network.id == u16::from_be_bytes([high, low]))
+        });
         let switches = replica.table(groups::SWITCH)?;
         let mut wanted = Vec::new();
         for (built, filter) in planned {
@@ -122,16 +127,23 @@ impl Batch {
     }
 
     /// Makes `planned` the only rows of a Service. The first entry is for its own network, and other networks can share rows.
+    ///
+    /// A network that is declared but not built keeps its rows. Its pods still run, and their policies depend on them.
     pub(crate) fn set(
         &mut self,
         replica: &Replica,
-        key: &ObjectKey,
+        (key, node): (&ObjectKey, &Networks),
         planned: &[(Vec<&Network>, &[LoadBalancer])],
     ) -> Result<(), AccessError> {
         let id = ServiceId::new(key);
         let rows = replica.table(LOAD_BALANCER)?;
         let mut existing: BTreeMap<&Uuid, &Record> =
             rows.range(id.uuid(0)..=id.uuid(u32::MAX)).collect();
+        let unbuilt = |row: Uuid| -> BTreeSet<Uuid> {
+            let names = (node.primary.values()).filter(|name| !node.built.contains_key(*name));
+            let groups = names.map(|name| groups::of_row(name, Placement::Switch, row));
+            groups.collect()
+        };
         for (index, (networks, balancers)) in planned.iter().enumerate() {
             let Some(first) = networks.first() else {
                 continue;
@@ -148,13 +160,29 @@ impl Batch {
                 );
                 self.join(replica, uuid, &wanted)?;
                 if index > 0 {
-                    self.leave_others(replica, uuid, &wanted)?;
+                    self.leave_others(replica, uuid, &(&wanted | &unbuilt(uuid)))?;
                 }
             }
         }
-        existing
-            .into_keys()
-            .try_for_each(|uuid| self.delete(replica, *uuid))
+        for uuid in existing.into_keys().copied() {
+            let kept = unbuilt(uuid);
+            if (groups::containing(replica, uuid)?.iter()).any(|group| kept.contains(group)) {
+                self.leave_others(replica, uuid, &kept)?;
+            } else {
+                self.delete(replica, uuid)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the rows and ACLs of a Service on all networks.
+    pub(crate) fn remove(&mut self, replica: &Replica, key: &ObjectKey) -> Result<(), AccessError> {
+        let id = ServiceId::new(key);
+        let own = id.uuid(0)..=id.uuid(u32::MAX);
+        let existing = replica.table(ACL)?.range(own.clone());
+        self.replace_acls(existing.map(acls::found).collect(), Vec::new());
+        let mut rows = replica.table(LOAD_BALANCER)?.range(own);
+        rows.try_for_each(|(uuid, _)| self.delete(replica, *uuid))
     }
 
     fn join(

@@ -95,3 +95,30 @@ fn endpoint_change_is_one_transaction_and_a_restart_is_none() {
     assert_eq!(component.transactions(), 2);
     assert_eq!(component.full_passes(), 1);
 }
+
+/// After a restart, the agent knows the default network before the others.
+#[test]
+fn a_network_that_is_not_built_keeps_the_frontends_of_other_networks() {
+    let Some(fixture) = Fixture::start() else {
+        return;
+    };
+    fixture.service("default", "web", 10);
+    let patch = json!({"spec": {"externalIPs": ["198.51.100.9"]}}).to_string();
+    (fixture.api).kubectl(&["patch", "service", "web", "-p", &patch]);
+    fixture.endpoint("default", "web", "203.0.113.7");
+    let is_on_red = || (fixture.northd.sbctl(&["lflow-list", "red"])).contains("198.51.100.9");
+    let component = fixture.component(&networks());
+    fixture.eventually("default", 10, Some("backends=203.0.113.7:8080"));
+    assert!(is_on_red());
+
+    let mut next = networks();
+    next.built.remove(&"red".into());
+    component.set(&next);
+    fixture.endpoint("default", "web", "203.0.113.8");
+    fixture.eventually("default", 10, Some("backends=203.0.113.8:8080"));
+    assert!(is_on_red());
+
+    fixture.api.kubectl(&["delete", "service", "web"]);
+    fixture.eventually("default", 10, None);
+    assert!(!is_on_red());
+}
