@@ -67,10 +67,6 @@ class Lab(Site):
         settings += [f"NOVERLAY_BIN_DIR={self.programs}", "NOVERLAY_SKIP_BUILD=1"]
         slow = [f"--{key}-interval={5000 if self.is_kernel else 2000}" for key in ("bfd", "probe")]
         host.run("env", *settings, *self.command, "up", *COMMON.split(), *slow, *self.options)
-        # On the only CPU, ovs-vswitchd's high priority would starve the API server.
-        for file in self.directory.glob("*/ovs/ovs-vswitchd.pid") if self.is_kernel else ():
-            for thread in Path("/proc", file.read_text().strip(), "task").iterdir():
-                os.setpriority(os.PRIO_PROCESS, int(thread.name), 0)
 
     def down(self, has_failed: bool) -> None:
         host.run(*self.command, "down")
