@@ -97,7 +97,7 @@ class Site(ABC):
         self.kubectl(line, "\n".join(map(json.dumps, objects)))
 
     def noverlay(self, line: str) -> Object:
-        words = self.client("noverlay", [*line.split(), "--output=json"])
+        words = self.client("noverlay", [*line.split(), "--output=json", "--request-timeout=1m"])
         done = subprocess.run(words, capture_output=True, text=True, check=False)
         host.require(done.stdout, f"noverlay {line}: {done.stderr}")
         return dict(json.loads(done.stdout))
