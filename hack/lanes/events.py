@@ -197,11 +197,11 @@ def no_snat(check: Checker) -> None:
     site = check.site
     for node, _, subnet in _pod_subnets(check):
         site.shell("outside", routes((subnet,), (site.segment[node][":" in subnet],)))
+    site.surroundings.routed = () if site.is_adopted else ("default", "cluster_udn_red")
     with check.guarded("the change of SNAT"), check.streaming("the change of SNAT"):
         _change_red(check, '={"outboundSNAT":"Disabled","routing":"Managed"}')
         site.configure("[no-overlay]\noutbound-snat = disabled\n")
         site.surroundings.has_snat = False
-        site.surroundings.routed = () if site.is_adopted else ("default", "cluster_udn_red")
         Checker(site, check.population, check.patience).converges("outbound SNAT was disabled")
 
 

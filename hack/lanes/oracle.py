@@ -6,7 +6,7 @@ from typing import NamedTuple
 from . import policies
 from .policies import NETWORK_POLICY, Side
 from .probe import LARGE, VXLAN
-from .world import DEFAULT, LAYER2, End, Frontend, Object, World, selects
+from .world import DEFAULT, LAYER2, TENANT, End, Frontend, Object, World, selects
 
 PASS, DROP, REFUSE = "pass", "drop", "refuse"
 # The specifications allow more than one result.
@@ -85,7 +85,11 @@ def _isolation(world: World, client: End, server: End, case: Case) -> tuple[str,
             return DROP, "locked eth0"
         return (PASS if case.protocol == "TCP" else OPEN), "kubelet"
     if client.namespace:
-        return None if world.networks[client.namespace] == network else (DROP, "isolation")
+        own = world.networks[client.namespace]
+        # Isolation covers advertised networks. To those, other pods are external clients.
+        if own.kind in (TENANT, LAYER2) and network.name in world.surroundings.routed:
+            return OPEN, "through the router"
+        return None if own == network else (DROP, "isolation")
     if client.is_host:
         return None if network.kind == DEFAULT else (DROP, "isolation")
     return None if network.name in world.surroundings.routed else (OPEN, "no route")

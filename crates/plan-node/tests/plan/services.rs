@@ -507,13 +507,12 @@ fn a_floating_address_never_comes_first_on_the_router_port() {
 }
 
 #[test]
-fn only_a_vrf_with_its_own_links_gets_an_input_filter() {
+fn a_vrf_closes_its_management_address_and_its_own_links() {
     let mut views = with_load_balancers(GatewayMode::Local);
+    let rules = &planned(&views).nft.chains["noverlay-vrf-input"].rules;
     assert!(
-        !planned(&views)
-            .nft
-            .chains
-            .contains_key("noverlay-vrf-input")
+        (rules.iter()).all(|rule| rule.contains(" daddr ") && rule.contains(" saddr != ")),
+        "{rules:?}"
     );
     views[1].share.network.advertised.own_vrf = true;
     let rules = &planned(&views).nft.chains["noverlay-vrf-input"].rules;

@@ -1,11 +1,13 @@
-//! Keeps the machines on a tenant's VRF-lite links away from the host's services.
+//! Keeps clients outside a user-defined network from reaching the host's services through its VRF.
 //!
 //! `tcp_l3mdev_accept` and `udp_l3mdev_accept` let a network's pods reach their node, but apply to every link of its VRF.
 
+use model::address::Family;
 use model::kernel::LinkFact;
 use model::names::management_device;
 use model::nft::{Chain, Hook, Ruleset};
 
+use super::nft_family;
 use crate::snapshot::NetworkView;
 
 const CHAIN: &str = "noverlay-vrf-input";
@@ -35,7 +37,8 @@ pub(super) fn plan(views: &[NetworkView<'_>], links: &[LinkFact]) -> Ruleset {
             format!("{from} {ports} ct state ! established,related ct status ! dnat drop")
         })
     };
-    let rules = Vec::from_iter(sources.iter().flat_map(drops));
+    let mut rules = Vec::from_iter(sources.iter().flat_map(drops));
+    rules.extend(views.iter().copied().flat_map(management_address));
     let hook = Some(Hook {
         kind: "filter",
         hook: "input",
@@ -46,4 +49,27 @@ pub(super) fn plan(views: &[NetworkView<'_>], links: &[LinkFact]) -> Ruleset {
         chains: chain.into_iter().collect(),
         ..Ruleset::default()
     }
+}
+
+/// Routers lead to an advertised network's management address. Other networks' pods could use it to get around their policies
+/// for nodes and the fabric guard, which do not know that address.
+fn management_address(view: NetworkView<'_>) -> Vec<String> {
+    let is_routed = view.is_advertised() && view.node.has_load_balancers();
+    let Some(vrf) = view.share.vrf.as_ref().filter(|_| is_routed) else {
+        return Vec::new();
+    };
+    let rules = view.management().into_iter().map(|address| {
+        let family = Family::of(address.ip);
+        let ip = nft_family(family);
+        let own = view.share.network.prefixes();
+        let own = own.filter(|subnet| subnet.family() == family);
+        let outside = Vec::from_iter(own.map(|subnet| format!("{ip} saddr != {subnet}")));
+        format!(
+            "iifname \"{}\" {ip} daddr {} {} ct state new ct status ! dnat drop",
+            vrf.device,
+            address.ip,
+            outside.join(" ")
+        )
+    });
+    rules.collect()
 }
