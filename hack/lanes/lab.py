@@ -67,6 +67,10 @@ class Lab(Site):
         settings += [f"NOVERLAY_BIN_DIR={self.programs}", "NOVERLAY_SKIP_BUILD=1"]
         slow = [f"--{key}-interval={5000 if self.is_kernel else 2000}" for key in ("bfd", "probe")]
         host.run("env", *settings, *self.command, "up", *COMMON.split(), *slow, *self.options)
+        # On the virtual machine's only CPU, leases expire if the API server waits for the others.
+        if self.is_kernel:
+            threads = "$(ps -L -o tid= -C etcd,kube-apiserver)"
+            self.shell("underlay", f"renice -n -10 -p {threads}")
 
     def down(self, has_failed: bool) -> None:
         host.run(*self.command, "down")
