@@ -387,8 +387,8 @@ fn chains(held: &Held, wanted: &Ruleset, complete: bool, lines: &mut Vec<String>
         }
         // In a table of our own no rule hangs on one of another network: those of a network that is not known now stay.
         let surplus = stay.into_iter().flat_map(|(_, rules)| rules);
-        let surplus =
-            surplus.filter(|rule| wanted.table == Table::Own && !chain.rules.contains(rule));
+        let is_independent = wanted.table == Table::Own || *name == nft::VRF_INPUT;
+        let surplus = surplus.filter(|rule| is_independent && !chain.rules.contains(rule));
         lines.extend(surplus.map(|rule| format!("add rule {table} {name} {rule}")));
     }
 }

@@ -44,6 +44,9 @@ impl Table {
 /// Sets and chains of the shared table that have no counterpart in OVN-Kubernetes start with this.
 const OWN_PREFIX: &str = "noverlay-";
 
+/// The chain of the shared table that protects the host from VRFs. The order of its rules does not matter.
+pub const VRF_INPUT: &str = "noverlay-vrf-input";
+
 /// Sets of the shared table that may be ours, wanted or not.
 pub const SETS: [&str; 8] = [
     "no-overlay-snat-exempt-v4",

@@ -5,12 +5,11 @@
 use model::address::Family;
 use model::kernel::LinkFact;
 use model::names::management_device;
-use model::nft::{Chain, Hook, Ruleset};
+use model::nft::{Chain, Hook, Ruleset, VRF_INPUT};
 
 use super::nft_family;
 use crate::snapshot::NetworkView;
 
-const CHAIN: &str = "noverlay-vrf-input";
 /// BGP and the health checks of load balancers, then DHCP and BFD. Each rule is complete, because they may be added in any order.
 const CLOSED: [&str; 3] = [
     "tcp dport != { 179, 10256, 30000-32767 }",
@@ -44,7 +43,7 @@ pub(super) fn plan(views: &[NetworkView<'_>], links: &[LinkFact]) -> Ruleset {
         hook: "input",
         priority: 0,
     });
-    let chain = (!rules.is_empty()).then(|| (CHAIN.to_owned(), Chain { hook, rules }));
+    let chain = (!rules.is_empty()).then(|| (VRF_INPUT.to_owned(), Chain { hook, rules }));
     Ruleset {
         chains: chain.into_iter().collect(),
         ..Ruleset::default()
@@ -58,18 +57,20 @@ fn management_address(view: NetworkView<'_>) -> Vec<String> {
     let Some(vrf) = view.share.vrf.as_ref().filter(|_| is_routed) else {
         return Vec::new();
     };
-    let rules = view.management().into_iter().map(|address| {
-        let family = Family::of(address.ip);
+    // From the default VRF's links, an ip rule delivers packets without the VRF's name.
+    let (gateway, default_port) = (&view.node.gateway, management_device(0));
+    let shared = [&gateway.bridge, &default_port].into_iter();
+    let shared = shared.chain(&gateway.routed_links);
+    let shared = shared.filter(|_| view.share.network.advertised.default_vrf);
+    let links = Vec::from_iter(shared.chain([&vrf.device]));
+    let mut rules = Vec::new();
+    for address in view.management().iter().map(|address| address.ip) {
+        let (family, own) = (Family::of(address), view.share.network.prefixes());
         let ip = nft_family(family);
-        let own = view.share.network.prefixes();
         let own = own.filter(|subnet| subnet.family() == family);
-        let outside = Vec::from_iter(own.map(|subnet| format!("{ip} saddr != {subnet}")));
-        format!(
-            "iifname \"{}\" {ip} daddr {} {} ct state new ct status ! dnat drop",
-            vrf.device,
-            address.ip,
-            outside.join(" ")
-        )
-    });
-    rules.collect()
+        let outside = Vec::from_iter(own.map(|net| format!("{ip} saddr != {net}"))).join(" ");
+        let drop = format!("{ip} daddr {address} {outside} ct state new ct status ! dnat drop");
+        rules.extend((links.iter()).map(|link| format!("iifname \"{link}\" {drop}")));
+    }
+    rules
 }
