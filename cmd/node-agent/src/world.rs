@@ -336,15 +336,14 @@ impl World {
     }
 
     fn egress_site(&self, snapshot: &Snapshot) -> Option<Arc<plan_egress::Site>> {
-        self.settings
-            .pod_network
-            .cni
+        (self.settings.pod_network.cni && !snapshot.awaits_lists())
             .then(|| plan_egress::Site::of(snapshot))?
             .map(Arc::new)
     }
 
     fn pod_networks(&self, snapshot: &Snapshot) -> Option<Arc<pod_network::Networks>> {
-        if !self.settings.pod_network.is_enabled() {
+        // Policies and Services must not be planned without networks whose pods are running.
+        if !self.settings.pod_network.is_enabled() || snapshot.awaits_lists() {
             return None;
         }
         crate::pod_network::networks(snapshot, self.networks.primary()?).map(Arc::new)

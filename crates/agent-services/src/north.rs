@@ -96,10 +96,11 @@ impl Batch {
     ) -> Result<(), AccessError> {
         let id = ServiceId::new(key);
         let existing = replica.table(ACL)?.range(id.uuid(0)..=id.uuid(u32::MAX));
+        let is_whole = (networks.primary.values()).all(|name| networks.built.contains_key(name));
         let existing = existing.filter(|(uuid, _)| {
             let [.., high, low, _, _] = uuid.to_bytes();
             let mut built = networks.built.values();
-            built.any(|built| built.network.id == u16::from_be_bytes([high, low]))
+            is_whole || built.any(|built| built.network.id == u16::from_be_bytes([high, low]))
         });
         let switches = replica.table(groups::SWITCH)?;
         let mut wanted = Vec::new();

@@ -52,6 +52,7 @@ impl Site {
     pub fn of(snapshot: &Snapshot) -> Option<Self> {
         let node = snapshot.node.as_ref().filter(|_| !snapshot.unlisted)?;
         let routed = snapshot.here().map(|(_, view)| &view.share.network);
+        let routed = routed.chain(snapshot.unknown().flat_map(|(_, share)| &share.network));
         let routed =
             routed.filter(|network| network.name.is_default() || network.advertised.default_vrf);
         let mut exempt: BTreeSet<Prefix> = routed.flat_map(model::Network::prefixes).collect();

@@ -71,6 +71,15 @@ impl Snapshot {
             })
     }
 
+    /// Whether a network waits only for a list from the API server, as after every start.
+    #[must_use]
+    pub fn awaits_lists(&self) -> bool {
+        self.unknown().any(|(name, _)| match self.stale.get(name) {
+            Some(NotYet::Unsound(problem)) => problem.reason == crate::declared::NOT_LISTED,
+            why => why == Some(&NotYet::Services),
+        })
+    }
+
     /// Networks that somebody has to mend, and of which nothing stands here, keep nothing of others from being taken away.
     pub(crate) fn refuse_what_never_stood(&mut self) {
         for (name, why) in &self.stale {
