@@ -2,7 +2,7 @@
 //!
 //! `tcp_l3mdev_accept` and `udp_l3mdev_accept` let a network's pods reach their node, but apply to every link of its VRF.
 
-use model::address::Family;
+use model::address::{Family, Prefix};
 use model::kernel::LinkFact;
 use model::names::management_device;
 use model::nft::{Chain, Hook, Ruleset, VRF_INPUT};
@@ -37,7 +37,7 @@ pub(super) fn plan(views: &[NetworkView<'_>], links: &[LinkFact]) -> Ruleset {
         })
     };
     let mut rules = Vec::from_iter(sources.iter().flat_map(drops));
-    rules.extend(views.iter().copied().flat_map(management_address));
+    rules.extend((views.iter()).flat_map(|view| management_address(*view, views)));
     let hook = Some(Hook {
         kind: "filter",
         hook: "input",
@@ -52,25 +52,31 @@ pub(super) fn plan(views: &[NetworkView<'_>], links: &[LinkFact]) -> Ruleset {
 
 /// Routers lead to an advertised network's management address. Other networks' pods could use it to get around their policies
 /// for nodes and the fabric guard, which do not know that address.
-fn management_address(view: NetworkView<'_>) -> Vec<String> {
+fn management_address(view: NetworkView<'_>, all: &[NetworkView<'_>]) -> Vec<String> {
     let is_routed = view.is_advertised() && view.node.has_load_balancers();
     let Some(vrf) = view.share.vrf.as_ref().filter(|_| is_routed) else {
         return Vec::new();
     };
-    // From the default VRF's links, an ip rule delivers packets without the VRF's name.
-    let (gateway, default_port) = (&view.node.gateway, management_device(0));
-    let shared = [&gateway.bridge, &default_port].into_iter();
-    let shared = shared.chain(&gateway.routed_links);
-    let shared = shared.filter(|_| view.share.network.advertised.default_vrf);
-    let links = Vec::from_iter(shared.chain([&vrf.device]));
-    let mut rules = Vec::new();
+    let (network, mut rules) = (&view.share.network, Vec::new());
     for address in view.management().iter().map(|address| address.ip) {
-        let (family, own) = (Family::of(address), view.share.network.prefixes());
+        let (family, own) = (Family::of(address), network.prefixes());
         let ip = nft_family(family);
         let own = own.filter(|subnet| subnet.family() == family);
         let outside = Vec::from_iter(own.map(|net| format!("{ip} saddr != {net}"))).join(" ");
-        let drop = format!("{ip} daddr {address} {outside} ct state new ct status ! dnat drop");
-        rules.extend((links.iter()).map(|link| format!("iifname \"{link}\" {drop}")));
+        let links = if network.advertised.default_vrf {
+            // An ip rule delivers packets from any link of the default VRF. Other networks may have the same address.
+            let others = all.iter().map(|other| other.share).filter(|other| {
+                other.network.id != network.id && other.network.holds(&Prefix::host(address))
+            });
+            let others = others.filter_map(|other| Some(other.vrf.as_ref()?.device.as_str()));
+            let exempt = std::iter::once("lo").chain(others);
+            Vec::from_iter(exempt.map(|link| format!("iifname != \"{link}\""))).join(" ")
+        } else {
+            format!("iifname \"{}\"", vrf.device)
+        };
+        rules.push(format!(
+            "{links} {ip} daddr {address} {outside} ct state new ct status ! dnat drop"
+        ));
     }
     rules
 }
