@@ -48,6 +48,8 @@ pub(crate) struct Planned {
     pub(crate) chassis: Option<String>,
     /// The input of the `[pod-network]` components; `None` if none is enabled, and until the node is known.
     pub(crate) networks: Option<Arc<pod_network::Networks>>,
+    /// The additional input of the policy component.
+    pub(crate) unbuilt_subnets: Option<Arc<agent_policy::Unbuilt>>,
     /// The additional input of the Services component.
     pub(crate) services: Option<agent_services::NodeState>,
     pub(crate) underlay: Option<Arc<agent_services::Underlay>>,

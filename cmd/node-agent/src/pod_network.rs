@@ -52,7 +52,10 @@ pub(crate) fn start(
     };
     let policies = if enabled.network_policy {
         let south = databases::south(&sources.settings)?;
-        let (policies, task) = agent_policy::start_with_southbound(&context, Some(south))?;
+        let (sender, unbuilt) = watch::channel(None);
+        let subnets = publish(planned.clone(), sender, |plan| plan.unbuilt_subnets.clone());
+        daemon.spawn_source("unbuilt networks", subnets);
+        let (policies, task) = agent_policy::start_with_unbuilt(&context, Some(south), unbuilt)?;
         daemon.spawn_source("network policies", task);
         Some(policies)
     } else {
@@ -168,6 +171,16 @@ pub(crate) fn networks(
             .collect(),
         primary,
     })
+}
+
+/// The subnets of the networks that [`networks`] leaves out, or `None` until all networks have been read.
+pub(crate) fn unbuilt_subnets(snapshot: &Snapshot) -> Option<agent_policy::Unbuilt> {
+    let declared = snapshot.unknown().filter_map(|(name, share)| {
+        let cluster = share.network.as_ref()?.subnets.clone();
+        let subnets = agent_policy::Subnets::new(cluster, share.host_subnets.clone());
+        Some((name.clone(), subnets))
+    });
+    (!snapshot.awaits_lists()).then(|| declared.collect())
 }
 
 fn node_network(view: NetworkView<'_>) -> NodeNetwork {

@@ -329,6 +329,7 @@ impl World {
             nodes: self.nodes.ready().then(|| self.nodes.with(names)),
             chassis: snapshot.machine.gateway.as_ref().map(|g| g.chassis.clone()),
             networks: self.pod_networks(snapshot),
+            unbuilt_subnets: crate::pod_network::unbuilt_subnets(snapshot).map(Arc::new),
             services: service_facts::node_state(snapshot, &self.nodes),
             underlay: service_facts::underlay(snapshot, &self.nodes).map(Arc::new),
             egress: self.egress_site(snapshot),

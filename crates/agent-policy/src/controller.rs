@@ -7,7 +7,6 @@
 //! An admission therefore increments `nb_cfg`, and completes when `sb_cfg` has caught up. After a failed Southbound
 //! transaction, ovn-northd 25.03.0 can advance `sb_cfg` before its retry commits, so the Southbound copy of `nb_cfg` must agree.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,11 +15,8 @@ use agent_core::readiness::Check;
 use agent_core::resync::Resync;
 use agent_core::sequence;
 use agent_core::transact::TransactionFailed;
-use model::NetworkName;
-use model::address::ClusterSubnet;
 use ovsdb::{AccessError, Client, ClientConfig, OpResult, Replica, Transaction};
 use plan_policy::Planner;
-use pod_network::Networks;
 use reconcile::Backoff;
 use telemetry::Chain;
 use tokio::sync::{Notify, mpsc};
@@ -30,6 +26,7 @@ use crate::admission::{ANSWER, Request};
 use crate::inputs::Inputs;
 use crate::north::{self, GLOBAL, Tracker};
 use crate::report::Reporter;
+use crate::subnets::Known;
 
 /// The pods that one namespace's selectors examine before the other namespaces' changes are written.
 const TURN: usize = 1_000_000;
@@ -62,10 +59,7 @@ pub(crate) struct Controller {
     pub(crate) inputs: Inputs,
     planner: Planner,
     has_probe_sources: bool,
-    /// The last known pod subnets of each network.
-    subnets: BTreeMap<NetworkName, Vec<ClusterSubnet>>,
-    /// The value that they were last updated from.
-    networks: Option<Arc<Networks>>,
+    subnets: Known,
     has_planned: bool,
     /// The list of administrator policies that admissions wait for.
     unlisted: Option<String>,
@@ -83,6 +77,7 @@ impl Controller {
     pub(crate) fn new(
         context: &Context,
         south: Option<ClientConfig>,
+        subnets: Known,
         requests: mpsc::UnboundedReceiver<Request>,
     ) -> Result<Self, prometheus::Error> {
         let wake = Arc::default();
@@ -96,8 +91,7 @@ impl Controller {
             requests,
             planner: Planner::default().with_turns(TURN),
             has_probe_sources: false,
-            subnets: BTreeMap::new(),
-            networks: None,
+            subnets,
             has_planned: false,
             unlisted: None,
             tracker: Tracker::default(),
@@ -153,6 +147,7 @@ impl Controller {
                     Ok(()) = status.changed() => {}
                     Ok(()) = south.changed() => {}
                     Ok(()) = self.context.networks.changed() => {}
+                    Ok(()) = self.subnets.unbuilt.changed() => {}
                     Some(request) = self.requests.recv() => self.pending.push(request),
                     () = tokio::time::sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => {}
                     () = resync.due() => {
@@ -173,29 +168,9 @@ impl Controller {
             self.planner.set_probe_sources(addresses.collect());
             self.has_probe_sources = true;
         }
-        if let Some(all) = networks.filter(|all| {
-            self.networks
-                .as_ref()
-                .is_none_or(|seen| !Arc::ptr_eq(seen, all))
-        }) {
-            self.subnets.retain(|name, _| {
-                name.is_default() || all.primary.values().any(|used| used == name)
-            });
-            for (name, built) in &all.built {
-                self.subnets
-                    .insert(name.clone(), built.network.subnets.clone());
-            }
-            self.planner.set_pod_ranges(&self.subnets);
-            let subnets = all
-                .built
-                .iter()
-                .map(|(name, built)| (name.clone(), built.subnets.clone()));
-            let local = crate::decode::local_addresses(&all.masquerade_subnets, subnets.collect());
-            self.planner.set_local_node(all.node.as_str(), local);
-            self.networks = Some(all);
-        }
+        self.subnets.update(networks, &mut self.planner);
         // A plan without the probe sources would block the probes of running pods. Later, the last known addresses stay in place.
-        if !self.has_probe_sources {
+        if !self.has_probe_sources || !self.subnets.is_loaded() {
             return Some("the default network to be built".to_owned());
         }
         if let Some(has_tiers) = self.client.with_replica(north::has_tiers) {

@@ -12,13 +12,18 @@ mod inputs;
 mod north;
 mod removal;
 mod report;
+mod subnets;
+
+use std::sync::Arc;
 
 use agent_core::Context;
 use agent_core::readiness::Check;
 use ovsdb::ClientConfig;
+use tokio::sync::watch;
 
 pub use admission::{AdmitError, Policies};
 pub use removal::remove_rows;
+pub use subnets::{Subnets, Unbuilt};
 
 /// Starts the watches. Returns the handle for admitting pods, and the loop, which the caller must run and which never ends.
 ///
@@ -38,8 +43,22 @@ pub fn start_with_southbound(
     context: &Context,
     south: Option<ClientConfig>,
 ) -> Result<(Policies, impl Future<Output = ()> + Send + use<>), prometheus::Error> {
+    start_with_unbuilt(context, south, watch::channel(Some(Arc::default())).1)
+}
+
+/// Like [`start_with_southbound`], with the subnets of the networks that [`Context::networks`] lacks. Their pods keep running
+/// across a restart of the agent. Nothing is written while `unbuilt` holds `None`.
+///
+/// # Errors
+/// If the metrics are already registered.
+pub fn start_with_unbuilt(
+    context: &Context,
+    south: Option<ClientConfig>,
+    unbuilt: watch::Receiver<Option<Arc<Unbuilt>>>,
+) -> Result<(Policies, impl Future<Output = ()> + Send + use<>), prometheus::Error> {
     let (requests, receiver) = tokio::sync::mpsc::unbounded_channel();
-    let controller = controller::Controller::new(context, south, receiver)?;
+    let subnets = subnets::Known::new(unbuilt);
+    let controller = controller::Controller::new(context, south, subnets, receiver)?;
     let existing = controller.inputs.admin.existing.clone();
     let check = Check::new("network-policy", &context.readiness);
     Ok((Policies { requests, existing }, controller.run(check)))

@@ -72,6 +72,11 @@ impl Ranking {
             || ranges.any(|range| is_management(range, peer))
     }
 
+    /// Whether the subnets of this network are unknown, although those of others are. Deny rules then fail closed.
+    pub(crate) fn lacks_ranges(&self, network: &NetworkName) -> bool {
+        !self.pod_ranges.is_empty() && !self.pod_ranges.contains_key(network)
+    }
+
     /// The policies that depend on the nodes. Without tiers, a firewall lists their management ports.
     pub(crate) fn using_nodes(&self) -> impl Iterator<Item = &ObjectKey> {
         let all = self.policies.iter().take_while(|_| !self.has_tiers);
@@ -147,6 +152,10 @@ impl Ranking {
 
     fn traffic(&self, rule: &AdminRule, action: Action, network: &NetworkName) -> Rule {
         let mut traffic = rule.traffic.clone();
+        // Any address could be a management port's.
+        if action == Action::Deny && !rule.nodes.is_empty() && self.lacks_ranges(network) {
+            traffic.peers = None;
+        }
         let Some(peers) = &mut traffic.peers else {
             return traffic;
         };

@@ -155,13 +155,15 @@ impl Renderer<'_> {
     /// A pod can send before this node has seen its address, and after a forced deletion. Any Deny rule might select it.
     fn deny_unknown_sources(&mut self, rules: &[Resolved]) -> Vec<Acl> {
         let (direction, mut acls) = (Direction::Ingress, Vec::new());
-        let Some(ranges) = self.ranking.pod_ranges.get(self.network) else {
-            return acls;
+        let ranges = match self.ranking.pod_ranges.get(self.network) {
+            Some(ranges) => ranges.as_slice(),
+            None if self.ranking.lacks_ranges(self.network) => &[],
+            None => return acls,
         };
-        let in_range = Peers {
+        let in_range = (!ranges.is_empty()).then(|| Peers {
             blocks: ranges.iter().map(|range| range.cidr).collect(),
             ..Peers::default()
-        };
+        });
         for Resolved { rank, traffic, .. } in rules {
             if rank.action == Action::Deny
                 && traffic
@@ -170,7 +172,7 @@ impl Renderer<'_> {
                     .is_some_and(|peers| !peers.pods.is_empty())
             {
                 let rule = Rule {
-                    peers: Some(in_range.clone()),
+                    peers: in_range.clone(),
                     ports: traffic.ports.clone(),
                 };
                 for term in self.rule(direction, &rule) {

@@ -74,6 +74,7 @@ fn administrator_policies_apply_from_admission_and_fail_closed_without_tiers() {
         fixture.eventually(&PACKET, true);
         drop(component);
         only_hosts_may_use_a_pod_address_without_a_pod(&fixture);
+        a_network_that_is_not_built_keeps_its_rules(&fixture);
         acls_leave_tier_0_in_one_transaction(&fixture);
     }
 }
@@ -85,6 +86,24 @@ fn only_hosts_may_use_a_pod_address_without_a_pod(fixture: &Fixture) {
         let peer = &remote.nth(offset).unwrap().to_string();
         assert_eq!(fixture.passes(&Packet { peer, ..PACKET }), passes, "{peer}");
     }
+}
+
+fn a_network_that_is_not_built_keeps_its_rules(fixture: &Fixture) {
+    fixture.namespace("red", "sales");
+    let component = fixture.component("admin");
+    fixture.attach(&component, "red", 12, "web");
+    let from = |peer| Packet {
+        namespace: "red",
+        pod: 12,
+        peer,
+        ..PACKET
+    };
+    fixture.eventually(&from("198.51.100.1"), false);
+    let subnets = agent_policy::Subnets::new(vec!["10.9.0.0/16/24".parse().unwrap()], Vec::new());
+    let unbuilt = std::sync::Arc::new([("red".into(), subnets)].into());
+    fixture.unbuilt.send_replace(Some(unbuilt));
+    fixture.eventually(&from("198.51.100.1"), true);
+    assert!(!fixture.passes(&from("10.9.5.3")));
 }
 
 fn a_firewall_filters_only_external_addresses(fixture: &Fixture) {

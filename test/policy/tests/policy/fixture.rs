@@ -31,6 +31,7 @@ pub(crate) struct Fixture {
     pub(crate) kube: kube::Client,
     /// Between the component and the Southbound database.
     pub(crate) south: FaultProxy,
+    pub(crate) unbuilt: watch::Sender<Option<Arc<agent_policy::Unbuilt>>>,
 }
 
 /// A running component, which stops when it is dropped.
@@ -121,6 +122,7 @@ impl Fixture {
         let _runtime = runtime.enter();
         Some(Self {
             south: FaultProxy::start(north.path("proxy.sock"), north.path("sb.sock")),
+            unbuilt: watch::Sender::new(Some(Arc::default())),
             runtime,
             api,
             northd,
@@ -158,7 +160,9 @@ impl Fixture {
             )
             .unwrap(),
         };
-        let (policies, task) = agent_policy::start_with_southbound(&context, Some(south)).unwrap();
+        let (policies, task) =
+            agent_policy::start_with_unbuilt(&context, Some(south), self.unbuilt.subscribe())
+                .unwrap();
         Component {
             policies,
             context,

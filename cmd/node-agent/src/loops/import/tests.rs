@@ -76,6 +76,7 @@ fn mk_planned(missing: Option<NotYet>, both: bool) -> Arc<Planned> {
         services: None,
         underlay: None,
         networks: None,
+        unbuilt_subnets: None,
         plan: plan_node::plan(&snapshot),
         stale: missing.map(|why| (default, why)).into_iter().collect(),
         unbuilt: BTreeMap::new(),
