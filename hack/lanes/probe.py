@@ -28,7 +28,7 @@ KINDS = {
     "UDP": (socket.SOCK_DGRAM, 0),
     "SCTP": (socket.SOCK_STREAM, socket.IPPROTO_SCTP),
 }
-IP_PKTINFO, IP_FREEBIND, SO_ATTACH_FILTER = 8, 15, 26
+IP_PKTINFO, IP_FREEBIND, SO_ATTACH_FILTER, TCP_RTO_MAX_MS = 8, 15, 26, 44
 # Seconds between two watched connections.
 WATCH_PACE = 2
 # A token, an address, a port, a protocol, a size and a timeout.
@@ -37,7 +37,12 @@ Request = tuple[str, str, int, str, int, float]
 
 def open_socket(address: str, kind: int, protocol: int) -> socket.socket:
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
-    return socket.socket(family, kind | socket.SOCK_NONBLOCK, protocol)
+    own = socket.socket(family, kind | socket.SOCK_NONBLOCK, protocol)
+    # A stream that backs off for minutes can miss the gap between two outages. Needs Linux 6.15.
+    with suppress(OSError):
+        own.setsockopt(socket.IPPROTO_TCP, TCP_RTO_MAX_MS, 5000)
+        own.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 240_000)
+    return own
 
 
 def source_for(address: str) -> str:
