@@ -152,6 +152,10 @@ def upload_for_e2e(machines: Machines, overlay: str, release: Path | None = None
     slow_down_bfd(machines, overlay)
     ranges = "[kubernetes]\nuse-kubeadm-subnets = true\n"
     machines[0].shell("cat >>manifests/overlays/cni/noverlay.conf", stdin=ranges)
+    # Tests saturate the one CPU. Late upcalls would start the fallback, which adds to the load.
+    probes = "[no-overlay]\nprobe-interval = 5000\n"
+    machines[0].shell(f"cat >>manifests/overlays/{overlay}/noverlay.conf", stdin=probes)
+    machines[0].shell("sed -i 's/cpu: 100m/cpu: 250m/' manifests/overlays/cni/openvswitch.yaml")
 
 
 def install_for_e2e(
