@@ -80,11 +80,12 @@ pub async fn connect_gated(
 }
 
 /// Makes a client from a configuration that the caller has loaded. The configuration is not read again.
+/// The caller must limit its requests, which include the TLS handshake: an overloaded server takes seconds for that.
 ///
 /// # Errors
 /// If the TLS or proxy settings cannot be used.
 pub fn from_config(config: kube::Config) -> Result<kube::Client, ClientError> {
-    built(config, None)
+    built_with(config, None, None)
 }
 
 async fn connected(
@@ -137,9 +138,18 @@ fn validate(config: &mut kube::Config) -> Result<(), &'static str> {
 /// How long a connection may take to be made.
 pub(crate) const CONNECT_DEADLINE: Duration = Duration::from_secs(3);
 
-fn built(mut config: kube::Config, gate: Option<&Leadership>) -> Result<kube::Client, ClientError> {
+fn built(config: kube::Config, gate: Option<&Leadership>) -> Result<kube::Client, ClientError> {
+    built_with(config, gate, Some(CONNECT_DEADLINE))
+}
+
+/// `handshake` limits the TCP and TLS handshakes together. The first always has [`CONNECT_DEADLINE`].
+fn built_with(
+    mut config: kube::Config,
+    gate: Option<&Leadership>,
+    handshake: Option<Duration>,
+) -> Result<kube::Client, ClientError> {
     validate(&mut config).map_err(|text| ClientError::Build(kube::Error::Service(text.into())))?;
-    config.connect_timeout = Some(CONNECT_DEADLINE);
+    config.connect_timeout = handshake;
     // Longer than a watch's own timeout, so that only a dead connection meets it.
     config.read_timeout = Some(Duration::from_secs(75));
     // Whoever calls tries again by a clock of its own, and asks first whether it still may.

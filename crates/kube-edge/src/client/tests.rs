@@ -159,3 +159,19 @@ async fn errors_quote_no_credentials() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_callers_configuration_waits_for_a_slow_tls_handshake() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("https://{}", listener.local_addr().unwrap());
+    let mut config = kube::Config::new(url.parse().unwrap());
+    config.accept_invalid_certs = true;
+    config.root_cert = Some(Vec::new());
+    let client = from_config(config).unwrap();
+    let request = tokio::spawn(async move { client.apiserver_version().await });
+    let (stream, _) = listener.accept().await.unwrap();
+    stream.readable().await.unwrap();
+    tokio::time::pause();
+    let outcome = tokio::time::timeout(Duration::from_secs(60), request).await;
+    assert!(outcome.is_err(), "{outcome:?}");
+}
