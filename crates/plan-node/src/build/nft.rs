@@ -97,20 +97,26 @@ fn masquerade(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
 /// it forwards to a Service must not get the second.
 fn host_identity(view: NetworkView<'_>) -> Vec<String> {
     let management = view.management();
-    let local = view.share.host_subnets.iter().map(|own| ("", own));
-    // Replies to the node's address would not use the fallback tunnel.
-    let network = &view.share.network;
-    let has_fallback = view.has_tunnels() && network.transport.no_overlay().is_some();
-    let tunneled = network.subnets.iter().filter(|_| has_fallback);
-    let tunneled = tunneled.map(|range| ("oifname \"ovn-k8s-mp0\" ", &range.cidr));
-    let to_pods = local.chain(tunneled).filter_map(|(device, subnet)| {
-        let ip = nft_family(subnet.family());
-        let node = view.gateway_address(subnet.family())?;
-        let source = of_family(&management, subnet.family())?;
+    let snat = |from: IpAddr, to: Prefix| {
+        let (ip, source) = (
+            nft_family(to.family()),
+            of_family(&management, to.family())?,
+        );
         Some(format!(
-            "{device}{ip} saddr {node} {ip} daddr {subnet} snat {ip} to {source}"
+            "{ip} saddr {from} {ip} daddr {to} snat {ip} to {source}"
         ))
+    };
+    let local = view.share.host_subnets.iter();
+    let local = local.filter_map(|own| snat(view.gateway_address(own.family())?, *own));
+    // A socket can be bound to any address of the node. Replies to that address would not use the tunnel.
+    let tunneled = view.share.network.prefixes().filter(|_| view.has_tunnels());
+    let tunneled = tunneled.flat_map(|range| {
+        let mut own = view.node.host_addresses.clone();
+        own.extend(view.gateway_address(range.family()));
+        own.retain(|address| Family::of(*address) == range.family());
+        own.into_iter().filter_map(move |from| snat(from, range))
     });
+    let to_pods = local.chain(tunneled.map(|rule| format!("oifname \"ovn-k8s-mp0\" {rule}")));
     let ranges = view.node.service_cidrs.iter();
     let to_services =
         ranges.map(|range| format!("{} daddr {range} return", nft_family(range.family())));

@@ -507,6 +507,29 @@ fn a_floating_address_never_comes_first_on_the_router_port() {
 }
 
 #[test]
+fn each_address_of_the_node_enters_the_tunnel_as_the_management_address() {
+    for mode in [GatewayMode::Local, GatewayMode::Shared] {
+        let mut views = with_load_balancers(mode);
+        views[0].share.network.transport = Transport::Geneve;
+        let second = "198.19.3.1".parse().unwrap();
+        views[0].node.host_addresses.insert(second);
+        let plan = plan_node::plan(&snapshot(&views));
+        let rules = &plan.nft.chains["ovn-kube-local-gw-masq"].rules;
+        for from in [
+            "ip saddr 172.30.0.1",
+            "ip saddr 198.19.3.1",
+            "ip6 saddr fd00:30::1",
+        ] {
+            let start = format!("oifname \"ovn-k8s-mp0\" {from} ");
+            assert!(
+                rules.iter().any(|rule| rule.starts_with(&start)),
+                "{rules:#?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_vrf_closes_its_management_address_and_its_own_links() {
     let mut views = with_load_balancers(GatewayMode::Local);
     let rules = &planned(&views).nft.chains["noverlay-vrf-input"].rules;
