@@ -165,7 +165,9 @@ class Checker:
         self.status("Healthy")
 
     @contextmanager
-    def guarded(self, event: str, only_if_right: bool = False) -> Iterator[None]:
+    def guarded(
+        self, event: str, only_if_right: bool = False, unless: known.Fault | None = None
+    ) -> Iterator[None]:
         """Throughout the block, no denied packet may arrive, and none without its EgressIP."""
 
         def keys(item: Prediction) -> list[tuple[object, ...]]:
@@ -175,6 +177,7 @@ class Checker:
         small = [item for item in self.candidates if item.case.size == SMALL]
         items = self.current(cases.cover(small, keys, self.random))
         items = [item for item in items if item.verdict == DROP or item.reason == "EgressIP"]
+        items = [item for item in items if not (unless and unless(self.world, item))]
         if only_if_right:
             wrong = [item for item, _ in self.mismatches(items)]
             # The release lets a pod reach itself through any frontend that its switch translates.

@@ -9,7 +9,7 @@ from ipaddress import ip_network
 
 from machinelab import host
 
-from . import policies
+from . import known, policies
 from .checks import Checker
 from .oracle import PASS, SPEAKER_LABEL
 from .population import BALANCERS, NODES, Population, crd, egress_ip, having
@@ -98,7 +98,7 @@ def upgrade(check: Checker) -> None:
 def flush(check: Checker) -> None:
     # In adopt mode, that table is OVN-Kubernetes' to restore.
     script = FLUSH.format("|inet ovn-kubernetes" if check.site.is_adopted else "")
-    with check.guarded("a ruleset flush"):
+    with check.guarded("a ruleset flush", unless=known.is_host_isolation):
         for node in NODES:
             check.site.shell(node, script)
         check.converges("a ruleset flush")

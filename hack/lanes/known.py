@@ -5,7 +5,7 @@ from collections.abc import Callable
 from .oracle import DROP, PASS, Prediction
 from .probe import LARGE
 from .site import Site
-from .world import DEFAULT, LAYER2, TENANT, World
+from .world import DEFAULT, LAYER2, NO_OVERLAY, TENANT, World
 
 Fault = Callable[[World, Prediction], bool]
 TUNNELED = (TENANT, LAYER2)
@@ -13,6 +13,14 @@ TUNNELED = (TENANT, LAYER2)
 
 def is_fragmented(_: World, item: Prediction) -> bool:
     return (item.verdict, item.case.protocol, item.case.size) == (PASS, "UDP", LARGE)
+
+
+def is_host_isolation(world: World, item: Prediction) -> bool:
+    """Only an nftables rule keeps a host from the pods of an advertised network."""
+    if item.case.entry != "primary" or not world.ends[item.case.client].is_host:
+        return False
+    server = world.ends[item.server]
+    return world.networks[server.namespace or "default"].kind == NO_OVERLAY
 
 
 def _large_sctp(world: World, item: Prediction) -> bool:
