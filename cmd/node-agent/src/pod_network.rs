@@ -12,6 +12,7 @@ use agent_core::Context;
 use agent_policy::fabric::Guarded;
 use daemon::Daemon;
 use model::NetworkName;
+use model::network::Topology;
 use plan_node::{NetworkView, Snapshot};
 use pod_network::{Networks, NodeNetwork};
 use tokio::sync::watch;
@@ -176,8 +177,19 @@ pub(crate) fn networks(
 /// The subnets of the networks that [`networks`] leaves out, or `None` until all networks have been read.
 pub(crate) fn unbuilt_subnets(snapshot: &Snapshot) -> Option<agent_policy::Unbuilt> {
     let declared = snapshot.unknown().filter_map(|(name, share)| {
-        let cluster = share.network.as_ref()?.subnets.clone();
-        let subnets = agent_policy::Subnets::new(cluster, share.host_subnets.clone());
+        let (network, machine) = (share.network.as_ref()?, &snapshot.machine);
+        // Some problems end the planning before the node's subnets are read.
+        let own = if !share.host_subnets.is_empty() {
+            share.host_subnets.clone()
+        } else if network.topology == Topology::Layer2 {
+            network.prefixes().collect()
+        } else {
+            let claims = machine.claims.get(name).into_iter();
+            let claims = claims.flat_map(|claims| claims.owners.pairs());
+            let own = claims.filter(|(_, node)| **node == machine.name);
+            own.map(|(subnet, _)| *subnet).collect()
+        };
+        let subnets = agent_policy::Subnets::new(network.subnets.clone(), own);
         Some((name.clone(), subnets))
     });
     (!snapshot.awaits_lists()).then(|| declared.collect())
