@@ -175,9 +175,9 @@ class Checker:
             return [(item.reason, case.client), (item.reason, case.entry, case.family)]
 
         small = [item for item in self.candidates if item.case.size == SMALL]
+        small = [item for item in small if not (unless and unless(self.world, item))]
         items = self.current(cases.cover(small, keys, self.random))
         items = [item for item in items if item.verdict == DROP or item.reason == "EgressIP"]
-        items = [item for item in items if not (unless and unless(self.world, item))]
         if only_if_right:
             wrong = [item for item, _ in self.mismatches(items)]
             # The release lets a pod reach itself through any frontend that its switch translates.
