@@ -31,6 +31,8 @@ KINDS = {
 IP_PKTINFO, IP_FREEBIND, SO_ATTACH_FILTER, TCP_RTO_MAX_MS = 8, 15, 26, 44
 # Seconds between two watched connections.
 WATCH_PACE = 2
+# Linux repeats an INIT after three seconds.
+SCTP_HANDSHAKE = 4
 # A token, an address, a port, a protocol, a size and a timeout.
 Request = tuple[str, str, int, str, int, float]
 
@@ -140,15 +142,23 @@ class Probe:
         reply = await self.line(client)
         return reply.decode().strip() if len(reply) == size else "truncated"
 
+    async def handshake(self, address: str, port: int, protocol: str) -> socket.socket:
+        """If a delayed INIT and its repetition are both answered, conntrack keeps the second
+        INIT ACK's tag and the client the first. Only a new association can then succeed."""
+        while True:
+            with open_socket(address, *KINDS[protocol]) as client, suppress(TimeoutError):
+                if protocol == "SCTP":
+                    client.bind((self.addresses[":" in address], 0))
+                async with asyncio.timeout(SCTP_HANDSHAKE if protocol == "SCTP" else None):
+                    await self.loop.sock_connect(client, (address, port))
+                return client.dup()
+
     async def connect(self, request: Request) -> str:
         """Returns the server's name and the address that it saw, or one word for a failure."""
         token, address, port, protocol, size, timeout = request
         try:
             async with asyncio.timeout(timeout):
-                with open_socket(address, *KINDS[protocol]) as client:
-                    if protocol == "SCTP":
-                        client.bind((self.addresses[":" in address], 0))
-                    await self.loop.sock_connect(client, (address, port))
+                with await self.handshake(address, port, protocol) as client:
                     if port in (179, 10179):  # bgpd records nothing.
                         self.file.write(f"{token} connected\n")
                         return "connected"
