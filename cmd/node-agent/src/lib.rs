@@ -21,6 +21,7 @@ mod fabric_guard;
 mod feedback;
 mod frr;
 mod health;
+mod host_isolation;
 pub mod importing;
 pub mod kernel_events;
 mod keys;
@@ -157,7 +158,6 @@ pub async fn serve(
     start_components(&mut daemon, &kube, &sources, &planned, &world, leave)?;
     daemon.spawn_source("plan", world.run(sources.facts.clone(), publish));
     spawn::north(&mut daemon, &sources, planned.clone(), tell_blocked);
-    spawn::filter(&mut daemon, &sources, planned.clone());
     let reports = spawn::import(&mut daemon, &sources, planned.clone());
     let probe_metrics = probing::start(&mut daemon, &sources, planned.clone(), reports.clone())
         .context("cannot register metrics")?;
@@ -199,7 +199,9 @@ fn start_build(daemon: &mut Daemon, sources: &Sources, planned: &PlannedReceiver
     sources::start_build(sources, daemon, south.clone());
     spawn::bridge(daemon, sources, planned.clone());
     spawn::south(daemon, sources, planned.clone(), south);
-    spawn::port(daemon, sources, planned.clone());
+    let isolation = host_isolation::HostIsolation::new(sources.queues.clone());
+    spawn::port(daemon, sources, planned.clone(), isolation.clone());
+    spawn::filter(daemon, sources, planned.clone(), Some(isolation));
     if sources.settings.gateway.pod_bypass {
         let faults = daemon.readiness.faults().clone();
         daemon.spawn_source("pod bypass", pod_bypass::report(planned.clone(), faults));
@@ -216,6 +218,7 @@ fn start_adopt(
     leave: bool,
 ) -> anyhow::Result<Controller> {
     let controller = Controller::start(daemon, kube, sources, feedback.clone(), leave)?;
+    spawn::filter(daemon, sources, planned.clone(), None);
     spawn::steering(daemon, sources, planned.clone(), feedback);
     Ok(controller)
 }

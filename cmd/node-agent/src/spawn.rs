@@ -15,6 +15,7 @@ use tokio::sync::watch;
 
 use crate::PlannedReceiver;
 use crate::feedback::Feedback;
+use crate::host_isolation::HostIsolation;
 use crate::importing::{self, FrrProbe};
 use crate::keys::ApiKey;
 use crate::loops::api::{ApiReconciler, Inputs};
@@ -83,11 +84,17 @@ pub(crate) fn south(
     daemon.spawn_loop("tunnels", work);
 }
 
-pub(crate) fn port(daemon: &mut Daemon, sources: &Sources, planned: PlannedReceiver) {
+pub(crate) fn port(
+    daemon: &mut Daemon,
+    sources: &Sources,
+    planned: PlannedReceiver,
+    isolation: HostIsolation,
+) {
     let ports = PortReconciler::new(
         planned,
         sources.switch.clone(),
         sources.refused_vrfs.clone(),
+        isolation,
         sources.metrics.transactions.clone(),
         daemon.readiness.clone(),
     );
@@ -108,9 +115,14 @@ pub(crate) fn steering(
     daemon.spawn_loop("rules", work);
 }
 
-pub(crate) fn filter(daemon: &mut Daemon, sources: &Sources, planned: PlannedReceiver) {
+pub(crate) fn filter(
+    daemon: &mut Daemon,
+    sources: &Sources,
+    planned: PlannedReceiver,
+    isolation: Option<HostIsolation>,
+) {
     let feedback = sources.feedback();
-    let filter = FilterReconciler::new(planned, feedback, daemon.readiness.clone());
+    let filter = FilterReconciler::new(planned, feedback, isolation, daemon.readiness.clone());
     let queue = sources.queues.filter.clone();
     let work = reconcile::run(filter, queue, timing(100, 200, 10_000), daemon.stopped());
     daemon.spawn_loop("filter", work);

@@ -18,6 +18,7 @@ use telemetry::{Chain, Readiness, WarnOnce};
 use tokio::sync::watch;
 
 use crate::feedback::Feedback;
+use crate::host_isolation::HostIsolation;
 use crate::keys::FilterKey;
 use crate::planned::Planned;
 
@@ -30,6 +31,8 @@ pub(crate) struct FilterReconciler {
     failing: Failing<FilterKey>,
     /// Beside OVN-Kubernetes: who wants to know what came of it.
     feedback: Option<Feedback>,
+    /// Only in build mode.
+    isolation: Option<HostIsolation>,
     is_boot_guard_deleted: bool,
 }
 
@@ -37,6 +40,7 @@ impl FilterReconciler {
     pub(crate) fn new(
         planned: watch::Receiver<Option<Arc<Planned>>>,
         feedback: Option<Feedback>,
+        isolation: Option<HostIsolation>,
         readiness: Readiness,
     ) -> Self {
         Self {
@@ -45,6 +49,7 @@ impl FilterReconciler {
             warned: WarnOnce::default(),
             failing: Failing::new("filter", readiness),
             feedback,
+            isolation,
             is_boot_guard_deleted: false,
         }
     }
@@ -71,6 +76,9 @@ impl FilterReconciler {
     /// Writes the rules. The boot guard stays until the default network's own guard is in place.
     async fn write(&mut self, planned: &Planned) -> Result<(), Failed> {
         self.ruleset(planned).await?;
+        if let Some(isolation) = &self.isolation {
+            isolation.set_written(&planned.plan.nft);
+        }
         let step = planned.plan.steps.get(&NetworkName::default_network());
         if !self.is_boot_guard_deleted && step >= Some(&Step::Filtered) {
             nft::delete_boot_guard().await.map_err(Failed::Writing)?;
@@ -91,7 +99,8 @@ impl FilterReconciler {
             Err(NftError::Run(_)) if nothing => return Ok(()),
             Err(error) => return Err(Failed::Reading(error)),
         };
-        let complete = planned.plan.is_complete();
+        let complete = planned.plan.is_complete()
+            && (self.isolation.as_ref()).is_none_or(|isolation| isolation.begin_removal(wanted));
         let as_written = |(ruleset, whole, shown): &(Ruleset, bool, Held)| {
             ruleset == wanted && *whole == complete && *shown == held
         };

@@ -16,6 +16,7 @@ use reconcile::{Action, Reconciler};
 use telemetry::{Chain, Readiness, WarnOnce};
 use tokio::sync::watch;
 
+use crate::host_isolation::HostIsolation;
 use crate::keys::PortKey;
 use crate::planned::Planned;
 use crate::refused_vrfs::RefusedVrfs;
@@ -39,6 +40,7 @@ pub(crate) struct PortReconciler {
     planned: watch::Receiver<Option<Arc<Planned>>>,
     switch: Client,
     refused_vrfs: RefusedVrfs,
+    isolation: HostIsolation,
     transactions: IntCounterVec,
     warned: WarnOnce<PortKey>,
     /// Routes of which was told that somebody else's stand in their places.
@@ -51,6 +53,7 @@ impl PortReconciler {
         planned: watch::Receiver<Option<Arc<Planned>>>,
         switch: Client,
         refused_vrfs: RefusedVrfs,
+        isolation: HostIsolation,
         transactions: IntCounterVec,
         readiness: Readiness,
     ) -> Self {
@@ -58,6 +61,7 @@ impl PortReconciler {
             planned,
             switch,
             refused_vrfs,
+            isolation,
             transactions,
             warned: WarnOnce::default(),
             kept: BTreeSet::new(),
@@ -97,7 +101,13 @@ impl PortReconciler {
             }
         }
         let plan = &planned.plan;
-        let written = write::apply(&plan.kernel, plan.is_complete()).await?;
+        let partial = self.isolation.begin_rules(&plan.nft, &plan.kernel);
+        let is_complete = plan.is_complete() && partial.is_none();
+        let written = write::apply(partial.as_ref().unwrap_or(&plan.kernel), is_complete).await?;
+        let is_about_rule = |error: &WriteError| matches!(error, WriteError::Refused { key, .. } | WriteError::Stays { key, .. } if matches!(key, KernelKey::Rule { .. }));
+        if is_complete && !written.failed.iter().any(is_about_rule) {
+            self.isolation.rules_removed(&plan.nft);
+        }
         self.kept.retain(|key| written.kept.contains(key));
         for key in &written.kept {
             if self.kept.insert(key.clone()) {
