@@ -16,11 +16,12 @@ def is_fragmented(_: World, item: Prediction) -> bool:
 
 
 def is_host_isolation(world: World, item: Prediction) -> bool:
-    """Only an nftables rule keeps a host from the pods of an advertised network."""
+    """Only an nftables rule keeps a host from other nodes' pods of an advertised network."""
     if item.case.entry != "primary" or not world.ends[item.case.client].is_host:
         return False
     server = world.ends[item.server]
-    return world.networks[server.namespace or "default"].kind == NO_OVERLAY
+    is_remote = server.node != item.case.client
+    return is_remote and world.networks[server.namespace or "default"].kind == NO_OVERLAY
 
 
 def _large_sctp(world: World, item: Prediction) -> bool:

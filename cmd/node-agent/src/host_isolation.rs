@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use model::Prefix;
 use model::kernel::{Entries, KernelKey, RuleSelector, VRF_RULE_PREFERENCE};
 use model::nft::Ruleset;
+use model::numbers::rule::HOST_GUARD;
 
 use crate::keys::{FilterKey, PortKey, Queues};
 
@@ -54,8 +55,8 @@ impl HostIsolation {
             routed.extend(wanted.difference(&unguarded));
         }
         let must_wait = |key: &KernelKey| {
-            matches!(key, KernelKey::Rule { preference: VRF_RULE_PREFERENCE, selector: RuleSelector::To(to), .. }
-                if unguarded.contains(to))
+            matches!(key, KernelKey::Rule { preference: HOST_GUARD | VRF_RULE_PREFERENCE, selector: RuleSelector::To(to), .. }
+                if unguarded.iter().any(|subnet| subnet.contains(to)))
         };
         entries.keys().any(must_wait).then(|| {
             let mut allowed = entries.clone();

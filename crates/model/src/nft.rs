@@ -47,6 +47,9 @@ const OWN_PREFIX: &str = "noverlay-";
 /// The chain of the shared table that protects the host from VRFs. The order of its rules does not matter.
 pub const VRF_INPUT: &str = "noverlay-vrf-input";
 
+/// The prefix of the chains that route the host's replies to advertised networks. The order of their rules does not matter.
+pub const HOST_REPLIES: &str = "noverlay-host-replies";
+
 /// Sets of the shared table that may be ours, wanted or not.
 pub const SETS: [&str; 8] = [
     "no-overlay-snat-exempt-v4",

@@ -86,4 +86,8 @@ pub mod rule {
     pub const EGRESS_DEVICE: u32 = 27;
     /// Packets with an egress device's mark.
     pub const EGRESS_MARK: u32 = 28;
+    /// The host's packets that may enter an advertised user-defined network.
+    pub const HOST_GUARD_EXEMPT: u32 = 1998;
+    /// Discards the others.
+    pub const HOST_GUARD: u32 = 1999;
 }

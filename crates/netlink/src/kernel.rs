@@ -10,6 +10,7 @@ use model::kernel::{
     Entries, KernelEntry, KernelKey, LAST_METRIC, LinkFact, MAIN_METRIC, POD_RULE_PREFERENCE,
     POD_RULE_TABLE, PROTOCOL, RouteTarget, SERVICE_RULE_PREFERENCE, VRF_ALIAS, VRF_RULE_PREFERENCE,
 };
+use model::numbers::rule::{HOST_GUARD, HOST_GUARD_EXEMPT};
 use model::route::{MAIN_TABLE, TableId};
 
 use crate::dump::{self, DumpError};
@@ -161,7 +162,12 @@ impl Held {
         let (preference, table) = (found.preference, found.table);
         let to_pods = table == POD_RULE_TABLE && preference == POD_RULE_PREFERENCE;
         // Others may have rules of these preferences: those of ours bear our protocol.
-        let by_protocol = [VRF_RULE_PREFERENCE, SERVICE_RULE_PREFERENCE];
+        let by_protocol = [
+            VRF_RULE_PREFERENCE,
+            SERVICE_RULE_PREFERENCE,
+            HOST_GUARD_EXEMPT,
+            HOST_GUARD,
+        ];
         let is_marked = by_protocol.contains(&preference) && found.protocol == PROTOCOL;
         if !to_pods && !is_marked {
             return;

@@ -4,6 +4,7 @@
 
 pub mod bridge;
 pub mod fallbacks;
+mod host_guard;
 pub mod kernel;
 pub mod nft;
 mod nft_syntax;

@@ -35,8 +35,8 @@ fn tables() -> [(&'static str, Vec<Use>); 6] {
     };
     let rules = uses! {
         rule::EGRESS_DEVICE, rule::EGRESS_MARK, kernel::SERVICE_RULE_PREFERENCE, kernel::POD_RULE_PREFERENCE,
-        kernel::VRF_RULE_PREFERENCE, preference::MIGRATED, preference::PODS, preference::HOST,
-        preference::OWN, preference::TUNNEL,
+        rule::HOST_GUARD_EXEMPT, rule::HOST_GUARD, kernel::VRF_RULE_PREFERENCE, preference::MIGRATED,
+        preference::PODS, preference::HOST, preference::OWN, preference::TUNNEL,
     };
     [
         ("Packet marks", marks),

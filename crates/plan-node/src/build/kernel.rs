@@ -261,6 +261,7 @@ impl Builder {
         self.outside(view, table);
         self.entries.extend(services::vrf(view, table));
         self.vrf_rules(view, table);
+        self.entries.extend(super::host_guard::entries(view));
     }
 
     fn own_subnets(&mut self, view: NetworkView<'_>, table: TableId) {

@@ -52,6 +52,7 @@ pub fn plan(snapshot: &Snapshot) -> Ruleset {
     }
     if views.iter().any(|view| !view.name().is_default()) {
         ruleset.extend(host_drop(node, &views));
+        ruleset.extend(super::host_guard::ruleset(&views));
     }
     ruleset.extend(tunnel_mtu::plan(node, &views));
     ruleset.extend(vrf_input::plan(

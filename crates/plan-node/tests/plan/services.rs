@@ -544,3 +544,25 @@ fn a_vrf_closes_its_management_address_and_its_own_links() {
         "{rules:?}"
     );
 }
+
+#[test]
+fn only_marked_replies_leave_the_host_for_an_advertised_networks_local_pods() {
+    let mut views = with_load_balancers(GatewayMode::Local);
+    let api_server = "10.150.0.200".parse().unwrap();
+    views[0].node.node_addresses.insert(api_server);
+    let rules = |views: &[View; 2]| {
+        let keys = plan_node::plan(&snapshot(views)).kernel.into_keys();
+        let shown = keys.filter_map(|key| Some(key.to_string().split_once(',')?.0.to_owned()));
+        Vec::from_iter(shown.filter(|key| key.starts_with("rule 199")))
+    };
+    let expected = [
+        "rule 1998 to 10.150.0.200/32",
+        "rule 1998 fwmark 0x1001 (IPv4)",
+        "rule 1998 fwmark 0x1001 (IPv6)",
+        "rule 1999 to 10.150.0.0/24",
+        "rule 1999 to fd50::/64",
+    ];
+    assert_eq!(rules(&views), expected);
+    views[1].share.network.advertised.default_vrf = false;
+    assert_eq!(rules(&views), [""; 0]);
+}
