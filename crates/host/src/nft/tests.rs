@@ -1,6 +1,6 @@
 //! Listings as nft prints them, and the scripts that follow.
 use super::*;
-use model::nft::{AddressSet, Hook};
+use model::nft::{AddressSet, Chain, Hook};
 
 const SHARED: &str = "inet ovn-kubernetes";
 
