@@ -3,15 +3,20 @@
 //! An ip rule leads the host into the network, and an nftables set keeps its new connections out.
 //! Invariant: a subnet enters the set before it gets the rule, and leaves the set after the rule is gone.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use model::Prefix;
 use model::kernel::{Entries, KernelKey, RuleSelector, VRF_RULE_PREFERENCE};
 use model::nft::Ruleset;
 use model::numbers::rule::HOST_GUARD;
+use tokio::time::Instant;
 
 use crate::keys::{FilterKey, PortKey, Queues};
+
+/// How long a withdrawn subnet stays closed, while the other nodes and their BGP routes follow.
+const HOLD: Duration = Duration::from_secs(30);
 
 type Subnets = BTreeSet<Prefix>;
 
@@ -21,6 +26,8 @@ struct State {
     guarded: Subnets,
     /// These may have a rule. `None` while rules of an earlier process may exist.
     routed: Option<Subnets>,
+    /// Each set's elements, with the end of their hold if the plan no longer has them.
+    elements: BTreeMap<(String, Prefix), Option<Instant>>,
 }
 
 /// Shared by the port loop and the filter loop; cheap to clone.
@@ -30,7 +37,8 @@ pub(crate) struct HostIsolation {
     queues: Queues,
 }
 
-fn subnets(ruleset: &Ruleset) -> Subnets {
+/// The subnets that a ruleset closes to the host.
+pub(crate) fn subnets(ruleset: &Ruleset) -> Subnets {
     let sets = ruleset.sets.iter();
     sets.filter(|(name, _)| name.starts_with("advertised-udn-subnets-"))
         .flat_map(|(_, set)| set.elements.iter().copied())
@@ -72,6 +80,37 @@ impl HostIsolation {
             state.routed = routed;
             self.queues.filter.enqueue(FilterKey::Ruleset);
         }
+    }
+
+    /// The ruleset with the subnets that were withdrawn a moment ago, and with their exceptions.
+    pub(crate) fn with_withdrawn(&self, ruleset: &Ruleset) -> Ruleset {
+        let (mut ruleset, mut state, now) = (ruleset.clone(), self.lock(), Instant::now());
+        let sets = ruleset.sets.iter();
+        let planned: BTreeSet<(String, Prefix)> = sets
+            .filter(|(name, _)| name.starts_with("advertised-udn-"))
+            .flat_map(|(name, set)| set.elements.iter().map(|subnet| (name.clone(), *subnet)))
+            .collect();
+        state.elements.retain(|key, end| {
+            let Some(set) = ruleset.sets.get_mut(&key.0) else {
+                return false;
+            };
+            !planned.contains(key)
+                && now < *end.get_or_insert_with(|| self.wake_at(now + HOLD))
+                && set.elements.insert(key.1)
+        });
+        state
+            .elements
+            .extend(planned.into_iter().map(|key| (key, None)));
+        ruleset
+    }
+
+    fn wake_at(&self, time: Instant) -> Instant {
+        let filter = self.queues.filter.clone();
+        tokio::spawn(async move {
+            tokio::time::sleep_until(time).await;
+            filter.enqueue(FilterKey::Ruleset);
+        });
+        time
     }
 
     /// Whether the surplus subnets may leave the set.
@@ -123,6 +162,21 @@ mod tests {
         };
         let masquerade = "169.254.0.12/32".parse().unwrap();
         (ruleset, [rule(subnet), rule(masquerade)].into())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_withdrawn_subnet_stays_closed_for_the_hold() {
+        let (isolation, (ruleset, _)) = (HostIsolation::new(Queues::default()), advertised());
+        let mut withdrawn = ruleset.clone();
+        for set in withdrawn.sets.values_mut() {
+            set.elements.clear();
+        }
+        // The second advertisement restarts the hold.
+        for plan in [&ruleset, &withdrawn, &ruleset, &withdrawn, &withdrawn] {
+            assert_eq!(isolation.with_withdrawn(plan), ruleset);
+            tokio::time::advance(HOLD / 2).await;
+        }
+        assert_eq!(isolation.with_withdrawn(&withdrawn), withdrawn);
     }
 
     #[test]

@@ -88,7 +88,8 @@ impl FilterReconciler {
     }
 
     async fn ruleset(&mut self, planned: &Planned) -> Result<(), Failed> {
-        let wanted = &planned.plan.nft;
+        let extended = (self.isolation.as_ref()).map(|own| own.with_withdrawn(&planned.plan.nft));
+        let wanted = extended.as_ref().unwrap_or(&planned.plan.nft);
         let nothing = wanted.is_empty();
         if nothing && (self.written.is_none() && !planned.plan.is_complete()) {
             return Ok(());
@@ -100,7 +101,7 @@ impl FilterReconciler {
             Err(error) => return Err(Failed::Reading(error)),
         };
         let complete = planned.plan.is_complete()
-            && (self.isolation.as_ref()).is_none_or(|isolation| isolation.begin_removal(wanted));
+            && (self.isolation.as_ref()).is_none_or(|own| own.begin_removal(&planned.plan.nft));
         let as_written = |(ruleset, whole, shown): &(Ruleset, bool, Held)| {
             ruleset == wanted && *whole == complete && *shown == held
         };

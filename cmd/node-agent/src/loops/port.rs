@@ -104,8 +104,17 @@ impl PortReconciler {
         let partial = self.isolation.begin_rules(&plan.nft, &plan.kernel);
         let is_complete = plan.is_complete() && partial.is_none();
         let written = write::apply(partial.as_ref().unwrap_or(&plan.kernel), is_complete).await?;
-        let is_about_rule = |error: &WriteError| matches!(error, WriteError::Refused { key, .. } | WriteError::Stays { key, .. } if matches!(key, KernelKey::Rule { .. }));
-        if is_complete && !written.failed.iter().any(is_about_rule) {
+        let may_leave_rule = |error: &WriteError| {
+            matches!(
+                error,
+                WriteError::Thread
+                    | WriteError::Stays {
+                        key: KernelKey::Rule { .. },
+                        ..
+                    }
+            )
+        };
+        if is_complete && !written.failed.iter().any(may_leave_rule) {
             self.isolation.rules_removed(&plan.nft);
         }
         self.kept.retain(|key| written.kept.contains(key));

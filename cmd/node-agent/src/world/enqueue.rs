@@ -8,6 +8,7 @@ use model::nb::{Owner, Rows};
 use plan_node::Plan;
 
 use super::World;
+use crate::host_isolation;
 use crate::keys::{ApiKey, BridgeKey, FilterKey, PortKey, SouthKey};
 use crate::planned::Planned;
 
@@ -42,6 +43,12 @@ impl World {
         }
         if was.is_none_or(|was| was.nft != part.nft) || !same_ground {
             queues.filter.enqueue(FilterKey::Ruleset);
+            // A subnet stays in the set until the port loop confirms that it has no ip rule.
+            if was.is_some_and(|was| {
+                host_isolation::subnets(&was.nft) != host_isolation::subnets(&part.nft)
+            }) {
+                queues.port.enqueue(PortKey::Kernel);
+            }
         }
         if was.is_none_or(|was| was.flows != part.flows) {
             queues.bridge.enqueue(BridgeKey::Flows);

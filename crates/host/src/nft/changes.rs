@@ -175,7 +175,8 @@ fn chains(held: &Held, wanted: &Ruleset, complete: bool, lines: &mut Vec<String>
         // In a table of our own no rule hangs on one of another network: those of a network that is not known now stay.
         let surplus = stay.into_iter().flat_map(|(_, rules)| rules);
         let is_independent = wanted.table == Table::Own
-            || [nft::VRF_INPUT, nft::HOST_REPLIES].contains(&name.as_str());
+            || *name == nft::VRF_INPUT
+            || name.starts_with(nft::HOST_REPLIES);
         let surplus = surplus.filter(|rule| is_independent && !chain.rules.contains(rule));
         lines.extend(surplus.map(|rule| format!("add rule {table} {name} {rule}")));
     }
