@@ -150,13 +150,13 @@ def run_shards(
         run_shard(forked, shard, members[shard.name], commit)
         return forked.tally
 
-    for shard in shards:
-        if not shard.one_core and runner.prepare(shard):
-            run_shard(runner, shard, members[shard.name], commit)
     paired = [shard for shard in shards if shard.one_core and runner.prepare(shard)]
     # Each virtual machine takes several GB, so there are at most two.
     for tally in each(run_forked, paired, min(2, len(os.sched_getaffinity(0)))):
         runner.tally.merge(tally)
+    for shard in shards:
+        if not shard.one_core and runner.prepare(shard):
+            run_shard(runner, shard, members[shard.name], commit)
 
 
 def run_tiers(
