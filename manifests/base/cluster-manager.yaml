@@ -54,7 +54,7 @@ spec:
           httpGet: {path: /healthz, port: metrics}
         readinessProbe:
           httpGet: {path: /readyz, port: metrics}
-        # 145 MiB at most with 1,000 nodes in a mesh and 10 networks (docs/measurements.md). No limit of CPU: what it has to plan is
+        # 145 MiB at most with 1,000 nodes in a mesh and 10 networks (docs/scale.md). No limit of CPU: what it has to plan is
         # done sooner, and it is idle otherwise.
         resources:
           requests: {cpu: 10m, memory: 64Mi}

@@ -41,7 +41,7 @@ spec:
         readinessProbe:
           httpGet: {path: /readyz, port: metrics}
         # 68 MiB with 1,000 nodes and 50 networks; the import alone 80 MiB with 50,000 routes, 83 MiB with 10,000 of eight paths
-        # (docs/measurements.md).
+        # (docs/measurements.md, docs/scale.md).
         resources:
           requests: {cpu: 10m, memory: 64Mi}
           limits: {memory: 512Mi}

@@ -133,7 +133,7 @@ spec:
           httpGet: {path: /healthz, port: metrics}
         readinessProbe:
           httpGet: {path: /readyz, port: metrics}
-        # 88 MiB with 1,000 nodes in a mesh and 10 networks (docs/measurements.md); FRR's reload tool comes on top.
+        # 88 MiB with 1,000 nodes in a mesh and 10 networks (docs/scale.md); FRR's reload tool comes on top.
         resources:
           requests: {cpu: 10m, memory: 64Mi}
           limits: {memory: 1Gi}
