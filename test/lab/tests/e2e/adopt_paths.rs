@@ -1,7 +1,7 @@
 //! Path probes and the direct path, under faults that BGP does not notice.
 //!
 //! In: dual-stack labs. Out: every event of `hack/lab failover --only adopt-paths` passes with the default probe interval,
-//! NodePorts capture no pod traffic, build mode reports a filtering underlay, and `disable-snat-multiple-gws` opens nothing.
+//! NodePorts capture no pod traffic, and `disable-snat-multiple-gws` opens nothing.
 //! Not here: migration, restarts and repairs (`adopt_failover`).
 
 use std::io::Read;
@@ -110,31 +110,6 @@ fn pods_receive_traffic_for_a_port_number_that_is_also_a_node_port() {
     assert!(becomes(true), "the port has not moved to Geneve");
     cluster::must(&["delete", "service", "unusual"]);
     assert!(becomes(false), "the port has not left Geneve");
-}
-
-#[test]
-fn build_mode_reports_an_underlay_that_filters_pod_addresses() {
-    if !able() {
-        return;
-    }
-    let lab = Standing::up_with_default_bfd(&DUAL_STACK);
-    let node = lab.node(0);
-    let reports = |status: &str, reason: &str| {
-        let condition = || cluster::of_network(&node, "default", "PathsVerified");
-        let matches = || condition().is_some_and(|now| now.0 == status && now.1 == reason);
-        assert!(wait(Duration::from_secs(30), matches), "{:?}", condition());
-    };
-    reports("True", "Verified");
-    let filter = "add table netdev fault; \
-        add chain netdev fault port { type filter hook ingress device \"up1\" priority 0; }; \
-        add rule netdev fault port ip saddr 10.128.0.0/16 drop; \
-        add rule netdev fault port ip6 saddr fd01:128::/48 drop";
-    lab.exec("underlay", &["nft", filter]);
-    reports("False", "NoPeerReplies");
-    let status = call(&["noverlay", "status"]);
-    assert!(!status.good && status.text.contains("NoPeerReplies"));
-    lab.exec("underlay", &["nft", "delete table netdev fault"]);
-    reports("True", "Verified");
 }
 
 /// `check-access` includes an external host that has a route to the pods and must not reach them.

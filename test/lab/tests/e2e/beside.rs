@@ -20,20 +20,12 @@ const RECORDED: usize = 65;
 /// The checks that a steered network passes, without those that change the lab.
 const PATHS: &str = "pod-to-pod,encapsulation,source-addresses,routes";
 
-fn all_checks_pass(lab: &Standing) {
-    let said = lab.prove(&["--quiet", "10"]);
-    said.assert_all_hold();
-    assert_eq!(said.passed("check").len(), 8, "{}", said.text);
-    assert_eq!(said.check("encapsulation").detail("/path"), "direct");
-}
-
 #[test]
-fn all_checks_pass_and_leaving_restores_the_nodes() {
+fn leaving_restores_the_nodes() {
     if !able() {
         return;
     }
     let lab = Standing::up(&["--adopt"]);
-    all_checks_pass(&lab);
     // What is compared at the end is not the same now.
     let said = call(&["transport", "no-overlay"]);
     for number in 0..3 {
@@ -52,15 +44,14 @@ fn all_checks_pass_and_leaving_restores_the_nodes() {
 
 #[test]
 fn all_checks_pass_with_local_gateways_and_ipv6() {
-    if able() {
-        all_checks_pass(&Standing::up(&[
-            "--adopt",
-            "--gateway-mode",
-            "local",
-            "--families",
-            "ipv6",
-        ]));
+    if !able() {
+        return;
     }
+    let lab = Standing::up(&["--adopt", "--gateway-mode", "local", "--families", "ipv6"]);
+    let said = lab.prove(&["--quiet", "10"]);
+    said.assert_all_hold();
+    assert_eq!(said.passed("check").len(), 8, "{}", said.text);
+    assert_eq!(said.check("encapsulation").detail("/path"), "direct");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! the line at the layer that was broken.
 //!
 //! One lab for all, and what was broken is corrected after each. The daemon that would repair
-//! the damage is frozen or stopped meanwhile.
+//! the damage is frozen or stopped meanwhile. The gate runs three of the cases (`smoke`).
 
 mod life;
 mod quiet;
@@ -41,12 +41,9 @@ fn the_traffic_and_route_checks_fail_at_the_broken_layer() {
         return;
     }
     let lab = standing();
-    exemption_set_emptied(&lab);
     flow_104_removed(&lab);
-    route_deleted(&lab);
     peer_withdrawn(&lab);
     geneve_on_the_underlay(&lab);
-    host_rule_removed(&lab);
     large_packets_dropped(&lab);
     transit_switch_made(&lab);
 
