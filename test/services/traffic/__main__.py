@@ -82,7 +82,6 @@ def main(stack: ExitStack) -> bool:
     parser.add_argument("--no-table", action="store_true", help="run only the other steps")
     parser.add_argument("--no-uplink", action="store_true", help="needs local gateway mode")
     parser.add_argument("--kube-proxy", help="a program to compare with; implies --no-uplink")
-    parser.add_argument("--every", type=int, default=1, help="sample the table; use a prime")
     options = parser.parse_args()
     lab = Lab(options.program, options.name)
     stack.callback(lambda: [run("ip", "netns", "del", netns) for netns in lab.created])
@@ -98,7 +97,7 @@ def main(stack: ExitStack) -> bool:
         if name == "table":
             serve(external := lab.on_segment("server", 110))
             is_kube_proxy = bool(options.kube_proxy)
-            table.check(lab, neighbor, external, options.every, is_kube_proxy=is_kube_proxy)
+            table.check(lab, neighbor, external, is_kube_proxy=is_kube_proxy)
         else:
             (STEPS | ON_REQUEST)[name](lab)
         print(f"after {name}: {lab.failed} of {lab.checked} checks failed", flush=True)

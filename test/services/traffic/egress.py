@@ -119,9 +119,7 @@ def egress_ip(lab: Lab) -> None:
 
 
 def _advertisement(lab: Lab) -> list[Object]:
-    # A virtual machine pauses for longer than BFD's default detection time.
-    interval = 300 if lab.is_userspace else 3000
-    profile = {"name": "out", "transmitInterval": interval, "receiveInterval": interval}
+    profile = {"name": "out", "transmitInterval": 300, "receiveInterval": 300}
     session = {"asn": 65000, "bfdProfile": "out", "connectTime": "2s"}
     router = {"asn": 64512, "neighbors": [{"address": a, **session} for a in lab.outside.addresses]}
     return [

@@ -70,7 +70,7 @@ def _is_pod(peer: Peer) -> bool:
     return peer.node not in (None, peer.name)
 
 
-def check(lab: Lab, neighbor: Peer, external: Peer, every: int, *, is_kube_proxy: bool) -> None:
+def check(lab: Lab, neighbor: Peer, external: Peer, *, is_kube_proxy: bool) -> None:
     """`neighbor` is a second pod on the first node, and `external` a server outside the cluster."""
     endpoints = [[Endpoint(lab.pod)], [Endpoint(lab.host)], [Endpoint(external)], []]
     rows = product(endpoints, POLICIES, POLICIES)
@@ -84,7 +84,7 @@ def check(lab: Lab, neighbor: Peer, external: Peer, every: int, *, is_kube_proxy
             for size, service, client, family in product((SMALL, LARGE), services, clients, (0, 1))
             for frontend in (service.cluster_ip, *service.exposed)
         ]
-        cases = [case for case in cases if case.is_possible(lab)][::every]
+        cases = [case for case in cases if case.is_possible(lab)]
         with ThreadPoolExecutor(64 if is_kube_proxy else 8) as pool:
             for case, seen in zip(cases, pool.map(Case.run, cases), strict=True):
                 lab.check(str(case), seen, case.expected())
