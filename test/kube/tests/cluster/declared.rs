@@ -8,6 +8,7 @@ use node_agent::networks::Networks;
 use tokio::runtime::Runtime;
 
 use crate::harness::{Manager, configuration};
+use crate::networks::cudn;
 
 const CRD: &str = "customresourcedefinition/network-attachment-definitions.k8s.cni.cncf.io";
 
@@ -80,14 +81,6 @@ fn object(name: &str, tenant: &str) -> String {
     let primary = "k8s.ovn.org/primary-user-defined-network: ''";
     format!(
         "{{apiVersion: v1, kind: Namespace, metadata: {{name: {name}, labels: {{tenant: {tenant}, {primary}}}}}}}\n---\n"
-    )
-}
-
-fn cudn(name: &str, subnet: &str, options: &str) -> String {
-    format!(
-        "{{apiVersion: k8s.ovn.org/v1, kind: ClusterUserDefinedNetwork, metadata: {{name: {name}}}, spec: \
-         {{namespaceSelector: {{matchLabels: {{tenant: {name}}}}}, network: {{topology: Layer3, \
-         layer3: {{role: Primary, subnets: [{{cidr: {subnet}, hostSubnet: 24}}]}}{options}}}}}}}\n---\n"
     )
 }
 

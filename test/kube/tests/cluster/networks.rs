@@ -21,7 +21,7 @@ fn namespace(name: &str, labels: &str) -> String {
     )
 }
 
-fn cudn(name: &str, subnet: &str, options: &str) -> String {
+pub(crate) fn cudn(name: &str, subnet: &str, options: &str) -> String {
     format!(
         "{{apiVersion: k8s.ovn.org/v1, kind: ClusterUserDefinedNetwork, metadata: {{name: {name}}}, spec: \
          {{namespaceSelector: {{matchLabels: {{tenant: {name}}}}}, network: {{topology: Layer3, \

@@ -37,10 +37,7 @@ impl<'a> EgressIp<'a> {
                 "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "default"}}},
             "status": {"items": [{"egressIP": address, "node": holder.node}]},
         });
-        let file = lab.dir(&holder.node).join("egress-ip.json");
-        std::fs::write(&file, object.to_string()).unwrap();
-        let file = file.to_string_lossy().into_owned();
-        assert!(call(&["kubectl", "apply", "-f", &file]).good);
+        crate::cluster::apply(lab, &object);
         let new = Self {
             lab,
             nodes,

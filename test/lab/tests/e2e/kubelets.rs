@@ -103,9 +103,7 @@ fn dual_stack_workload_passes_with_local_gateways_and_fails_if_another_policy_al
 
     let allow_all = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy",
         "metadata": {"namespace": "demo", "name": "all"}, "spec": {"podSelector": {}, "ingress": [{}]}});
-    let file = lab.dir("underlay").join("allow-all.json");
-    std::fs::write(&file, allow_all.to_string()).unwrap();
-    kubectl("apply -f", &[file.to_str().unwrap()]);
+    crate::cluster::apply(&lab, &allow_all);
     let said = lab.prove(&["--only", "workload"]);
     said.assert_fails(10, "packets");
     let cause = said.check("workload").cause.as_deref();

@@ -11,6 +11,7 @@ use std::io::Write;
 use std::process::Stdio;
 
 use crate::harness::{Said, Standing, able, command, seed};
+use crate::test_node::TestNode;
 
 /// The neighbouring seed has the other host prefix length.
 fn standing() -> Standing {
@@ -117,17 +118,7 @@ pub(crate) fn exemption_set_emptied(lab: &Standing) {
 fn flow_104_removed(lab: &Standing) {
     let node = lab.node(0);
     lab.daemon("freeze", &node, "node-agent");
-    let before = lab.exec(
-        &node,
-        &[
-            "ovs-ofctl",
-            "-O",
-            "OpenFlow15",
-            "--no-stats",
-            "dump-flows",
-            "br-ex",
-        ],
-    );
+    let before = TestNode::of(lab, 0).flows();
     let without: String = before
         .lines()
         .filter(|line| !line.contains("priority=104,"))
@@ -204,20 +195,7 @@ fn peer_withdrawn(lab: &Standing) {
 
 /// Commands in the first node's `router bgp`.
 fn bgp(lab: &Standing, commands: &[&str]) {
-    let node = lab.node(0);
-    let router = format!("router bgp {}", lab.record("/values/as_number"));
-    let sockets = lab.dir(&node).join("frr").to_string_lossy().into_owned();
-    let mut words = vec![
-        "vtysh",
-        "--vty_socket",
-        &sockets,
-        "-c",
-        "configure terminal",
-        "-c",
-        &router,
-    ];
-    words.extend(commands.iter().flat_map(|&line| ["-c", line]));
-    lab.exec(&node, &words);
+    TestNode::of(lab, 0).bgp(commands);
 }
 
 /// Somebody sends Geneve while the pods ping.

@@ -22,6 +22,8 @@ use ovsdb_tests::{
 };
 use serde_json::json;
 
+use crate::replica::mk_filled;
+
 const TOOLS: &[&str] = &[
     "ovsdb-server",
     "ovsdb-tool",
@@ -42,21 +44,7 @@ fn mk_eager(fault_proxy: &FaultProxy) -> Client {
 
 /// Fills the server and returns what it holds then.
 async fn fill(server: &Server, routes: u32) -> Rows {
-    let client = mk_client(&server.socket());
-    until_synced(&client).await;
-    client.transact(&mk_router("gr")).await.unwrap();
-    for first in (0..routes).step_by(1000) {
-        let some = mk_route("gr", first, 1000.min(routes - first));
-        client
-            .transact(&some)
-            .await
-            .unwrap()
-            .check_counts()
-            .unwrap();
-    }
-    let routes = usize::try_from(routes).unwrap();
-    until_replica(&client, |replica| routes_of(replica) == routes).await;
-    rows_of(&client).unwrap()
+    rows_of(&mk_filled(server, routes).await).unwrap()
 }
 
 fn routers(client: &Client) -> usize {

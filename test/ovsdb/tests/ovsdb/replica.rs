@@ -29,7 +29,7 @@ const TOOLS: &[&str] = &["ovsdb-server", "ovsdb-tool", "setpriv"];
 const ROUTER: &str = "Logical_Router";
 const ROUTE: &str = "Logical_Router_Static_Route";
 
-async fn mk_filled(server: &Server, routes: u32) -> Client {
+pub(crate) async fn mk_filled(server: &Server, routes: u32) -> Client {
     let client = mk_client(&server.socket());
     until_synced(&client).await;
     client.transact(&mk_router("gr")).await.unwrap();

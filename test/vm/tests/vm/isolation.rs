@@ -81,7 +81,7 @@ fn config(world: &World, node: &str) -> String {
 }
 
 /// FRR's reload tool does not work where / cannot be written.
-fn load(frr: &Frr, text: &str) {
+pub(crate) fn load(frr: &Frr, text: &str) {
     let file = frr.dir().join("wanted.conf");
     std::fs::write(&file, text).unwrap();
     run(Command::new("vtysh")

@@ -15,7 +15,6 @@
     reason = "a test"
 )]
 
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,8 +23,10 @@ use model::kernel::LinkFact;
 use model::names::NetworkName;
 use model::route::{KernelRoute, MAIN_TABLE, PROTOCOL_BGP, RoutePath, TableId};
 use netlink::{Change, Watcher, dump};
-use netns_tests::{in_namespace_of, run};
+use netns_tests::in_namespace_of;
 use plan_node::vrf;
+
+use crate::isolation::load;
 
 const BLUE: TableId = 1010;
 /// Emulated, a session takes 10 s.
@@ -46,16 +47,6 @@ fn config(own: u8, peer: u8, networks: &str) -> String {
  exit-address-family
 "
     )
-}
-
-fn load(frr: &Frr, text: &str) {
-    let file = frr.dir().join("vrf.conf");
-    std::fs::write(&file, text).unwrap();
-    run(Command::new("vtysh")
-        .arg("--vty_socket")
-        .arg(frr.dir())
-        .arg("-f")
-        .arg(&file));
 }
 
 fn link(links: &[LinkFact], name: &str) -> LinkFact {

@@ -128,10 +128,7 @@ fn used(lab: &Standing, account: &str) -> BTreeSet<String> {
 
 fn apply(lab: &Standing, objects: &[Value]) {
     for object in objects {
-        let file = lab.dir("underlay").join("object.json");
-        std::fs::write(&file, object.to_string()).unwrap();
-        let said = call(&["kubectl", "apply", "-f", &file.to_string_lossy()]);
-        assert!(said.good, "{}", said.text);
+        crate::cluster::apply(lab, object);
     }
 }
 

@@ -219,10 +219,7 @@ fn invite(lab: &Standing, test_node: &TestNode<'_>, asn: &str) {
             }]}
         }
     });
-    let file = lab.dir("outside-frr").join("object.json");
-    std::fs::write(&file, object.to_string()).unwrap();
-    let said = call(&["kubectl", "apply", "-f", &file.to_string_lossy()]);
-    assert!(said.good, "{}", said.text);
+    crate::cluster::apply(lab, &object);
 }
 
 /// The outside host is every node's default router.
