@@ -6,6 +6,7 @@
 mod additions;
 mod clock;
 mod default_instance;
+mod deferral;
 pub mod file;
 mod filters;
 mod forwarding;

@@ -117,6 +117,11 @@ impl Frr {
     /// When vtysh cannot run or does not end.
     pub async fn fill(&self, daemons: &[&str]) -> Result<(), ProgramError> {
         for daemon in daemons {
+            if *daemon == "bgpd"
+                && let Some(command) = self.deferral_at_start().await
+            {
+                self.batch(Some(daemon), &command).await?;
+            }
             let mut vtysh = self.vtysh();
             vtysh.args(["-d", daemon, "-f"]).arg(&self.config_file);
             let name = format!("vtysh -d {daemon}");
@@ -311,6 +316,7 @@ impl Frr {
         let scratch = Scratch::new(&self.vty_socket)?;
         scratch.link(self.config_directory(), "vtysh.conf")?;
         let text = forwarding::carry_over(&self.host_config().await?, wanted);
+        let text = self.deferral_at_reload(wanted).await + &text;
         let mut command = Command::new("python3");
         // Without --overwrite and with frr.conf in its own folder the tool does not write the file itself.
         command

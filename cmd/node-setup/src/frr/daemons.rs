@@ -119,6 +119,11 @@ fn load_saved_configuration() -> Result<()> {
     let running = system::output(command("vtysh -d bgpd -c").arg("show running-config"))?;
     if !running.contains("\nrouter bgp ") && Path::new(CONFIGURATION).exists() {
         log("frr-agent has not configured BGP; loading the configuration that it saved");
+        // Otherwise one dead neighbor delays all routes by 120 s. FRR 8 neither needs nor knows the global setting.
+        drop(system::output(
+            command("vtysh -d bgpd -c configure -c")
+                .arg("bgp graceful-restart select-defer-time 15"),
+        ));
         system::output(command("vtysh -f").arg(CONFIGURATION))?;
     }
     Ok(())

@@ -106,6 +106,8 @@ impl Reader {
             [] => {}
             [first, ..] if first.starts_with(['!', '#']) => {}
             _ if IGNORED.iter().any(|ignored| words.starts_with(ignored)) => {}
+            // frr-agent sets the global time at run time.
+            ["bgp", "graceful-restart", "select-defer-time", _] if self.context.is_empty() => {}
             ["end"] => self.context.clear(),
             ["exit" | "exit-address-family" | "exit-vrf" | "exit-vni"] => {
                 self.context.pop();
