@@ -16,6 +16,9 @@ const BURST: i64 = 2;
 const SETTLE: i64 = 4;
 /// A failure to connect expires unless it repeats within this many seconds. Routers back off for up to 300.
 const LIFETIME: i64 = 360;
+/// The rejections of a session change this often without delay, and then once per [`PACE`] seconds.
+const FREE_CHANGES: i64 = 10;
+const PACE: i64 = 60;
 const CEASE: u8 = 6;
 
 #[derive(Debug, Default)]
@@ -29,6 +32,9 @@ pub(super) struct History {
     rejections: BTreeSet<Rejection>,
     earlier: BTreeSet<Rejection>,
     last_burst: i64,
+    /// A delayed copy of `rejections`. Otherwise a flapping route would cause constant writes on every node.
+    reported: BTreeSet<Rejection>,
+    paced_until: i64,
 }
 
 #[derive(Debug)]
@@ -56,6 +62,10 @@ impl History {
                     self.earlier.append(&mut self.rejections);
                 }
                 self.rejections.extend(new);
+            }
+            if self.reported != self.rejections && self.paced_until - now < FREE_CHANGES * PACE {
+                self.reported.clone_from(&self.rejections);
+                self.paced_until = self.paced_until.max(now) + PACE;
             }
         } else {
             self.established = None;
@@ -134,8 +144,8 @@ impl History {
             Some(since) if (0..SETTLE).contains(&(now - since)) => return None,
             Some(_) => {
                 out.accepts_nothing = self.accepted == 0;
-                out.rejections.clone_from(&self.rejections);
-                out.earlier_rejections = &self.earlier - &self.rejections;
+                out.rejections.clone_from(&self.reported);
+                out.earlier_rejections = &self.earlier - &self.reported;
                 out.unreachable_next_hop = unreachable_next_hop;
             }
         }
@@ -255,5 +265,10 @@ mod tests {
         assert_eq!(update(11, 1, 0), (vec![Rejection::Filtered], 0));
         assert_eq!(update(20, 1, 1), (vec![Rejection::AsLoop], 1));
         assert_eq!(update(30, 1, 1), (vec![], 2));
+        // For an hour, the reason alternates every 3 s.
+        let mut reports =
+            Vec::from_iter((11..1211).map(|step| update(step * 3, step.unsigned_abs() / 2, 1)));
+        reports.dedup();
+        assert!((60..75).contains(&reports.len()), "{}", reports.len());
     }
 }
