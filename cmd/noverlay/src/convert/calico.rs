@@ -63,6 +63,9 @@ pub(super) fn translate(sources: &[Source]) -> Vec<Value> {
         if default.is_none() {
             spec.note(&format!("the input has no BGPConfiguration default, so the nodes get Calico's default AS {DEFAULT_AS}"));
         }
+        if spec.get("asNumber").asn() != Some(asn) {
+            spec.get("peerIP").note("Calico allows several hops; if this peer is not on the nodes' segment, set ebgpMultiHop: true");
+        }
         let router = json!({"asn": asn, "neighbors": [neighbor.0]});
         for selector in &selectors {
             out.add(&spec, source.name(), selector, &router, true);

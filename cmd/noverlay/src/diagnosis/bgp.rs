@@ -31,15 +31,15 @@ const REJECTIONS: [(Rejection, Cause, &str); 3] = [
 const PASSWORDS: [(Failure, &str); 3] = [
     (
         Failure::PasswordUnexpected,
-        "the router has a password and the node has none (the kernel's TCPMD5Unexpected rises)",
+        "the router has a password and the node has none (the kernel's TCPMD5Unexpected rises; it counts all neighbors together)",
     ),
     (
         Failure::PasswordMissing,
-        "the node has a password and the router has none (the kernel's TCPMD5NotFound rises)",
+        "the node has a password and the router has none (the kernel's TCPMD5NotFound rises; it counts all neighbors together)",
     ),
     (
         Failure::PasswordWrong,
-        "the node and the router have different passwords (the kernel's TCPMD5Failure rises)",
+        "the node and the router have different passwords (the kernel's TCPMD5Failure rises; it counts all neighbors together)",
     ),
 ];
 

@@ -97,7 +97,9 @@ fn describe(evidence: &Evidence<'_>, kind: Kind, blame: &Blame<'_>) -> Vec<Findi
         let (cause, mut message) = message(kind, symptoms, &between, is_several);
         let reporters = symptoms.iter().filter_map(|s| evidence.node(s.reporter));
         let mut networks = reporters.clone().flat_map(NodeEvidence::current_networks);
-        if kind == Kind::Session && networks.all(|n| n.in_kernel >= n.expected) {
+        if kind == Kind::Session
+            && networks.all(|n| n.in_kernel >= n.expected && (n.imported > 0 || n.expected == 0))
+        {
             message.push_str(
                 "; graceful restart keeps the routes only for a limited time, 120 s by default",
             );

@@ -49,15 +49,26 @@ pub(super) async fn read(store: &Store, openshift: bool) -> anyhow::Result<offli
         .into_iter()
         .chain([Kind::NetworkPolicy])
     {
-        add(store, kind, &mut out).await?;
+        warn_if_denied(kind, &add(store, kind, &mut out).await?);
     }
     // For the bootstrap files. The list omits the running configurations.
-    for state in store.list::<Value>(Kind::FrrNodeState, None).await?.objects {
+    let states = store.list::<Value>(Kind::FrrNodeState, None).await?;
+    warn_if_denied(Kind::FrrNodeState, &states.answer);
+    for state in states.objects {
         if state.pointer("/metadata/annotations").is_some() {
             out.put(state).map_err(anyhow::Error::msg)?;
         }
     }
     Ok(out)
+}
+
+fn warn_if_denied(kind: Kind, answer: &Answer) {
+    if let Answer::Denied(message) = answer {
+        crate::output::note(&format!(
+            "warning: {}: {message}; the plan assumes that there are none",
+            failure(kind)
+        ));
+    }
 }
 
 pub(super) async fn add(
