@@ -11,7 +11,7 @@ spec:
       - name: frr-agent
         # A reload needs over a second of CPU time. With 10m, it would time out on a busy node.
         resources:
-          requests: {cpu: 100m}
+          requests: {cpu: 25m, memory: 32Mi}
         # FRR runs as root here, so root owns its files and sockets.
         securityContext:
           capabilities: {add: []}

@@ -44,7 +44,7 @@ spec:
         terminationMessagePolicy: FallbackToLogsOnError
         # BFD must get CPU time on a busy node.
         resources:
-          requests: {cpu: 200m, memory: 128Mi}
+          requests: {cpu: 100m, memory: 64Mi}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

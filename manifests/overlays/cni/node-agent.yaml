@@ -31,7 +31,7 @@ spec:
       - name: node-agent
         # On a busy node, this is all the CPU time that attaches new pods.
         resources:
-          requests: {cpu: 100m}
+          requests: {cpu: 40m, memory: 48Mi}
         volumeMounts:
         - {name: node-config, mountPath: /etc/noverlay, readOnly: true}
         - {name: cni-conf, mountPath: /host/etc/cni/net.d, readOnly: true}
@@ -46,7 +46,7 @@ spec:
           valueFrom: {fieldRef: {fieldPath: status.hostIPs}}
         terminationMessagePolicy: FallbackToLogsOnError
         resources:
-          requests: {cpu: 1m, memory: 16Mi}
+          requests: {cpu: 1m, memory: 8Mi}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

@@ -59,7 +59,7 @@ spec:
           timeoutSeconds: 25
         terminationMessagePolicy: FallbackToLogsOnError
         resources:
-          requests: {cpu: 100m, memory: 128Mi}
+          requests: {cpu: 80m, memory: 96Mi}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true

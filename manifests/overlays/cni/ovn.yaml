@@ -67,7 +67,7 @@ spec:
           timeoutSeconds: 25
         terminationMessagePolicy: FallbackToLogsOnError
         resources:
-          requests: {cpu: 20m, memory: 64Mi}
+          requests: {cpu: 5m, memory: 16Mi}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
@@ -101,7 +101,7 @@ spec:
           timeoutSeconds: 25
         terminationMessagePolicy: FallbackToLogsOnError
         resources:
-          requests: {cpu: 20m, memory: 64Mi}
+          requests: {cpu: 5m, memory: 24Mi}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
@@ -129,7 +129,7 @@ spec:
           timeoutSeconds: 25
         terminationMessagePolicy: FallbackToLogsOnError
         resources:
-          requests: {cpu: 50m, memory: 64Mi}
+          requests: {cpu: 14m, memory: 24Mi}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
@@ -159,7 +159,7 @@ spec:
           timeoutSeconds: 25
         terminationMessagePolicy: FallbackToLogsOnError
         resources:
-          requests: {cpu: 100m, memory: 64Mi}
+          requests: {cpu: 30m, memory: 32Mi}
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
