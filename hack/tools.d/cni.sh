@@ -31,8 +31,8 @@ install_flannel() {
     go -C "$here/tools.d/flannel" mod download "$module"
     cp -r --no-preserve=mode "$(go -C "$here/tools.d/flannel" list -m -f '{{.Dir}}' "$module")" "$copy"
     cp "$copy/Documentation/kube-flannel.yml" "$dir"
-    # This backend needs a cloud's SDK.
-    sed -i '/backend\/tencentvpc"/d' "$copy/main.go"
+    # These backends need a cloud's SDK, or cgo.
+    sed -i '/backend\/tencentvpc"/d; /backend\/udp"/d' "$copy/main.go"
     build flanneld flannel . "" -C "$copy" build '-gcflags=all=-l -dwarf=false'
     if from_conda "kubernetes-node=$conda_kubernetes"; then take kube-proxy "$work/conda/bin/kube-proxy" conda-forge; fi
     [ ! -x "$dir/kube-proxy" ] || return 0
