@@ -188,7 +188,7 @@ impl Controller {
         let is_same_zone = state.cluster.zone == self.cluster.zone;
         let mut changed = changed.filter(|_| is_current && is_same_zone && !rows_edited);
         self.ingress
-            .set_routing(Routing::new(networks, &state.through_host).with_uplinks(&underlay.links));
+            .set_routing(Routing::new(networks, &state.through_host).with_underlay(&underlay));
         let affected = self
             .node_ports
             .update(underlay, &self.caches.services, &self.dependents);

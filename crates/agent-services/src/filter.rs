@@ -25,6 +25,7 @@ pub(crate) struct Routing {
     /// The MTU of the route to those.
     mtu: u32,
     uplinks: Vec<String>,
+    is_migrating: bool,
     /// This node's subnets of the default network.
     subnets: Vec<Prefix>,
 }
@@ -42,14 +43,16 @@ impl Routing {
             service_cidrs: networks.service_cidrs.clone(),
             mtu: networks.default_network().map_or(0, |built| built.mtu),
             uplinks: Vec::new(),
+            is_migrating: false,
             subnets: (networks.default_network().iter())
                 .flat_map(|built| built.subnets.clone())
                 .collect(),
         }
     }
 
-    pub(crate) fn with_uplinks(mut self, links: &[String]) -> Self {
-        self.uplinks = links.to_vec();
+    pub(crate) fn with_underlay(mut self, underlay: &crate::Underlay) -> Self {
+        self.uplinks.clone_from(&underlay.links);
+        self.is_migrating = underlay.is_migrating;
         self
     }
 }
@@ -189,12 +192,12 @@ pub(crate) fn table(routing: &Routing) -> ElementTable {
     // The host itself reports a reply that is too large for its route to the client.
     rules.mark_own.push(to_network);
     rules.sets.extend(host_port_guard::sets());
-    let mut table = chains(rules);
+    let mut table = chains(rules, routing.is_migrating);
     table.chains.push(host_port_guard::chain(&routing.subnets));
     table
 }
 
-fn chains(rules: Rules) -> ElementTable {
+fn chains(rules: Rules, is_migrating: bool) -> ElementTable {
     let Rules {
         sets,
         filter,
@@ -203,6 +206,18 @@ fn chains(rules: Rules) -> ElementTable {
         mark_own,
         translate_own,
     } = rules;
+    // kube-proxy's chains have priority -100, and the first translation wins.
+    let (prerouting, output) = if is_migrating {
+        (
+            "type nat hook prerouting priority -99",
+            "type nat hook output priority -99",
+        )
+    } else {
+        (
+            "type nat hook prerouting priority -100",
+            "type nat hook output priority -100",
+        )
+    };
     let chain = |name, hook, rules| BaseChain { name, hook, rules };
     ElementTable {
         name: "noverlay-services",
@@ -213,11 +228,7 @@ fn chains(rules: Rules) -> ElementTable {
                 "type filter hook prerouting priority -150",
                 filter,
             ),
-            chain(
-                "nat-prerouting",
-                "type nat hook prerouting priority -100",
-                translate,
-            ),
+            chain("nat-prerouting", prerouting, translate),
             chain(
                 "untranslated",
                 "type filter hook prerouting priority 0",
@@ -228,11 +239,7 @@ fn chains(rules: Rules) -> ElementTable {
                 "type route hook output priority -150",
                 mark_own,
             ),
-            chain(
-                "nat-output",
-                "type nat hook output priority -100",
-                translate_own,
-            ),
+            chain("nat-output", output, translate_own),
         ],
     }
 }

@@ -31,6 +31,8 @@ pub struct Underlay {
     pub vrfs_use_host_routes: bool,
     /// See [`plan_services::NodePorts::restricted`].
     pub restricted: Option<std::collections::BTreeSet<String>>,
+    /// The cluster is moving from another CNI plugin, so kube-proxy keeps the node ports while its rules exist.
+    pub is_migrating: bool,
 }
 
 /// Like [`NodeReceiver`].

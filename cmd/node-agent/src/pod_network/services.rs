@@ -39,7 +39,11 @@ pub(super) fn start(
             .map_or_else(|| Some(BTreeSet::new()), Policies::namespaces)
     };
     let (sender, underlay) = watch::channel(None);
-    daemon.spawn_source("underlay", publish(planned.clone(), sender, restricted));
+    let is_migrating = crate::host_checks::settings(sources)?.migrate;
+    daemon.spawn_source(
+        "underlay",
+        publish(planned.clone(), sender, restricted, is_migrating),
+    );
     let (load_balancers, host) =
         agent_services::start_with_underlay(context, options, node, underlay)?;
     daemon.spawn_source("load balancers", load_balancers);
@@ -56,6 +60,7 @@ async fn publish(
     mut planned: PlannedReceiver,
     sender: watch::Sender<Option<Arc<Underlay>>>,
     restricted: impl Fn() -> Option<BTreeSet<String>>,
+    is_migrating: bool,
 ) {
     while !matches!(
         tokio::time::timeout(POLL, planned.changed()).await,
@@ -67,7 +72,8 @@ async fn publish(
             .and_then(|plan| plan.underlay.clone());
         let mut next = next.or_else(|| sender.borrow().clone());
         if let Some(underlay) = &mut next {
-            Arc::make_mut(underlay).restricted = restricted();
+            let underlay = Arc::make_mut(underlay);
+            (underlay.restricted, underlay.is_migrating) = (restricted(), is_migrating);
         }
         if next != *sender.borrow() {
             sender.send_replace(next);
