@@ -24,6 +24,7 @@ pub mod host_paths;
 pub mod learn;
 pub mod mtu;
 pub mod paths;
+mod prefixes;
 pub mod probing;
 pub mod snapshot;
 pub mod steering;

@@ -12,6 +12,7 @@ use model::path::{PodPath, probe_target, probe_targets};
 use probes::frame::TTL;
 
 use crate::north::rows_builder::{RowsBuilder, text, texts};
+use crate::prefixes::except;
 use crate::snapshot::{NetworkView, of_family};
 
 /// The address set of the remote subnets that are reached through the underlay.
@@ -84,7 +85,7 @@ pub(crate) fn put_pod_policies(view: NetworkView<'_>, path: PodPath, builder: &m
         let (ip, set) = (family.ovn_protocol(), routed(view.name(), family).id);
         let source = match path {
             // The host would not forward its own address.
-            PodPath::Host => format!("{ip}.src == {subnet} && {ip}.src != {next_hop}"),
+            PodPath::Host => except("src", &[*subnet], &[Prefix::host(next_hop)]),
             PodPath::Direct => format!("{ip}.src == {subnet}"),
         };
         let pods = format!("inport == \"{port}\" && {source} && {ip}.dst == ${set}");

@@ -24,6 +24,7 @@ use super::steps::Step;
 use super::{Steps, host, north};
 use crate::nft::nft_family;
 use crate::north::rows_builder::{RowsBuilder, text, texts};
+use crate::prefixes::{complement, except};
 use crate::snapshot::{NetworkView, Snapshot};
 
 /// Multicast (RFC 5771, RFC 4291 2.7) and IPv6 link-local addresses, which the host does not forward.
@@ -201,7 +202,7 @@ fn policies(
         };
         put(
             TO_HOST,
-            format!("{ip}.src == {subnet} && {ip}.src != {port}"),
+            except("src", &[subnet], &[Prefix::host(port)]),
             Some(port),
         );
         // A policy of its own: OVN expands `!=` of a set into a product of its members' bits.
@@ -225,21 +226,4 @@ fn policies(
         }
     }
     builder.into_rows()
-}
-
-/// The fewest prefixes that cover what of `whole` is in none of `holes`.
-pub(super) fn complement(whole: Prefix, holes: &[Prefix]) -> Vec<Prefix> {
-    let holes: Vec<Prefix> = holes
-        .iter()
-        .filter(|hole| hole.overlaps(&whole))
-        .copied()
-        .collect();
-    if holes.is_empty() {
-        return vec![whole];
-    }
-    if holes.iter().any(|hole| hole.contains(&whole)) {
-        return Vec::new();
-    }
-    let halves = (0..2).filter_map(|half| whole.subnet(half, whole.bits() + 1));
-    halves.flat_map(|half| complement(half, &holes)).collect()
 }

@@ -12,9 +12,9 @@ use model::nb::{self, BESIDE, Owner, RowKey, Rows, Table, Value, priority};
 use model::path::{PodPath, probe_target};
 use model::steering::{Entries, Rule, TABLE, preference};
 
-use super::external::complement;
 use super::steps::Step;
 use crate::north::rows_builder::{RowsBuilder, text, texts};
+use crate::prefixes::complement;
 use crate::snapshot::NetworkView;
 
 /// Destinations of third-party static routes, by the name of their router.

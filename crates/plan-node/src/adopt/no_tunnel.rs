@@ -10,10 +10,11 @@ use model::ovnk::Signs;
 use model::path::{PathPreference, PodPath};
 use probes::{Verdict, Verdicts};
 
-use super::direct::{cluster_subnets, constants, own_subnets, policy};
+use super::direct::{cluster_subnets, own_subnets, policy};
 use super::north::families;
 use super::selection::Probes;
 use crate::north::rows_builder::RowsBuilder;
+use crate::prefixes::except;
 use crate::snapshot::{NetworkView, Snapshot};
 
 /// The priority of the drop policy: just below the policies that steer.
@@ -24,10 +25,11 @@ pub const PRIORITY: i64 = model::numbers::policy::NO_TUNNEL;
 pub fn rows(view: NetworkView<'_>) -> Rows {
     let mut builder = RowsBuilder::marked(Owner::Network(view.name().clone()), [BESIDE]);
     for family in families(view) {
-        let ip = family.ovn_protocol();
-        let cluster = constants(cluster_subnets(view, family));
-        let own = constants(own_subnets(view, family));
-        let matches = format!("{ip}.dst == {cluster} && {ip}.dst != {own}");
+        let matches = except(
+            "dst",
+            &cluster_subnets(view, family),
+            &own_subnets(view, family),
+        );
         let (key, columns) = policy(view.cluster_router().as_str(), PRIORITY, matches, "drop");
         builder.put(key, columns);
     }

@@ -9,6 +9,7 @@ use model::nft::{Chain, Hook, Ruleset};
 
 use super::nft_syntax::nft_family;
 use super::north::rows_builder::{RowsBuilder, text};
+use crate::prefixes::except;
 use crate::snapshot::{NetworkView, PodBypass};
 
 const CHAIN: &str = "noverlay-untracked";
@@ -49,14 +50,14 @@ pub(super) fn rows(view: NetworkView<'_>) -> Rows {
     let port = view.name().management_lsp(&view.node.name);
     for own in subnets(view) {
         let ip = own.family().ovn_protocol();
-        let all: Vec<String> = cluster_subnets(view, own).map(|s| s.to_string()).collect();
-        let all = all.join(", ");
+        let all = Vec::from_iter(cluster_subnets(view, own));
         for (direction, field, local, remote) in [
             ("to-lport", "outport", "src", "dst"),
             ("from-lport", "inport", "dst", "src"),
         ] {
             let matches = format!(
-                "{field} == \"{port}\" && {ip}.{local} == {own} && {ip}.{remote} == {{{all}}} && {ip}.{remote} != {own}"
+                "{field} == \"{port}\" && {ip}.{local} == {own} && {}",
+                except(remote, &all, &[own])
             );
             let id = nb::acl_id(direction, priority::ACL, &matches);
             rows.put(

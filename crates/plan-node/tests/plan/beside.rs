@@ -50,13 +50,21 @@ fn what_is_in_the_set_goes_to_the_host_and_nothing_that_comes_from_it() {
         .filter(|(table, _)| *table == Table::Policy)
         .map(|(_, text)| text.as_str())
         .collect();
+    let own: model::Prefix = "fd01:0:0:1::/64".parse().unwrap();
+    let higher = String::from_iter(
+        (65..127)
+            .rev()
+            .map(|bits| format!(", {}", own.subnet(1, bits).unwrap())),
+    );
     assert_eq!(
         policies,
         [
             "icmp4.type == 0 && ip4.src == 10.128.1.1 && ip4.dst == $noverlay_routed_default_v4",
             "icmp6.type == 129 && ip6.src == fd01:0:0:1::1 && ip6.dst == $noverlay_routed_default_v6",
-            "inport == \"rtos-n1\" && ip4.src == 10.128.1.0/24 && ip4.src != 10.128.1.2 && ip4.dst == $noverlay_routed_default_v4",
-            "inport == \"rtos-n1\" && ip6.src == fd01:0:0:1::/64 && ip6.src != fd01:0:0:1::2 && ip6.dst == $noverlay_routed_default_v6",
+            "inport == \"rtos-n1\" && ip4.src == {10.128.1.0/31, 10.128.1.3/32, 10.128.1.4/30, 10.128.1.8/29, 10.128.1.16/28, 10.128.1.32/27, 10.128.1.64/26, 10.128.1.128/25} && ip4.dst == $noverlay_routed_default_v4",
+            &format!(
+                "inport == \"rtos-n1\" && ip6.src == {{fd01:0:0:1::/127, fd01:0:0:1::3/128{higher}}} && ip6.dst == $noverlay_routed_default_v6"
+            ),
         ]
     );
     let rows = north::plan(mk_dual_view(1).get(), true, &[]);

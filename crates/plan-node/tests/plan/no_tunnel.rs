@@ -181,7 +181,7 @@ fn a_drain_skips_the_network_and_an_uninstall_reports_its_effect() {
 
 #[test]
 fn unsteered_traffic_is_dropped_from_the_first_step_which_a_restart_recognizes() {
-    let matched = "ip4.dst == {10.128.0.0/16} && ip4.dst != {10.128.1.0/24}";
+    let matched = "ip4.dst == {10.128.0.0/24, 10.128.2.0/23, 10.128.4.0/22, 10.128.8.0/21, 10.128.16.0/20, 10.128.32.0/19, 10.128.64.0/18, 10.128.128.0/17}";
     let id = nb::policy_id(no_tunnel::PRIORITY, matched);
     for step in [Step::Untracked, Step::Steering] {
         assert_eq!(matches(&plan(step, &observed(false)), "drop"), [&*id]);

@@ -10,6 +10,7 @@ use model::path::{PodPath, probe_targets};
 
 use super::{Attachment, constants, own_addresses, own_subnets, policy, set};
 use crate::north::rows_builder::{RowsBuilder, text, texts};
+use crate::prefixes::except;
 use crate::snapshot::NetworkView;
 use crate::steering::{echo_types, steered_replies};
 
@@ -25,10 +26,15 @@ pub(super) fn rows(view: NetworkView<'_>, attachment: &Attachment, steers: bool)
         if steers {
             let set = set(view.name(), family);
             let (ip, port) = (family.ovn_protocol(), view.switch_router_port());
-            let (own, management) = (own_subnets(view, family), own_addresses(view, family, 2));
+            let own = own_subnets(view, family);
+            let management = Vec::from_iter(
+                own.iter()
+                    .filter_map(|own| own.nth(2))
+                    .map(model::Prefix::host),
+            );
             let pods = format!(
-                "inport == \"{port}\" && {ip}.src == {} && {ip}.src != {management} && {ip}.dst == ${}",
-                constants(own),
+                "inport == \"{port}\" && {} && {ip}.dst == ${}",
+                except("src", &own, &management),
                 set.id
             );
             reroutes.push((PRIORITY, pods));

@@ -13,6 +13,7 @@ use model::nb::{self, RowKey, Rows, Table, Value};
 use model::numbers::policy::{MARK_OWN_NODE, MARK_UNANSWERED};
 
 use super::rows_builder::{RowsBuilder, text};
+use crate::prefixes::except;
 use crate::snapshot::{NetworkView, Reserved, of_family};
 
 /// The host's own connections to local pods. NetworkPolicies admit this mark (`plan-policy`).
@@ -105,8 +106,11 @@ fn snat_to_pods(view: NetworkView<'_>, subnet: Prefix, rows: &mut RowsBuilder) {
         inside = nb::rtotr(&router);
     } else if view.has_tunnels() || view.balances_through_vrf() {
         // Only a load balancer sends traffic from the bridge to the pods of other nodes.
-        let (ip, external) = (family.ovn_protocol(), nb::rtoe(&router));
-        balanced = format!("({balanced} || (inport == \"{external}\" && {ip}.dst != {subnet}))");
+        let (remote, external) = (
+            except("dst", &[Prefix::all(family)], &[subnet]),
+            nb::rtoe(&router),
+        );
+        balanced = format!("({balanced} || (inport == \"{external}\" && {remote}))");
     }
     let matches = format!("outport == \"{inside}\" && {balanced}");
     put_snat(view, Prefix::all(family), join, &matches, rows);
