@@ -8,6 +8,7 @@ use model::address::{Family, Prefix};
 use model::node::addresses::MANAGEMENT;
 use pod_network::NodeNetwork;
 
+use crate::balancers::DATAPATH_HASH_BACKENDS;
 use crate::context::Inputs;
 use crate::input::{Endpoint, Hints, Port, Protocol, Slice, TrafficPolicy};
 use crate::limits::MAX_SLICE_ENTRIES;
@@ -131,6 +132,27 @@ pub fn keep_positions(old: &[SocketAddr], new: &BTreeSet<SocketAddr>) -> Vec<Soc
 }
 
 impl Selection {
+    /// Keeps as many cluster-wide backends as the datapath can choose from without an upcall for each connection.
+    ///
+    /// The backends form a ring, on which the nodes' windows are evenly spaced. So each backend serves equally many nodes.
+    pub(crate) fn keep_window(&mut self, nodes: &BTreeSet<IpAddr>, own: &[IpAddr]) {
+        if self.cluster.len() <= DATAPATH_HASH_BACKENDS {
+            return;
+        }
+        let Some(own) = own.iter().filter(|ip| nodes.contains(ip)).min() else {
+            return;
+        };
+        let nodes = nodes.iter().filter(|ip| ip.is_ipv4() == own.is_ipv4());
+        let mut ring = Vec::from_iter(std::mem::take(&mut self.cluster));
+        // The nodes of a zone or pool have adjacent addresses, and must not get adjacent windows.
+        let hash = |ip: &IpAddr| BuildHasherDefault::<DefaultHasher>::default().hash_one(ip);
+        ring.sort_by_cached_key(|backend| hash(&backend.ip()));
+        let start =
+            nodes.clone().filter(|ip| hash(ip) < hash(own)).count() * ring.len() / nodes.count();
+        self.cluster
+            .extend(ring.iter().cycle().skip(start).take(DATAPATH_HASH_BACKENDS));
+    }
+
     /// Keeps at most `limit` backends. Each node keeps other ones, so all endpoints get traffic. Returns whether any were dropped.
     pub(crate) fn truncate(&mut self, limit: usize, node: &str) -> bool {
         let mut dropped = false;

@@ -17,7 +17,7 @@ const HAIRPIN: u128 = 5;
 
 /// The most backends for Open vSwitch's default selection method. ovn-controller installs a very large group in parts, and with
 /// that method, Open vSwitch 3.5.0 then uses only the last part.
-const DATAPATH_HASH_BACKENDS: usize = 256;
+pub(crate) const DATAPATH_HASH_BACKENDS: usize = 256;
 
 /// The datapaths of a network that a row applies to. Each has its own load balancer groups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

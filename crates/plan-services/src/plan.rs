@@ -171,6 +171,13 @@ impl Planner<'_> {
         let mut selection = self.targets.select(port, family, zone, address);
         self.report_fabric_ports(port.protocol, &selection.cluster);
         self.report_chained(port.protocol, &selection.cluster);
+        // With affinity, Open vSwitch hashes only the client's address, and all nodes must agree.
+        if self.inputs.service.affinity.is_none() {
+            selection.keep_window(
+                &self.cluster.internal_ips,
+                &self.inputs.networks.host_addresses,
+            );
+        }
         let limit = self.backend_limit();
         if selection.truncate(limit, self.inputs.networks.node.as_str()) {
             let message = format!(

@@ -93,6 +93,26 @@ fn too_many_backends_give_each_node_its_own_subset() {
 }
 
 #[test]
+fn the_nodes_share_a_large_service_evenly_without_hashing_in_userspace() {
+    let endpoints = Vec::from_iter(many(0x0a80_0200, 1000).map(|ip| ready(&ip.to_string())));
+    let (mut case, mut users) = (
+        Case::cluster_ip(&endpoints),
+        std::collections::BTreeMap::new(),
+    );
+    case.cluster.internal_ips = many(0xc000_0201, 20).collect();
+    for node in case.cluster.internal_ips.clone() {
+        case.networks.host_addresses = vec![node];
+        let [row] = case.plan().load_balancers.try_into().unwrap();
+        assert!(row.selection_fields.is_empty());
+        for backend in row.vips.into_values().flatten() {
+            *users.entry(backend).or_insert(0) += 1;
+        }
+    }
+    assert_eq!(users.len(), 1000);
+    assert!(users.values().all(|nodes| (5..=6).contains(nodes)));
+}
+
+#[test]
 fn a_service_reports_a_bounded_number_of_problems() {
     let mut case = Case::cluster_ip(&[]);
     case.service.external_ips = many(0x7f00_0001, 1000).collect();
