@@ -16,7 +16,7 @@ from typing import TypedDict
 
 from bench_pods.system import BenchError
 
-from . import replay, snapshot, traffic
+from . import counting, replay, snapshot, traffic
 from .hosts import run
 from .paths import PodPath, verified
 
@@ -69,10 +69,11 @@ def per_packet(connection: traffic.Connection, nodes: replay.Replay) -> float:
         connection.exchange(1)
         # Lets ovs-vswitchd install the flows.
         time.sleep(0.005)
-    with nodes.daemons_stopped():
+    with replay.stopped(nodes.daemons):
         # Lets the daemons' threads stop.
         time.sleep(0.01)
-        return slope(connection.exchange, FEW, MANY) / 2
+        ends = counting.descriptor(connection.client), counting.descriptor(connection.server)
+        return slope(lambda count: counting.loop("exchanges", *ends, count), FEW, MANY) / 2
 
 
 def datapath_work(nodes: replay.Replay) -> str:
@@ -85,7 +86,7 @@ def datapath_work(nodes: replay.Replay) -> str:
 
     with traffic.udp(nodes.pods) as connection:
         per_packet(connection, nodes)
-        with nodes.daemons_stopped():
+        with replay.stopped(nodes.daemons):
             before = totals()
             connection.exchange(FEW)
             flows, tracked = ((b - a) / (2 * FEW) for a, b in zip(before, totals(), strict=True))

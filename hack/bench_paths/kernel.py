@@ -4,22 +4,19 @@ A whole lab is too slow in an emulated machine. So the labs run here, on the use
 and only their forwarding state goes into the machine (`snapshot`, `guest`).
 """
 
-import json
 import statistics
 import subprocess
-import tempfile
-from pathlib import Path
 
 from bench_pods.system import BenchError
 
-from . import guest, labs, snapshot, traffic
+from . import counting, guest, labs, snapshot, traffic
 from .paths import PodPath, verified
 from .report import Goal, Metric, Report
 
 FULL_CONNECTIONS, QUICK_CONNECTIONS = 9, 2
-TIMEOUT = 3600
 GOALS = (
     Goal(PodPath.GENEVE, "below", 1.0),
+    Goal(PodPath.GENEVE, "at most", 0.8, PodPath.HOST),
     Goal(PodPath.NATIVE, "at most", 0.7, PodPath.BUILD_SHARED),
     Goal(PodPath.BUILD_GENEVE, "at most", 0.8, PodPath.BUILD_ROUTED),
 )
@@ -55,18 +52,6 @@ def record(setup: labs.Setup, connections: int) -> tuple[guest.Job, str]:
     return job, described
 
 
-def count(job: guest.Job) -> dict[str, guest.Result]:
-    with tempfile.TemporaryDirectory() as directory:
-        file = Path(directory) / "job.json"
-        file.write_text(json.dumps(job))
-        command = [str(labs.HACK / "vm"), "--timeout", str(TIMEOUT), "--icount", "--debian"]
-        command += ["python3", "-B", "-m", "bench_paths.guest", f"/run/machine{file}"]
-        done = subprocess.run(command, cwd=labs.HACK, stdout=subprocess.PIPE, check=False)
-    if done.returncode != 0:
-        raise BenchError(f"hack/vm exited with status {done.returncode}")
-    return dict(json.loads(done.stdout))
-
-
 def summarize(results: dict[str, guest.Result], described: str) -> Report:
     metrics, floors = [], []
     for protocol in guest.PROTOCOLS:
@@ -93,4 +78,4 @@ def measure(setup: labs.Setup, connections: int) -> Report:
     if subprocess.run([labs.HACK / "vm", "--check"], check=False).returncode != 0:
         raise BenchError("there is no virtual machine; `hack/tools --for-tests` installs it")
     job, described = record(setup, connections)
-    return summarize(count(job), described)
+    return summarize(counting.in_machine(guest.__name__, job), described)

@@ -17,16 +17,17 @@ class Replay:
     pods: Pods
     daemons: list[int]
 
-    @contextmanager
-    def daemons_stopped(self) -> Iterator[None]:
-        """Meanwhile the kernel forwards with the flows that it has, and nothing else runs."""
-        for pid in self.daemons:
-            os.kill(pid, signal.SIGSTOP)
-        try:
-            yield
-        finally:
-            for pid in self.daemons:
-                os.kill(pid, signal.SIGCONT)
+
+@contextmanager
+def stopped(daemons: list[int]) -> Iterator[None]:
+    """Meanwhile the kernel forwards with the flows that it has, and nothing else runs."""
+    for pid in daemons:
+        os.kill(pid, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        for pid in daemons:
+            os.kill(pid, signal.SIGCONT)
 
 
 def configure(host: Host, network: snapshot.Network) -> None:
@@ -62,7 +63,7 @@ def start_switch(node: Host, directory: Path, stack: ExitStack) -> list[int]:
     return pids
 
 
-def load_switch(node: Host, state: snapshot.Node) -> None:
+def load_switch(node: Host, state: snapshot.Switch) -> None:
     node.run("ovs-vsctl", *state["vsctl"])
     for name, bridge in state["bridges"].items():
         if bridge["tlv_map"]:

@@ -31,15 +31,18 @@ class Bridge(TypedDict):
     flows: str
 
 
-class Node(TypedDict):
+class Switch(TypedDict):
+    # Arguments of ovs-vsctl that create the bridges and ports.
+    vsctl: list[str]
+    bridges: dict[str, Bridge]
+
+
+class Node(Switch):
     host: Network
     pod: Network
     pod_address: str
     # The node's end of the pod's veth pair.
     pod_port: str
-    # Arguments of ovs-vsctl that create the bridges and ports.
-    vsctl: list[str]
-    bridges: dict[str, Bridge]
 
 
 def link_commands(links: list[Any]) -> list[str]:
@@ -89,6 +92,10 @@ def network(host: Host) -> Network:
         commands.append(f"neighbor add {entry['dst']} lladdr {entry['lladdr']} dev {entry['dev']}")
     tables = host.run("nft", "list", "tables").splitlines()
     nftables = "".join(host.run("nft", f"list {table}") for table in tables if table != LAB_TABLE)
+    # Such a table would end with the nft that loads it.
+    nftables = nftables.replace("flags owner", "")
+    # nft does not list this match of the fast path.
+    nftables = re.sub(r"ip daddr .* pkttype host", r"ether type ip \g<0>", nftables)
     return {"commands": commands, "sysctls": sysctls(host), "nftables": nftables}
 
 
@@ -118,8 +125,7 @@ def bridge_state(node: Host, bridge: str) -> Bridge:
     }
 
 
-def take(pod: Pod) -> Node:
-    node = pod.node
+def switch(node: Host) -> Switch:
     table = json.loads(node.run("ovs-vsctl", "--format=json", "list", "interface"))
     rows = (dict(zip(table["headings"], row, strict=True)) for row in table["data"])
     interfaces = {row["name"]: row for row in rows}
@@ -130,6 +136,11 @@ def take(pod: Pod) -> Node:
         for port in node.run("ovs-vsctl", "list-ports", bridge).split():
             vsctl += port_arguments(bridge, interfaces[port])
         bridges[bridge] = bridge_state(node, bridge)
+    return {"vsctl": vsctl, "bridges": bridges}
+
+
+def take(pod: Pod) -> Node:
+    node = pod.node
     veths = {link["ifname"] for link in node.ip("link", "show", "type", "veth")}
     (pod_port,) = veths - {UPLINK}
     return {
@@ -137,8 +148,7 @@ def take(pod: Pod) -> Node:
         "pod": network(pod.host),
         "pod_address": pod.address,
         "pod_port": pod_port,
-        "vsctl": vsctl,
-        "bridges": bridges,
+        **switch(node),
     }
 
 

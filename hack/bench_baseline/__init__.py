@@ -1,0 +1,1 @@
+"""`hack/bench dataplane baseline`: both installations beside routed veth pairs and kube-proxy."""

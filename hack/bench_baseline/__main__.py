@@ -1,0 +1,34 @@
+"""Records the clusters, counts in a virtual machine, and prints the tables."""
+
+import argparse
+import signal
+import sys
+
+from bench_paths import counting
+from bench_pods.system import BenchError
+
+from . import guest, record, report
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(
+        prog="hack/bench dataplane baseline",
+        description="Counts the instructions of cni, cni-routed and routed veths with kube-proxy.",
+    )
+    parser.add_argument(
+        "--profile",
+        metavar="TEXT",
+        help="also profile the cases that contain TEXT, such as 'cni-routed, TCP packet'",
+    )
+    options = parser.parse_args()
+    # Remove the labs on SIGTERM too.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        clusters, versions = record.clusters()
+        job = guest.Job(clusters=clusters, profile=options.profile)
+        print(report.text(counting.in_machine(guest.__name__, job), versions))
+    except (BenchError, OSError) as error:
+        sys.exit(f"bench: {error}")
+
+
+main()

@@ -1,0 +1,105 @@
+"""Records labs with Services and policies, and the rules that kube-proxy writes for them."""
+
+import json
+import re
+import subprocess
+from contextlib import suppress
+
+from bench_paths import labs, snapshot
+from bench_paths.hosts import NODES, Host, run, wait_until
+from bench_paths.paths import PodPath
+from bench_pods.system import BenchError
+
+from . import cases, objects, state
+
+LABS = {cases.SHARED: PodPath.BUILD_SHARED, cases.ROUTED: PodPath.BUILD_ROUTED}
+
+
+def _nodes(lab: labs.Lab) -> dict[str, Host]:
+    return {name: pod.node for name, pod in zip(NODES, lab.pods, strict=True)}
+
+
+def _apply(lab: labs.Lab, items: list[objects.Object], table: str, text: str) -> None:
+    """Waits until a Northbound table of each node has the text, and OVN has caught up."""
+    command = str(labs.HACK / "lab"), "--name", lab.name, "kubectl", "create", "--validate=false"
+    run(*command, "-f", "-", stdin="\n".join(map(json.dumps, items)))
+    nodes = _nodes(lab).values()
+    wait_until(table, lambda: all(text in node.run("ovn-nbctl", "list", table) for node in nodes))
+    for node in nodes:
+        node.run("ovn-nbctl", "--wait=hv", "--timeout=120", "sync")
+
+
+def _add_pod(lab: labs.Lab, name: str, node: str) -> state.Pod:
+    labs.lab(lab.name, "pod", "add", node, name, "-n", "default", "-l", f"app={name}")
+    host = Host(f"nvl-{lab.name}-default.{name}")
+    (link,) = host.ip("address", "show", "eth0")
+    ports = {port["ifindex"]: port["ifname"] for port in _nodes(lab)[node].ip("link")}
+    # The replay has no ovn-controller, so OVN must learn its neighbors now.
+    for neighbor in cases.OUTSIDE_ADDRESS, *cases.NODE_ADDRESSES.values():
+        host.run("ping", "-c1", "-w10", neighbor)
+    return state.Pod(
+        address=link["addr_info"][0]["local"],
+        port=ports[link["link_index"]],
+        network=snapshot.network(host),
+    )
+
+
+def _rejected_flowtable(lab: labs.Lab, node: str) -> str:
+    """If this host's kernel lacks flowtables, the node-agent has logged the table."""
+    log = "".join(file.read_text() for file in (lab.directory / node).rglob("node-agent*.log"))
+    tables = re.findall(r"cannot create (table inet noverlay-fast-path \{.*\}): ", log)
+    return "".join(table.replace('\\"', '"') + "\n" for table in tables[-1:])
+
+
+def _kube_proxy(lab: labs.Lab) -> str:
+    """Its rules are the same on both nodes, apart from the address for node ports."""
+    node, rules = lab.pods[0].node, ""
+
+    def is_written() -> bool:
+        nonlocal rules
+        with suppress(BenchError):
+            rules = node.run("nft", "list table ip kube-proxy")
+        return cases.CLUSTER_IPS["far"] in rules
+
+    program = run(str(labs.HACK / "tools"), "--flannel").strip() + "/kube-proxy"
+    command = [*node.wrapper, program, f"--kubeconfig={lab.directory}/underlay/admin.kubeconfig"]
+    command += ["--proxy-mode=nftables", f"--cluster-cidr={cases.POD_RANGE}"]
+    # The table's size would apply to the whole host.
+    command += ["--hostname-override=n1", "--conntrack-max-per-core=0", "--healthz-bind-address="]
+    with node.entered():
+        proxy = subprocess.Popen(command, stderr=subprocess.DEVNULL)
+    try:
+        wait_until("kube-proxy's rules", is_written)
+    finally:
+        proxy.kill()
+        proxy.wait()
+    return rules
+
+
+def _cluster(lab: labs.Lab) -> state.Cluster:
+    pods = {name: _add_pod(lab, name, node) for name, node in cases.PODS.items()}
+    items = objects.services({name: pod["address"] for name, pod in pods.items()})
+    _apply(lab, objects.large_service() + items, "load_balancer", f"{pods['near']['address']}:")
+    nodes = {}
+    for name, node in _nodes(lab).items():
+        host = snapshot.network(node)
+        host["nftables"] += _rejected_flowtable(lab, name)
+        nodes[name] = state.Node(**snapshot.switch(node), host=host, policies="")
+    _apply(lab, objects.policies(), "acl", str(cases.SERVER_PORT))
+    for name, node in _nodes(lab).items():
+        nodes[name]["policies"] = snapshot.bridge_state(node, "br-int")["flows"]
+    outside = snapshot.network(Host(f"nvl-{lab.name}-outside"))
+    return state.Cluster(nodes=nodes, pods=pods, outside=outside)
+
+
+def clusters() -> tuple[dict[str, state.Cluster], str]:
+    """Also returns the versions of OVN and Open vSwitch."""
+    found = {}
+    for name, path in LABS.items():
+        with labs.built(labs.Setup(None, "shared", 1500), path) as lab:
+            found[name], versions = _cluster(lab), lab.versions()
+            if name == cases.ROUTED:
+                labs.lab(lab.name, "kubectl", "delete", "service", "large")
+                baseline = state.routed_veths(found[name], _kube_proxy(lab))
+    plain = state.routed_veths(baseline, None)
+    return {cases.PLAIN: plain, cases.BASELINE: baseline, **found}, versions

@@ -1,0 +1,67 @@
+/* Traffic loops. Each returns 0, or -1 with errno set. */
+#include <arpa/inet.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+enum { SMALL = 64, LARGE = 64000 };
+
+static int transfer(int sender, int receiver, ssize_t size)
+{
+	static char data[LARGE];
+
+	return send(sender, data, size, 0) == size && recv(receiver, data, size, MSG_WAITALL) == size ? 0 : -1;
+}
+
+int exchanges(int client, int server, int count)
+{
+	for (int done = 0; done < count; done++)
+		if (transfer(client, server, SMALL) || transfer(server, client, SMALL))
+			return -1;
+	return 0;
+}
+
+int writes(int client, int server, int count)
+{
+	for (int done = 0; done < count; done++)
+		if (transfer(client, server, LARGE))
+			return -1;
+	return 0;
+}
+
+static int serve_stream(int client, int listener)
+{
+	char end;
+	int server = accept(listener, NULL, NULL);
+
+	return server < 0 || exchanges(client, server, 1) || close(server) || recv(client, &end, 1, 0);
+}
+
+static int serve_datagram(int client, int listener)
+{
+	char data[SMALL] = {0};
+	struct sockaddr peer;
+	socklen_t length = sizeof(peer);
+
+	return send(client, data, SMALL, 0) < 0 || recvfrom(listener, data, SMALL, 0, &peer, &length) < 0 ||
+	       sendto(listener, data, SMALL, 0, &peer, length) < 0 || recv(client, data, SMALL, 0) < 0;
+}
+
+/* Each repetition opens a socket, exchanges one request and reply, and closes it. */
+int connections(int type, int listener, uint32_t address, int port, int count)
+{
+	const struct sockaddr_in target = {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {htonl(address)}};
+	const struct timeval timeout = {.tv_sec = 10};
+
+	for (int done = 0; done < count; done++) {
+		int client = socket(AF_INET, type, 0);
+		int failed = setsockopt(client, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout)) ||
+			     setsockopt(client, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) ||
+			     connect(client, (const struct sockaddr *)&target, sizeof(target)) ||
+			     (type == SOCK_STREAM ? serve_stream : serve_datagram)(client, listener);
+
+		close(client);
+		if (failed)
+			return -1;
+	}
+	return 0;
+}
