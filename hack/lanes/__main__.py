@@ -64,6 +64,7 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
         "password": not (arguments.from_release or site.is_adopted),
         "upgrade": arguments.from_release,
         "policies": site.has_features,
+        "fast-path": site.is_kernel and not (site.is_shared or site.is_adopted),
         "mistakes": not site.is_adopted,
     }
     failed = []

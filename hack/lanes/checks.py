@@ -196,21 +196,34 @@ class Checker:
         host.say(f"ok: none of {len(items)} guarded connections leaked during {event}")
 
     @contextmanager
-    def streaming(self, event: str) -> Iterator[None]:
-        """Connections between the nodes' pods, also through cluster IPs, survive the block."""
+    def streaming(self, event: str, is_external: bool = False) -> Iterator[None]:
+        """Connections between the nodes' pods, or with external hosts, survive the block."""
         ends = self.world.ends
+
+        def is_wanted(item: Prediction) -> bool:
+            client, server = ends[item.case.client], ends[item.server]
+            if is_external:
+                return bool(client.namespace or server.namespace) and "" in (
+                    client.node,
+                    server.node,
+                )
+            return (
+                item.case.entry in ("primary", "ClusterIP")
+                and client.namespace == server.namespace != ""
+                and client.node != server.node
+            )
+
         items = [
             item
             for item in self.candidates
             if (item.verdict, item.case.protocol, item.case.size) == (PASS, "TCP", LARGE)
-            and item.case.entry in ("primary", "ClusterIP")
             and "affinity" not in item.features
-            and ends[item.case.client].namespace == ends[item.server].namespace != ""
-            and ends[item.case.client].node != ends[item.server].node
+            and is_wanted(item)
         ]
 
         def keys(item: Prediction) -> list[tuple[object, ...]]:
-            return [(ends[item.server].namespace, item.case.entry, item.case.family)]
+            namespaces = ends[item.case.client].namespace, ends[item.server].namespace
+            return [(namespaces, item.case.entry, item.case.family)]
 
         items = self.current(cases.cover(items, keys, self.random))
         self.site.call(self.world, "open_streams", requests := self._requests(items, ""))

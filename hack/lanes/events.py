@@ -17,8 +17,8 @@ from .probe import VXLAN
 from .site import Site, routes
 
 ASSIGNABLE = "k8s.ovn.org/egress-assignable"
-# The table `lab` belongs to the userspace lab's wiring.
-FLUSH = "nft list tables | grep -vE 'netdev lab{}' | sed 's/^/delete /' | nft -f -"
+# The table `lab` belongs to the userspace lab's wiring. A flush skips the fast path's tables.
+FLUSH = "nft list tables | grep -vE 'netdev lab|fast-path{}' | sed 's/^/delete /' | nft -f -"
 ANY_STATE = "Healthy, Degraded or Broken"
 
 
@@ -102,6 +102,26 @@ def flush(check: Checker) -> None:
         for node in NODES:
             check.site.shell(node, script)
         check.converges("a ruleset flush")
+
+
+def fast_path(check: Checker) -> None:
+    """External connections survive entering and leaving the flowtable."""
+    site = check.site
+
+    def is_used(wanted: bool) -> None:
+        for node in NODES:
+            (shown,) = site.noverlay(f"status {node}")["nodes"]
+            host.require(shown.get("fastPath", {}).get("inUse") == wanted, str(shown))
+        for family in "ipv4", "ipv6":
+            entries = "".join(site.shell(node, f"conntrack -L -f {family}") for node in NODES)
+            host.require(("[OFFLOAD]" in entries) == wanted, f"{family} offload is not {wanted}")
+
+    chain = "chain forward { type filter hook forward priority 0; counter; }"
+    with check.streaming("changes of the fast path", is_external=True):
+        for command in "list tables", f"table inet own {{ {chain}; }}", "delete table inet own":
+            for node in NODES:
+                site.shell(node, f"nft '{command}'")
+            host.until("the fast path", partial(is_used, chain not in command), check.patience)
 
 
 def restarts(check: Checker) -> None:
@@ -209,6 +229,7 @@ EVENTS: dict[str, Callable[[Checker], None]] = {
     "password": password,
     "upgrade": upgrade,
     "table": Checker.table,
+    "fast-path": fast_path,
     "why": partial(Checker.why, count=100),
     "flush": flush,
     "restarts": restarts,

@@ -18,6 +18,7 @@
 mod adopt;
 pub mod databases;
 mod fabric_guard;
+mod fast_path;
 mod feedback;
 mod frr;
 mod health;
@@ -193,6 +194,7 @@ fn start_components(
     leave: bool,
 ) -> anyhow::Result<()> {
     let guarded = fabric_guard::start(daemon, kube, sources, planned, world, leave)?;
+    fast_path::start(daemon, sources, planned)?;
     host_checks::start(daemon, sources, planned, world.nodes.clone())?;
     crate::pod_network::start(daemon, kube, sources, planned, &world.networks, guarded)
 }

@@ -57,6 +57,8 @@ pub(crate) struct Planned {
     pub(crate) egress: Option<Arc<plan_egress::Site>>,
     /// The input of the host checks.
     pub(crate) host: Option<Arc<crate::host_needs::HostNeeds>>,
+    /// The input of the fast path.
+    pub(crate) fast_path: Option<Arc<crate::fast_path::Scope>>,
 }
 
 impl Planned {

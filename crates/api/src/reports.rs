@@ -18,3 +18,5 @@ mod tests;
 pub const HOST_CLIENTS_MARKED: &str = "HostClientsMarked";
 /// A node condition: present with `[gateway] pod-bypass`, and True while the node uses the bypass. False is no fault.
 pub const POD_BYPASS: &str = "PodBypass";
+/// The NodeRoutes condition that says whether the host forwards pod traffic at its ingress hook. False is not a fault.
+pub const FAST_PATH: &str = "FastPath";

@@ -6,6 +6,7 @@ mod flow;
 mod iptables;
 #[cfg(test)]
 mod tests;
+mod transit;
 mod translate;
 
 use std::collections::BTreeSet;
@@ -16,6 +17,7 @@ use serde_json::Value;
 pub use self::flow::Flow;
 use self::iptables::Saved;
 pub use self::iptables::has_legacy_tables;
+pub use self::transit::{chain_for_forwarded, is_own_table};
 use crate::nft::walk::{Table, list, objects, text};
 use crate::nft::{NftError, protocol};
 

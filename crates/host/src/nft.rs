@@ -9,6 +9,7 @@ pub mod elements;
 pub mod forward_rules;
 mod forwarding;
 mod listing;
+pub mod owned;
 pub(crate) mod walk;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -73,7 +73,25 @@ const ANSWER: i64 = 10;
 
 /// A socket that asks the kernel.
 fn asking() -> std::io::Result<Socket> {
-    let mut socket = Socket::new(NETLINK_ROUTE)?;
+    connect(NETLINK_ROUTE)
+}
+
+/// Whether any object of another netlink protocol's dump satisfies `is_wanted`.
+pub(crate) fn any(
+    protocol: isize,
+    kind: u16,
+    what: &'static str,
+    is_wanted: fn(&[u8]) -> bool,
+) -> Result<bool, DumpError> {
+    let socket = connect(protocol).map_err(|source| DumpError::Socket { what, source })?;
+    let request = framed(kind, NLM_F_REQUEST | NLM_F_DUMP, &[]);
+    let found =
+        Dumper { socket, what }.dump(&request, |_, object| Ok(is_wanted(object).then_some(())))?;
+    Ok(!found.is_empty())
+}
+
+pub(crate) fn connect(protocol: isize) -> std::io::Result<Socket> {
+    let mut socket = Socket::new(protocol)?;
     socket.bind_auto()?;
     socket.connect(&SocketAddr::new(0, 0))?;
     setsockopt(&socket, sockopt::ReceiveTimeout, &TimeVal::seconds(ANSWER))?;
@@ -172,7 +190,7 @@ pub(crate) fn change(kind: u16, payload: &[u8]) -> Result<(), std::io::Error> {
 }
 
 /// A message with its header (netlink(7)): length, type, flags, sequence number, port.
-fn framed(kind: u16, flags: u16, payload: &[u8]) -> Vec<u8> {
+pub(crate) fn framed(kind: u16, flags: u16, payload: &[u8]) -> Vec<u8> {
     let length = u32::try_from(payload.len().saturating_add(16)).unwrap_or(u32::MAX);
     let mut bytes = Vec::with_capacity(payload.len().saturating_add(16));
     bytes.extend(length.to_ne_bytes());
@@ -246,7 +264,7 @@ pub(crate) fn selected_routes(
 
 /// False where a route names a nexthop object that is not there any more: what took the object away took the route along
 /// or gave it another one, so the routes are of another moment than the objects.
-fn routes_once(
+pub(crate) fn routes_once(
     table: Option<TableId>,
     protocol: u8,
     is_wanted: impl Fn(&Decoded) -> bool,

@@ -8,6 +8,7 @@ pub mod dump;
 pub mod egress;
 mod facts;
 pub mod filter;
+pub mod forwarding;
 mod kernel;
 mod message;
 pub mod neighbor;

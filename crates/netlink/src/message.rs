@@ -94,6 +94,7 @@ const RTA_DST: u16 = 1;
 const RTA_OIF: u16 = 4;
 const RTA_GATEWAY: u16 = 5;
 const RTA_PRIORITY: u16 = 6;
+const RTA_METRICS: u16 = 8;
 const RTA_MULTIPATH: u16 = 9;
 const RTA_TABLE: u16 = 15;
 const RTA_VIA: u16 = 18;
@@ -115,6 +116,8 @@ pub(crate) struct Decoded {
     pub(crate) protocol: u8,
     /// rtm_tos: routes that differ only in it are distinguished by nothing else here.
     pub(crate) tos: u8,
+    /// It has metrics such as an MTU, or applies only to some sources or types of service.
+    pub(crate) has_options: bool,
 }
 
 /// Decodes a route of family inet or inet6 from the payload of `RTM_NEWROUTE` or `RTM_DELROUTE`: rtmsg of 12 bytes, then
@@ -123,7 +126,17 @@ pub(crate) fn decode_route(payload: &[u8]) -> Result<Option<Decoded>, &'static s
     let (head, rest) = payload
         .split_first_chunk::<12>()
         .ok_or("truncated route message")?;
-    let [family, length, _, tos, table, protocol, _, kind, flags @ ..] = *head;
+    let [
+        family,
+        length,
+        source_length,
+        tos,
+        table,
+        protocol,
+        _,
+        kind,
+        flags @ ..,
+    ] = *head;
     let dead = u32::from_ne_bytes(flags) & u32::from(DEAD) != 0;
     let unspecified = match family {
         AF_INET => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
@@ -133,6 +146,7 @@ pub(crate) fn decode_route(payload: &[u8]) -> Result<Option<Decoded>, &'static s
     let (mut table, mut metric, mut nexthop_id) = (u32::from(table), 0, None);
     let (mut destination, mut gateway, mut oif) = (unspecified, None, 0);
     let (mut paths, mut encapsulated) = (Vec::new(), false);
+    let mut has_options = source_length != 0 || tos != 0;
     for attribute in attributes(rest) {
         let (kind, value) = attribute?;
         match kind {
@@ -145,6 +159,7 @@ pub(crate) fn decode_route(payload: &[u8]) -> Result<Option<Decoded>, &'static s
             RTA_NH_ID => nexthop_id = Some(number(value).ok_or("truncated nexthop id")?),
             RTA_MULTIPATH => encapsulated |= multipath(value, &mut paths)?,
             RTA_ENCAP_TYPE => encapsulated = true,
+            RTA_METRICS => has_options = true,
             _ => {}
         }
     }
@@ -172,6 +187,7 @@ pub(crate) fn decode_route(payload: &[u8]) -> Result<Option<Decoded>, &'static s
         },
         protocol,
         tos,
+        has_options,
     }))
 }
 

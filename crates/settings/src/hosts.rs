@@ -13,16 +13,20 @@ pub struct Hosts {
     pub accept_forwarding: bool,
     /// `migrate`: another CNI plugin keeps each node until the node is labeled.
     pub migrate: bool,
+    /// `[gateway] fast-path`. The default depends on the mode.
+    pub fast_path: Option<bool>,
 }
 
 impl Hosts {
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, SettingsError> {
+        let fast_path = reader.word("gateway", "fast-path", &[("true", true), ("false", false)])?;
         let mut is_on = |section, key| -> Result<bool, SettingsError> {
             Ok(reader.word(section, key, &[("true", true), ("false", false)])? == Some(true))
         };
         let hosts = Self {
             accept_forwarding: is_on(SECTION, "accept-forwarding")?,
             migrate: is_on(SECTION, "migrate")?,
+            fast_path,
         };
         if hosts.migrate && (is_on("kubernetes", "use-kubeadm-subnets")? || !is_on(SECTION, "cni")?)
         {

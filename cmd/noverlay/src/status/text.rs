@@ -39,6 +39,13 @@ pub(super) fn render(view: &View<'_>, is_wide: bool, color: Color) -> String {
             };
             text.push_str(&format!("\nconntrack bypass: {state}\n"));
         }
+        for path in view.nodes.iter().filter_map(|node| node.fast_path.as_ref()) {
+            let state = if path.in_use { "" } else { "not in use: " };
+            text.push_str(&format!(
+                "\nfast path: {state}{}\n",
+                crate::output::printable(path.message)
+            ));
+        }
         text.push_str(&peers(&view.nodes));
     } else {
         text.push_str(&view.report.cluster_tables());

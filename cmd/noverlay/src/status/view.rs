@@ -51,10 +51,20 @@ pub(super) struct NodeView<'a> {
     /// Whether the conntrack bypass is in use, if it is configured and the report is current.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) pod_bypass: Option<bool>,
+    /// If the fast path applies to the node and the report is current.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) fast_path: Option<FastPathView<'a>>,
     pub(super) networks: Vec<NetworkView<'a>>,
     /// Only if this node was asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) peers: Option<Vec<PeerView<'a>>>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct FastPathView<'a> {
+    pub(super) in_use: bool,
+    pub(super) message: &'a str,
 }
 
 /// One network on one node. The numbers count subnets of other nodes.
@@ -144,6 +154,9 @@ impl<'a> NodeView<'a> {
             .routes
             .into_iter()
             .flat_map(|status| &status.conditions);
+        let fast_path = conditions
+            .clone()
+            .find(|condition| condition.type_ == api::reports::FAST_PATH);
         let bypass = conditions.find(|condition| condition.type_ == api::reports::POD_BYPASS);
         let sessions = node.sessions.iter();
         let bfd_down = sessions.clone().filter(|session| session.bfd_down).count();
@@ -159,6 +172,12 @@ impl<'a> NodeView<'a> {
             sessions_stale,
             is_silent,
             bfd_down: (!sessions_stale && line.knows_sessions()).then_some(bfd_down),
+            fast_path: fast_path
+                .filter(|_| !is_silent)
+                .map(|condition| FastPathView {
+                    in_use: condition.status == "True",
+                    message: &condition.message,
+                }),
             pod_bypass: bypass
                 .filter(|_| !is_silent)
                 .map(|condition| condition.status == "True"),

@@ -16,7 +16,7 @@ pub(super) struct Saved {
     pub(super) text: String,
 }
 
-fn legacy_tables(family: Family) -> String {
+pub(super) fn legacy_tables(family: Family) -> String {
     std::fs::read_to_string(format!(
         "/proc/thread-self/net/{}_tables_names",
         protocol(family)

@@ -32,6 +32,7 @@ mod external_access;
 mod failover;
 mod failures;
 mod families;
+mod fast_path;
 mod faults;
 mod follow;
 mod frr_k8s;

@@ -74,6 +74,7 @@ fn mk_planned(missing: Option<NotYet>, both: bool) -> Arc<Planned> {
     Arc::new(Planned {
         egress: None,
         host: None,
+        fast_path: None,
         services: None,
         underlay: None,
         networks: None,

@@ -1,0 +1,180 @@
+//! Finds another program's chain that must see forwarded packets.
+//!
+//! Invariant: a chain is harmless only if it is known to do nothing but accept. NAT chains see only a connection's first packet.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::Family;
+use serde_json::Value;
+
+use super::iptables::{Saved, legacy_tables};
+use super::table_of;
+use crate::nft::NftError;
+use crate::nft::walk::{list, objects, text};
+
+const HOOKS: [&str; 3] = ["prerouting", "forward", "postrouting"];
+
+/// Whether an nftables table with this name belongs to the pod network.
+#[must_use]
+pub fn is_own_table(name: &str) -> bool {
+    const SUFFIXES: [&str; 7] = [
+        "",
+        "-boot",
+        "-egress",
+        "-fast-path",
+        "-host-clients",
+        "-host-ports",
+        "-services",
+    ];
+    name == "ovn-kubernetes"
+        || name
+            .strip_prefix("noverlay")
+            .is_some_and(|rest| SUFFIXES.contains(&rest))
+}
+
+/// Names a chain that may drop, change, log or count forwarded packets, or any filter chain that is not one of iptables.
+///
+/// The owner of such a chain may save the whole ruleset, which would not load with tables that are bound to devices.
+///
+/// # Errors
+/// If nft cannot list the chains.
+pub async fn chain_for_forwarded() -> Result<Option<String>, NftError> {
+    let chains = list(&["--json", "list", "chains"]).await?;
+    if chains.is_null() {
+        return Err(NftError::Failed(
+            "its list of chains is not JSON".to_owned(),
+        ));
+    }
+    let mut tables = BTreeMap::<_, Vec<_>>::new();
+    for chain in objects(&chains, "chain") {
+        let (family, table) = table_of(chain);
+        let (name, hook) = (text(chain, "name"), text(chain, "hook"));
+        if !["ip", "ip6", "inet"].contains(&family)
+            || hook.is_empty()
+            || text(chain, "type") == "nat"
+            || is_own_table(table)
+        {
+            continue;
+        }
+        if family == "inet" || name != hook.to_uppercase() {
+            return Ok(Some(format!("{family} {table} {name}")));
+        }
+        if HOOKS.contains(&hook) {
+            tables.entry((family, table)).or_default().push(chain);
+        }
+    }
+    for ((family, table), chains) in tables {
+        let listing = list(&["--json", "--terse", "list", "table", family, table]).await?;
+        if let Some(chain) = chains.iter().find(|chain| !only_accepts(&listing, chain)) {
+            return Ok(Some(format!("{family} {table} {}", text(chain, "name"))));
+        }
+    }
+    for family in Family::ALL {
+        for table in legacy_tables(family)
+            .lines()
+            .filter(|table| *table != "nat")
+        {
+            let saved = Saved::legacy(family, table).await;
+            if let Some(chain) = saved
+                .as_ref()
+                .map_or(Some("FORWARD"), |saved| legacy_chain(&saved.text))
+            {
+                return Ok(Some(format!("{chain} of iptables-legacy's table {table}")));
+            }
+        }
+    }
+    Ok(None)
+}
+
+fn only_accepts(listing: &Value, base: &Value) -> bool {
+    let (mut pending, mut seen) = (vec![text(base, "name")], BTreeSet::new());
+    while let Some(name) = pending.pop() {
+        for rule in objects(listing, "rule").filter(|rule| text(rule, "chain") == name) {
+            let statements = rule.get("expr").and_then(Value::as_array);
+            let Some((verdict, conditions)) = statements.and_then(|all| all.split_last()) else {
+                return false;
+            };
+            let jump = verdict.get("jump").or(verdict.get("goto"));
+            let passes = jump
+                .or(verdict.get("accept"))
+                .or(verdict.get("return"))
+                .is_some();
+            if !passes || !conditions.iter().all(is_condition) {
+                return false;
+            }
+            pending.extend(
+                jump.map(|jump| text(jump, "target"))
+                    .filter(|target| seen.insert(*target)),
+            );
+        }
+    }
+    !listing.is_null() && text(base, "policy") == "accept"
+}
+
+/// iptables gives every rule a counter.
+fn is_condition(statement: &Value) -> bool {
+    statement
+        .get("match")
+        .or(statement.get("counter"))
+        .is_some()
+        || statement
+            .get("xt")
+            .is_some_and(|xt| text(xt, "type") == "match")
+}
+
+fn legacy_chain(saved: &str) -> Option<&str> {
+    saved.lines().find_map(|line| {
+        let (chain, rest) = line
+            .strip_prefix("-A ")
+            .or(line.strip_prefix(':'))?
+            .split_once(' ')?;
+        let accepts = rest.starts_with("ACCEPT ") || rest.ends_with("-j ACCEPT");
+        (!accepts && HOOKS.contains(&chain.to_lowercase().as_str())).then_some(chain)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn anything_but_an_accept_behind_a_jump_needs_the_packets() {
+        let base = json!({"name": "base", "policy": "accept"});
+        let listing = |statements: Value| {
+            json!({"nftables": [
+                {"rule": {"chain": "base", "expr": [{"jump": {"target": "next"}}]}},
+                {"rule": {"chain": "next", "expr": statements}},
+                {"rule": {"chain": "input", "expr": [{"drop": null}]}},
+            ]})
+        };
+        let accepting = listing(json!([{"match": {}}, {"counter": {}}, {"accept": null}]));
+        assert!(only_accepts(&accepting, &base));
+        assert!(!only_accepts(
+            &accepting,
+            &json!({"name": "base", "policy": "drop"})
+        ));
+        assert!(!only_accepts(&Value::Null, &base));
+        for statements in [
+            json!([{"match": {}}, {"drop": null}]),
+            json!([{"counter": {}}]),
+            json!([{"log": null}, {"accept": null}]),
+            json!([{"xt": null}, {"accept": null}]),
+            json!([{"xt": {"type": "target", "name": "TCPMSS"}}]),
+        ] {
+            assert!(
+                !only_accepts(&listing(statements.clone()), &base),
+                "{statements}"
+            );
+        }
+    }
+
+    #[test]
+    fn legacy_policies_and_rules_count_only_at_the_forwarding_hooks() {
+        let open = ":INPUT DROP [0:0]\n:FORWARD ACCEPT [0:0]\n-A FORWARD -i eth0 -j ACCEPT\n";
+        assert_eq!(legacy_chain(open), None);
+        assert_eq!(legacy_chain(":FORWARD DROP [0:0]\n"), Some("FORWARD"));
+        assert_eq!(legacy_chain("-A PREROUTING -j OWN\n"), Some("PREROUTING"));
+    }
+}
