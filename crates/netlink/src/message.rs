@@ -126,17 +126,8 @@ pub(crate) fn decode_route(payload: &[u8]) -> Result<Option<Decoded>, &'static s
     let (head, rest) = payload
         .split_first_chunk::<12>()
         .ok_or("truncated route message")?;
-    let [
-        family,
-        length,
-        source_length,
-        tos,
-        table,
-        protocol,
-        _,
-        kind,
-        flags @ ..,
-    ] = *head;
+    let [family, length, _, tos, table, protocol, _, kind, flags @ ..] = *head;
+    let [_, _, source_length, ..] = *head;
     let dead = u32::from_ne_bytes(flags) & u32::from(DEAD) != 0;
     let unspecified = match family {
         AF_INET => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
@@ -178,17 +169,21 @@ pub(crate) fn decode_route(payload: &[u8]) -> Result<Option<Decoded>, &'static s
             table,
             prefix: Prefix::new(destination, length).map_err(|_| "prefix length out of range")?,
             metric,
-            kind: match kind {
-                RTN_UNICAST if encapsulated => RouteKind::Encapsulated,
-                RTN_UNICAST => RouteKind::Unicast,
-                _ => RouteKind::Other,
-            },
+            kind: route_kind(kind, encapsulated),
             paths,
         },
         protocol,
         tos,
         has_options,
     }))
+}
+
+const fn route_kind(kind: u8, encapsulated: bool) -> RouteKind {
+    match kind {
+        RTN_UNICAST if encapsulated => RouteKind::Encapsulated,
+        RTN_UNICAST => RouteKind::Unicast,
+        _ => RouteKind::Other,
+    }
 }
 
 /// The paths of a multipath route: rtnexthop of 8 bytes each, then attributes. A dead one is none. Returns whether one of

@@ -114,7 +114,15 @@ const CILIUM_POLICY: &str = "
 fn converted_objects_give_the_same_sessions() {
     for input in [CALICO, CILIUM, CILIUM_POLICY] {
         let ran = noverlay(&["convert", "-f", "-"], input);
-        assert_eq!((ran.status, ran.err.as_str()), (Some(0), ""));
+        let notes = Vec::from_iter(
+            ran.err
+                .lines()
+                .map(|line| line.contains("set ebgpMultiHop")),
+        );
+        assert_eq!(
+            (ran.status, notes),
+            (Some(0), vec![true; usize::from(input == CALICO)])
+        );
         plan(&unmanaged(), &[&node(1).to_string()], &ran.out, 0);
         assert_has(
             &router_config(&ran.out, "", 0),
