@@ -69,8 +69,8 @@ class Lab(Site):
         host.run("env", *settings, *self.command, "up", *COMMON.split(), *slow, *self.options)
         # On the virtual machine's only CPU, leases expire if the API server waits for the others.
         if self.is_kernel:
-            threads = "$(ps -L -o tid= -C etcd,kube-apiserver)"
-            self.shell("underlay", f"renice -n -10 -p {threads}")
+            for thread in self.shell("underlay", "ps -L -o tid= -C etcd,kube-apiserver").split():
+                os.setpriority(os.PRIO_PROCESS, int(thread), -10)
 
     def down(self, has_failed: bool) -> None:
         host.run(*self.command, "down")
