@@ -5,7 +5,7 @@
 
 mod routes;
 mod rules;
-mod scope;
+pub(crate) mod scope;
 #[cfg(test)]
 mod tests;
 
@@ -24,7 +24,7 @@ use telemetry::{Condition, Faults, WarnOnce};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, sleep_until};
 
 use self::rules::Rules;
-pub(crate) use self::scope::Scope;
+use self::scope::Scope;
 use crate::PlannedReceiver;
 use crate::sources::Sources;
 

@@ -58,7 +58,7 @@ pub(crate) struct Planned {
     /// The input of the host checks.
     pub(crate) host: Option<Arc<crate::host_needs::HostNeeds>>,
     /// The input of the fast path.
-    pub(crate) fast_path: Option<Arc<crate::fast_path::Scope>>,
+    pub(crate) fast_path: Option<Arc<crate::fast_path::scope::Scope>>,
 }
 
 impl Planned {

@@ -321,7 +321,7 @@ impl World {
             nodes.values().map(|e| e.value.node.name.clone()).collect()
         };
         Planned {
-            fast_path: crate::fast_path::Scope::of(snapshot, &plan).map(Arc::new),
+            fast_path: crate::fast_path::scope::Scope::of(snapshot, &plan).map(Arc::new),
             plan,
             stale: stale.clone(),
             unbuilt,

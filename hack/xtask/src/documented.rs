@@ -10,7 +10,7 @@ use crate::top;
 
 /// Words in camel case that are no reasons, beside those that end in `List` and `Status`: kinds, operators and states of other programs,
 /// names of rows and of types, a word that every object replaces by its own.
-const NO_REASONS: [&str; 62] = [
+const NO_REASONS: [&str; 63] = [
     "PodReadyToStartContainers",
     "BGPConfiguration",
     "BGPFilter",
@@ -66,6 +66,7 @@ const NO_REASONS: [&str; 62] = [
     "OpenSent",
     "PodLinkWatcher",
     "PodNetwork",
+    "PolicyWatcher",
     "QoS",
     "RouteAdvertisements",
     "RouteImport",

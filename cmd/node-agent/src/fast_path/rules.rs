@@ -11,8 +11,8 @@ use model::route::RoutePath;
 use model::{Family, Prefix};
 use netlink::forwarding::{LOCAL_TABLE, Survey};
 
-use super::Scope;
 use super::routes::Routes;
+use super::scope::Scope;
 
 /// After other programs' ingress chains.
 const PRIORITY: i32 = i32::MAX - 2;

@@ -1,3 +1,5 @@
+//! Which routes and links get rules.
+
 use model::kernel::LinkFact;
 use model::route::{KernelRoute, MAIN_TABLE, RouteKind, RoutePath};
 use netlink::forwarding::{LOCAL_TABLE, Survey};

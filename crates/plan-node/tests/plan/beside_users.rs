@@ -114,8 +114,7 @@ fn the_policy_and_the_access_lists_name_the_networks_own_ports() {
     assert_eq!(policies.len(), 2, "for replies to probes, and for pods");
     for part in [
         "rtos-cluster_udn_red_n1",
-        "10.150.1.0/24",
-        "10.150.1.2",
+        "{10.150.1.0/31, 10.150.1.3/32, ",
         "$noverlay_routed_cluster_udn_red_v4",
     ] {
         assert!(policies[1].contains(part), "{part}: {}", policies[1]);
