@@ -60,9 +60,15 @@ fn foreign_frames_stay_out(lab: &Standing) {
         lab,
         "nft 'table netdev seen { chain c { type filter hook egress device ovn-k8s-mp0 priority 0; @nh,72,8 253 @nh,0,8 0x45 counter; }; }'",
     );
+    // Another program's table can suspend the fast path for a moment.
+    assert!(wait(LIMIT, || is_fast(lab)));
     let mac = shell(lab, "ip -br link show eth0 | awk '{printf $3}'");
     let [own, peer] = [0, 1].map(|node| lab.pod(node).to_string());
-    // The header has no checksum, so the host's normal path drops each frame.
+    // The header has no checksum, so the host's normal path drops each frame. The switch must not.
+    lab.exec(
+        "underlay",
+        &["sysctl", "--ignore", "net.bridge.bridge-nf-call-iptables=0"],
+    );
     for (mac, tag, source, total) in [
         (&*mac, "81000007", &*peer, 0),
         ("02:00:00:00:00:02", "", &peer, 0),
@@ -89,7 +95,6 @@ fn it_yields_to_the_hosts_rules_and_ends_with_the_agent() {
     }
     let options = "--nodes 2 --families dual --pod-network --gateway-mode local --no-uplink";
     let lab = &Standing::up(&Vec::from_iter(options.split(' ')));
-    assert!(wait(LIMIT, || is_fast(lab)));
     foreign_frames_stay_out(lab);
     let expired = ping(lab, &format!("-c1 -t2 -w10 {}", lab.pod(1))).text;
     assert!(expired.contains("exceeded"), "{expired}");
