@@ -203,10 +203,9 @@ class Checker:
         def is_wanted(item: Prediction) -> bool:
             client, server = ends[item.case.client], ends[item.server]
             if is_external:
-                return bool(client.namespace or server.namespace) and "" in (
-                    client.node,
-                    server.node,
-                )
+                # The streams of all namespaces would overload the machines.
+                is_open = "open" in (client.namespace, server.namespace)
+                return is_open and "" in (client.node, server.node)
             return (
                 item.case.entry in ("primary", "ClusterIP")
                 and client.namespace == server.namespace != ""
@@ -222,8 +221,7 @@ class Checker:
         ]
 
         def keys(item: Prediction) -> list[tuple[object, ...]]:
-            namespaces = ends[item.case.client].namespace, ends[item.server].namespace
-            return [(namespaces, item.case.entry, item.case.family)]
+            return [(ends[item.server].namespace, item.case.entry, item.case.family)]
 
         items = self.current(cases.cover(items, keys, self.random))
         self.site.call(self.world, "open_streams", requests := self._requests(items, ""))
