@@ -397,7 +397,10 @@ fn edit_frr(lab: &Standing, n: u8) {
     };
     let before = loads();
     let line = format!("ip prefix-list by-hand seq 5 permit 198.51.100.{n}/32");
+    // In FRR 10.3, an edit fails if one of the agent's queries leaves mgmtd meanwhile.
+    lab.daemon("freeze", &node.node, "frr-agent");
     node.vtysh(&["configure terminal", &line]);
+    lab.daemon("thaw", &node.node, "frr-agent");
     assert!(wait(LIMIT, || loads() > before), "FRR keeps {line}");
     // What FRR runs at the end of a reload counts as loaded: the next edit must come later.
     std::thread::sleep(Duration::from_secs(3));
