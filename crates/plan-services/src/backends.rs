@@ -8,10 +8,9 @@ use model::address::{Family, Prefix};
 use model::node::addresses::MANAGEMENT;
 use pod_network::NodeNetwork;
 
-use crate::balancers::DATAPATH_HASH_BACKENDS;
 use crate::context::Inputs;
 use crate::input::{Endpoint, Hints, Port, Protocol, Slice, TrafficPolicy};
-use crate::limits::MAX_SLICE_ENTRIES;
+use crate::limits::{DATAPATH_HASH_BACKENDS, MAX_SLICE_ENTRIES};
 
 pub(crate) type Backends = BTreeSet<SocketAddr>;
 

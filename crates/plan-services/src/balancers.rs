@@ -8,16 +8,13 @@ use pod_network::Networks;
 
 use crate::backends::Backends;
 use crate::input::{DEFAULT_AFFINITY, Protocol, Service};
+use crate::limits::DATAPATH_HASH_BACKENDS;
 
 /// The option with the seconds after which the node-agent ends an idle row's affinity. OVN ignores it.
 pub const IDLE_TIMEOUT: &str = "noverlay_idle_timeout";
 
 /// The offset in the masquerade subnet of the source address of a pod that reaches itself.
 const HAIRPIN: u128 = 5;
-
-/// The most backends for Open vSwitch's default selection method. ovn-controller installs a very large group in parts, and with
-/// that method, Open vSwitch 3.5.0 then uses only the last part.
-pub(crate) const DATAPATH_HASH_BACKENDS: usize = 256;
 
 /// The datapaths of a network that a row applies to. Each has its own load balancer groups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -21,6 +21,10 @@ pub const MAX_NODE_FRONTENDS: usize = 32_768;
 /// The most host ports that a node publishes, counting each family. All annotations of a Node share 256 KiB.
 pub const MAX_HOST_PORTS: usize = 1024;
 
+/// The most backends for Open vSwitch's default selection method. ovn-controller installs a very large group in parts, and with
+/// that method, Open vSwitch 3.5.0 then uses only the last part.
+pub(crate) const DATAPATH_HASH_BACKENDS: usize = 256;
+
 /// The most problems with the same reason that are reported.
 pub(crate) const MAX_PROBLEMS: usize = 10;
 
