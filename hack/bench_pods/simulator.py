@@ -87,7 +87,8 @@ class Handler(BaseHTTPRequestHandler):
         if collection is None or f"spec.nodeName={NODE}" in query.get("fieldSelector", ""):
             self.forward()
         elif "watch" in query:
-            self.respond(200, watch(collection, int(query["timeoutSeconds"])))
+            # Without bookmarks, the node-agent would abandon a longer watch.
+            self.respond(200, watch(collection, 60))
         else:
             page = collection.page(int(query.get("continue", 0)), int(query["limit"]))
             self.respond(200 if page else 429, iter([(page or "Too many requests").encode()]))

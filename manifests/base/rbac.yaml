@@ -105,7 +105,7 @@ metadata:
   name: noverlay-leader
   namespace: noverlay-system
 rules:
-# The leader's Lease, and the node-agents' heartbeats.
+# The leader's Lease, the relay of Node changes, and the node-agents' heartbeats.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, list, watch, create, update]
@@ -197,6 +197,11 @@ rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [create, patch]
+# In a large cluster, the cluster-manager relays the changes of Nodes through this Lease.
+- apiGroups: [coordination.k8s.io]
+  resources: [leases]
+  resourceNames: [noverlay-node-changes]
+  verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

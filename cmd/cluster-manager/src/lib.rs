@@ -15,6 +15,7 @@ mod egress_watch;
 mod key;
 mod metrics;
 mod network_available;
+mod node_relay;
 mod policy_status;
 mod reconcilers;
 mod routes_ready;
@@ -120,6 +121,8 @@ pub async fn serve(
 
     let clients = (&client, gated.clone());
     RoutesReconciler::new(clients, &caches, &routes, &leadership, &metrics).spawn(&mut daemon);
+    let relay = node_relay::run(gated.clone(), caches.nodes.clone(), leadership.clone());
+    daemon.spawn_source("Node relay", relay);
     let writer = Writer::new(gated, FIELD_MANAGER).gated(leadership.clone());
     let writing = (&writer, &leadership);
     spawn_pod_network(&mut daemon, &configuration, &client, &caches, writing);

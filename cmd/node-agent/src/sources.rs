@@ -15,8 +15,8 @@ use frr_edge::Frr;
 use host::FlowEvent;
 use k8s_openapi::api::core::v1::Node as KubeNode;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
-use kube_edge::cache::watch_labelled;
-use kube_edge::{Cache, watch};
+use kube_edge::Cache;
+use kube_edge::cache::{relay, watch_labelled};
 use model::node::annotation;
 use model::{NodeName, ObjectKey};
 use netlink::Watcher;
@@ -215,7 +215,7 @@ fn nodes(kube: &kube::Client, sources: &Sources, ready: Readiness) -> Cache<Node
         &PUBLISHED
     };
     let decode = move |object: &KubeNode| decode(object, published);
-    watch(kube::Api::all(kube.clone()), None, decode, changed)
+    relay::watch_nodes(kube, decode, changed)
 }
 
 /// Watches where the API server is: it writes its own addresses.

@@ -20,6 +20,7 @@ use crate::installed::Unserved;
 
 mod health;
 mod item;
+pub mod relay;
 mod source;
 mod store;
 

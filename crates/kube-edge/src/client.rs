@@ -150,7 +150,7 @@ fn built_with(
 ) -> Result<kube::Client, ClientError> {
     validate(&mut config).map_err(|text| ClientError::Build(kube::Error::Service(text.into())))?;
     config.connect_timeout = handshake;
-    // Longer than a watch's own timeout, so that only a dead connection meets it.
+    // Longer than a watch may be silent, so that only a dead connection meets it.
     config.read_timeout = Some(Duration::from_secs(75));
     // Whoever calls tries again by a clock of its own, and asks first whether it still may.
     config.default_retry = false;
@@ -209,7 +209,7 @@ struct Followed {
     gate: Option<Leadership>,
 }
 
-/// A client that is made again when its kubeconfig changes; watches under way end by themselves within a minute.
+/// A client that is made again when its kubeconfig changes; watches under way end by themselves within 20 minutes.
 async fn following(
     path: &Path,
     every: Duration,

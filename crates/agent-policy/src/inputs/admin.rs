@@ -93,11 +93,9 @@ impl AdminInputs {
             return None;
         }
         let nodes = self.nodes.get_or_insert_with(|| {
-            let api = Api::all(self.kube.clone());
             Source::new(&self.wake, |changed| {
-                kube_edge::watch(
-                    api,
-                    None,
+                kube_edge::cache::relay::watch_nodes(
+                    &self.kube,
                     |node| (decode::node(node), decode::node_addresses(node)),
                     changed,
                 )

@@ -36,8 +36,9 @@ const THROTTLED_RETRIES: u32 = 10;
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(30);
 /// After a token expires, a list waits for a random part of the time that it has spent, up to this.
 const MAX_EXPIRED_PAUSE: Duration = Duration::from_secs(600);
-const WATCH_SECONDS: u32 = 60;
-/// The server should have ended a watch that is silent for this long.
+/// A watch lasts between half of this and all of it.
+const LONGEST_WATCH: Duration = Duration::from_secs(1200);
+/// The server sends a bookmark every minute, so a watch that is silent for this long is replaced.
 const SILENCE: Duration = Duration::from_secs(65);
 /// An API server that is starting answers 404 for custom resources, but not for this long.
 const UNSERVED: Duration = Duration::from_secs(10);
@@ -91,12 +92,28 @@ struct Line {
 impl Collection {
     /// The stream never ends. The caller must pause after an error.
     pub(super) fn events(&self) -> BoxStream<'static, Result<Event<Text>, Error>> {
+        self.stream(State::Start, String::new())
+    }
+
+    /// Like [`Self::events`], for a caller that has the objects as of a resource version.
+    pub(super) fn events_after(
+        &self,
+        version: u64,
+    ) -> BoxStream<'static, Result<Event<Text>, Error>> {
+        self.stream(State::Listed, version.to_string())
+    }
+
+    fn stream(
+        &self,
+        state: State,
+        version: String,
+    ) -> BoxStream<'static, Result<Event<Text>, Error>> {
         let source = Source {
             collection: self.clone(),
-            state: State::Start,
+            state,
             queue: VecDeque::new(),
             limit: FIRST_PAGE,
-            version: String::new(),
+            version,
             unserved_since: None,
             listing_since: None,
         };
@@ -136,7 +153,11 @@ impl Collection {
     }
 
     async fn watch(&self, version: &str) -> kube::Result<Lines> {
-        let mut params = WatchParams::default().timeout(WATCH_SECONDS);
+        let duration = Backoff::new(LONGEST_WATCH, LONGEST_WATCH)
+            .with_jitter()
+            .pause();
+        let mut params =
+            WatchParams::default().timeout(u32::try_from(duration.as_secs()).unwrap_or(u32::MAX));
         params.field_selector = self.selectors.field_selector.clone();
         params.label_selector = self.selectors.label_selector.clone();
         let builder = kube::core::Request::new(&self.url);

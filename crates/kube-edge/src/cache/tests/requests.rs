@@ -134,3 +134,19 @@ async fn a_kind_that_stays_unserved_is_reported_and_keeps_its_objects() {
     assert_eq!(cache.refused(), Some(404));
     assert_eq!(contents(&cache), ["a=1"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_asks_for_ten_to_twenty_minutes_and_for_bookmarks() {
+    let (mut server, api) = Server::start();
+    let _cache = watch(api, None, decode, |_| {});
+    server.page(&[], "").await;
+    let query = server.event("ADDED", map("a", "1")).await;
+    let seconds = query
+        .split('&')
+        .find_map(|pair| pair.strip_prefix("timeoutSeconds="));
+    assert!(
+        (600..=1200).contains(&seconds.unwrap().parse::<u32>().unwrap()),
+        "{query}"
+    );
+    assert!(query.contains("allowWatchBookmarks=true"), "{query}");
+}
