@@ -18,6 +18,7 @@ mod flow;
 mod frontend;
 mod network;
 mod outcome;
+mod pacing;
 mod policies;
 mod probes;
 mod real_ends;

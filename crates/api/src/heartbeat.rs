@@ -51,6 +51,15 @@ pub fn interval(nodes: usize) -> Duration {
     Duration::from_secs(seconds).max(SHORTEST_INTERVAL)
 }
 
+/// How long the other nodes treat a new node's missing routes and failed probes as routine.
+pub const JOINING: Duration = Duration::from_secs(180);
+
+/// How long a routine change of a NodeRoutes report may wait in a cluster with this many nodes. It is zero below 50.
+#[must_use]
+pub fn report_period(nodes: usize) -> Duration {
+    Duration::from_secs(u64::try_from(nodes / NODES_PER_SECOND).unwrap_or(0))
+}
+
 /// The lease duration for a renewal interval: one renewal may be lost, and the next one late.
 #[must_use]
 pub fn duration_for(interval: Duration) -> Duration {

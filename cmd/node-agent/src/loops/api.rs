@@ -7,6 +7,7 @@ mod conditions;
 mod existing;
 mod ipsec;
 mod node_conditions;
+mod pacing;
 mod paths;
 mod status;
 mod verified;
@@ -95,6 +96,9 @@ pub(crate) struct ApiReconciler {
     is_unanswered: bool,
     /// The installed CRD lacks fields of the report.
     is_crd_outdated: bool,
+    pacer: pacing::Pacer,
+    /// The turn for which a pass has been requested.
+    wake_at: Option<Instant>,
 }
 
 impl ApiReconciler {
@@ -102,6 +106,8 @@ impl ApiReconciler {
         Self {
             writer: Writer::new(client.clone(), FIELD_MANAGER),
             events: agent_core::events::queue(&client, &node),
+            pacer: pacing::Pacer::new(&node),
+            wake_at: None,
             client,
             node,
             inputs,
@@ -200,16 +206,20 @@ impl ApiReconciler {
             events.extend(self.report_ipsec(routes, &planned.plan));
         }
         networks.sort_by(|a, b| a.name.cmp(&b.name));
+        if self.postpones(&planned, &networks) {
+            return Ok(Action::Done);
+        }
         let mut action = self.write(&own.uid, networks).await?;
-        let is_calm = |name: &NetworkName, report: &ImportReport| {
-            report.over > 0 || self.over.get(name).is_none_or(|at| at.elapsed() >= CALM)
-        };
-        if reports.iter().any(|(name, report)| !is_calm(name, report)) {
+        if reports.iter().any(|(name, r)| !self.is_calm(name, r)) {
             // It is said later that they are within the limit.
             action = Action::Requeue;
         }
         self.publish(&own.uid, events);
         Ok(action)
+    }
+
+    fn is_calm(&self, name: &NetworkName, report: &ImportReport) -> bool {
+        report.over > 0 || self.over.get(name).is_none_or(|at| at.elapsed() >= CALM)
     }
 
     fn publish(&self, uid: &str, events: Vec<Event>) {

@@ -138,6 +138,9 @@ impl<'a> Walk<'a> {
             let is_evidence = !self.diverts_others() && !self.reversed().diverts_others();
             return is_evidence.then(|| self.fails_in_another_family(paths));
         }
+        if self.awaited_report().is_some() {
+            return None;
+        }
         let is_older = self.from.node.routes.is_some_and(|r| r.version.is_none());
         let is_cut = exceeds(paths.unreachable, named.len()) && !(1..NAMED).contains(&named.len());
         if !is_older && !is_cut {
@@ -202,6 +205,12 @@ impl<'a> Walk<'a> {
         self.to.subnets.iter().filter_map(describe).collect()
     }
 
+    fn why_inconclusive(&self) -> String {
+        let from = self.from.name;
+        self.awaited_report()
+            .unwrap_or_else(|| format!("the report of {from} does not name all paths that fail"))
+    }
+
     pub(super) fn probe(&self) -> Step {
         let (from, to) = (self.from.name, self.to.name);
         let reaches = self.reaches();
@@ -252,7 +261,7 @@ impl<'a> Walk<'a> {
             }
             _ if self.diverts_others() => "a non-BGP route may divert the probes".to_owned(),
             _ if self.is_probing() => format!("{from} has no probe results"),
-            (_, Some(_)) => format!("the report of {from} does not name all paths that fail"),
+            (_, Some(_)) => self.why_inconclusive(),
             (_, None) if self.from.report.is_some() => format!("{from} does not probe the network"),
             (_, None) => self.from.without_routes(),
         };

@@ -77,6 +77,8 @@ impl Walk<'_> {
             Presence::Unknown(format!(
                 "{name} lacks {total} routes and names only {named}"
             ))
+        } else if let Some(reason) = self.awaited_report() {
+            Presence::Unknown(reason)
         } else {
             Presence::Present
         }

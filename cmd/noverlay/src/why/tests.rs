@@ -341,3 +341,30 @@ fn an_endpoint_that_is_missing_or_ambiguous_is_an_error() {
         Healthy
     );
 }
+
+#[test]
+fn in_a_large_cluster_an_older_report_proves_no_route_to_a_new_node() {
+    let mut cluster = Cluster::noverlay("build", "unmanaged", 50, |_| vec![ROUTER]);
+    let steps = |cluster: &Cluster| states(&ask(cluster, "app/p1", "app/p2"), 0);
+    assert_eq!(steps(&cluster), "PPPPPPPP");
+    cluster.get("Node", "n2")["metadata"]["creationTimestamp"] = json!("2026-01-01T11:59:50Z");
+    assert_eq!(steps(&cluster), "PPPPUUPU");
+
+    let snapshot = cluster.snapshot();
+    let subnets = snapshot.nodes.iter().map(api::decode_node).map(|node| {
+        (
+            node.name,
+            node.subnets
+                .known()
+                .unwrap()
+                .values()
+                .flatten()
+                .copied()
+                .collect(),
+        )
+    });
+    let digests = model::route_digest::complete(&subnets.collect());
+    cluster.get("NodeRoutes", "n1")["status"]["networks"][0]["digest"] =
+        json!(digests[&model::NodeName::from("n1")]);
+    assert_eq!(steps(&cluster), "PPPPPPPP");
+}

@@ -11,11 +11,14 @@ use model::ObjectKey;
 use reconcile::Action;
 use serde_json::json;
 use settings::OvnTopology;
+use tokio::time::{Instant, sleep_until};
 
 use super::existing::{self, Report};
 use super::{ApiReconciler, node_conditions};
 use crate::FIELD_MANAGER;
 use crate::health::{AgentState, Database};
+use crate::keys::ApiKey;
+use crate::planned::Planned;
 
 impl ApiReconciler {
     /// The task that renews the agent's Lease.
@@ -83,6 +86,30 @@ impl ApiReconciler {
             mode: Some(mode.to_owned()),
             version: Some(env!("CARGO_PKG_VERSION").to_owned()),
         }
+    }
+
+    /// Whether the report waits for this node's turn. If so, another pass follows then, and the heartbeat continues.
+    pub(super) fn postpones(&mut self, planned: &Planned, networks: &[NetworkRoutes]) -> bool {
+        let (wanted, now) = (self.status(networks.to_vec()), Instant::now());
+        if let Some(nodes) = &planned.nodes {
+            self.pacer.set_nodes(nodes, now);
+        }
+        let written = self
+            .reported
+            .as_ref()
+            .filter(|report| report.marked && self.written.get());
+        let Some(turn) = written.and_then(|report| self.pacer.delay(&report.status, &wanted, now))
+        else {
+            return false;
+        };
+        if self.wake_at.replace(turn) != Some(turn) {
+            let queue = self.inputs.queue.clone();
+            tokio::spawn(async move {
+                sleep_until(turn).await;
+                queue.enqueue(ApiKey::Report);
+            });
+        }
+        true
     }
 
     /// Writes the report if it differs from the existing one.
