@@ -92,6 +92,10 @@ async fn reserve(
     let namespace = &pod.key.namespace;
     let is_labelled = node.api.is_labelled(namespace).await.map_err(Ambiguous)?;
     let roles = layout::roles(&networks, namespace, is_labelled).map_err(Namespace)?;
+    let mut reserved = reserved(&records);
+    if let Some(listed) = &node.listed {
+        reserved.extend(listed.outside(namespace).await.map_err(Ambiguous)?);
+    }
     if !related.is_empty() {
         // A late request for a deleted pod must not displace its successor.
         node.api.find(&pod).await.map_err(Ambiguous)?;
@@ -115,10 +119,7 @@ async fn reserve(
             .await
             .map_err(Namespace)?;
     }
-    let change = north::Change::Create {
-        ports,
-        reserved: reserved(&records),
-    };
+    let change = north::Change::Create { ports, reserved };
     Ok((node.north.apply(change).await?, false))
 }
 

@@ -19,6 +19,7 @@ mod isolation;
 mod layer2;
 mod layer2_sync;
 mod layout;
+mod listed;
 mod locks;
 mod metrics;
 mod node;

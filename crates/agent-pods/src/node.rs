@@ -19,6 +19,7 @@ use crate::database::{CALL_TIMEOUT, Database};
 use crate::failures::Failures;
 use crate::isolation::Admit;
 use crate::layer2::claims::Claims;
+use crate::listed::Listed;
 use crate::locks::Locks;
 use crate::metrics::Metrics;
 use crate::north::North;
@@ -35,6 +36,8 @@ pub(crate) struct Node {
     pub(crate) switch: Arc<Database<switch::Writer>>,
     pub(crate) api: ApiServer,
     pub(crate) claims: Claims,
+    /// Only with policies.
+    pub(crate) listed: Option<Listed>,
     pub(crate) policies: Option<Policies>,
     pub(crate) egress: Option<agent_egress::EgressIps>,
     pub(crate) guarded: Option<agent_policy::fabric::Guarded>,
@@ -88,6 +91,7 @@ impl Node {
             switch,
             api: ApiServer::new(context.kube.clone(), context.node.clone()),
             claims: Claims::new(context.kube.clone()),
+            listed: options.policies.as_ref().map(|_| Listed::watch(context)),
             policies: options.policies,
             egress: None,
             guarded: None,

@@ -1,16 +1,15 @@
 //! Watches NetworkPolicies, Pods and Namespaces, and passes their changes to the planner.
 //!
-//! The pods of other nodes are watched only while the plan depends on them. That watch covers all namespaces, because a pod
-//! in any of them can take over a peer's address.
+//! The pods of other nodes are watched only while the plan depends on them.
 //!
 //! Invariant: the planner never sees an older version of a pod than the one that was admitted.
 
 mod admin;
+mod remote;
 mod source;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
@@ -21,17 +20,13 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use self::admin::AdminInputs;
+use self::remote::{Pods, Remote};
 use self::source::Source;
 use crate::admission::Request;
 use crate::decode;
 
 /// Completed pods can outnumber running ones, and no longer own their addresses.
 const NOT_COMPLETED: &str = "status.phase!=Succeeded,status.phase!=Failed";
-
-/// An unused watch stays open this long for each of its pods, so that short-lived pods do not cause one large list after another.
-const LINGER_PER_POD: Duration = Duration::from_millis(4);
-/// An unfinished list continues this long without a user. Otherwise each ADD that times out would start it again.
-const LINGER_UNLISTED: Duration = Duration::from_secs(300);
 
 impl<T: Clone, E: Clone + ToString> Source<Result<T, E>> {
     /// The UID of an object that policies cannot use, and the reason.
@@ -41,13 +36,17 @@ impl<T: Clone, E: Clone + ToString> Source<Result<T, E>> {
     }
 }
 
-type Pods = Source<decode::pod::Decoded>;
-
-fn watch_pods(kube: &kube::Client, node_selector: &str, wake: &Arc<Notify>) -> Pods {
-    let (api, fields) = (
-        Api::all(kube.clone()),
-        format!("{node_selector},{NOT_COMPLETED}"),
+fn watch_pods(
+    kube: &kube::Client,
+    namespace: Option<&str>,
+    node_selector: &str,
+    wake: &Arc<Notify>,
+) -> Pods {
+    let api = namespace.map_or_else(
+        || Api::all(kube.clone()),
+        |name| Api::namespaced(kube.clone(), name),
     );
+    let fields = format!("{node_selector},{NOT_COMPLETED}");
     Source::watch(
         api,
         Some(&fields),
@@ -55,13 +54,6 @@ fn watch_pods(kube: &kube::Client, node_selector: &str, wake: &Arc<Notify>) -> P
         decode::pod::decoder(),
         |problem| Err(problem.into()),
     )
-}
-
-/// The pods of other nodes.
-struct Remote {
-    pods: Pods,
-    /// Set while no policy needs them.
-    stop_at: Option<Instant>,
 }
 
 /// The Kubernetes objects that policies depend on.
@@ -72,7 +64,9 @@ pub(crate) struct Inputs {
     policies: Source<Arc<Policy>>,
     pub(crate) admin: AdminInputs,
     local: Pods,
-    remote: Option<Remote>,
+    remote: Remote,
+    /// The address sets were planned without some pods, and must be built again when those are loaded.
+    is_partial: bool,
     namespaces: Source<Result<Labels, Box<str>>>,
     /// The versions of admitted pods that are newer than the cache's.
     ahead: BTreeMap<ObjectKey, u64>,
@@ -90,8 +84,9 @@ impl Inputs {
             wake: Arc::clone(wake),
             admin: AdminInputs::watch(kube, wake, policies.cache.clone()),
             policies,
-            local: watch_pods(kube, &format!("spec.nodeName={node}"), wake),
-            remote: None,
+            local: watch_pods(kube, None, &format!("spec.nodeName={node}"), wake),
+            remote: Remote::default(),
+            is_partial: false,
             namespaces: Source::watch(Api::all(kube.clone()), None, wake, labels, |problem| {
                 Err(problem.into())
             }),
@@ -108,46 +103,37 @@ impl Inputs {
 
     /// Whether the plan has the pods of other nodes, or does not need them.
     pub(crate) fn is_complete(&self) -> bool {
-        (self.remote.as_ref())
-            .is_none_or(|remote| remote.pods.is_loaded || remote.stop_at.is_some())
+        !self.is_partial
     }
 
     pub(crate) fn remote_pods(&self) -> usize {
         self.remote
-            .as_ref()
-            .map_or(0, |remote| remote.pods.cache.with(BTreeMap::len))
+            .sources()
+            .map(|pods| pods.cache.with(BTreeMap::len))
+            .sum()
     }
 
-    /// When [`Self::adjust_remote`] will stop the watch.
+    /// When [`Self::adjust_remote`] will stop a watch.
     pub(crate) fn stop_at(&self) -> Option<Instant> {
-        self.remote.as_ref()?.stop_at
+        self.remote.stop_at()
     }
 
     /// Starts or stops watching the pods of other nodes, as the last plan requires.
     pub(crate) fn adjust_remote(&mut self, planner: &mut Planner) {
-        let now = Instant::now();
-        if planner.needs_remote_pods() {
-            let remote = self.remote.get_or_insert_with(|| Remote {
-                pods: watch_pods(
-                    &self.kube,
-                    &format!("spec.nodeName!={}", self.node),
-                    &self.wake,
-                ),
-                stop_at: None,
-            });
-            remote.stop_at = None;
-            return;
-        }
-        let expired = self.remote.take_if(|remote| {
-            let count = u32::try_from(remote.pods.cache.with(BTreeMap::len)).unwrap_or(u32::MAX);
-            let linger = if remote.pods.is_loaded {
-                LINGER_PER_POD * count
-            } else {
-                LINGER_UNLISTED
-            };
-            *remote.stop_at.get_or_insert(now + linger) <= now
+        let has_ended = self.remote.adjust(planner, |namespace| {
+            watch_pods(
+                &self.kube,
+                namespace,
+                &format!("spec.nodeName!={}", self.node),
+                &self.wake,
+            )
         });
-        if expired.is_some() {
+        if !self.remote.is_complete() {
+            self.is_partial = true;
+        } else if self.is_partial {
+            self.wake.notify_one();
+        }
+        if has_ended {
             for pod in planner.pods() {
                 self.update_pod(&pod.key, planner);
             }
@@ -194,25 +180,26 @@ impl Inputs {
             planner.set_namespace(&key.name, labels);
         }
         let mut pods = self.local.take_changed();
-        if let Some(remote) = self
-            .remote
-            .as_mut()
-            .filter(|remote| remote.pods.cache.ready())
-        {
-            if !std::mem::replace(&mut remote.pods.is_loaded, true) {
-                remote.stop_at = None;
-                planner.rebuild_sets(BTreeSet::new());
-                remote.pods.cache.with(|all| {
-                    for (key, entry) in all {
-                        if self.ahead.contains_key(key) || self.local.cache.get(key).is_some() {
-                            pods.insert(key.clone());
-                        } else {
-                            planner.set_pod(key, decode::pod::planned(entry.value.clone()));
-                        }
-                    }
-                });
+        let mut listed = Vec::new();
+        for remote in self.remote.listed() {
+            if !std::mem::replace(&mut remote.is_loaded, true) {
+                listed.push(remote.cache.clone());
             }
-            pods.append(&mut remote.pods.take_changed());
+            pods.append(&mut remote.take_changed());
+        }
+        if self.remote.is_complete() && std::mem::take(&mut self.is_partial) {
+            planner.rebuild_sets(BTreeSet::new());
+        }
+        for cache in listed {
+            cache.with(|all| {
+                for (key, entry) in all {
+                    if self.ahead.contains_key(key) || self.local.cache.get(key).is_some() {
+                        pods.insert(key.clone());
+                    } else {
+                        planner.set_pod(key, decode::pod::planned(entry.value.clone()));
+                    }
+                }
+            });
         }
         for key in pods {
             self.update_pod(&key, planner);
@@ -236,11 +223,7 @@ impl Inputs {
 
     /// The version is 0 if no cache has the pod. Both have it for a moment after it is scheduled, or recreated on another node.
     fn cached_pod(&self, key: &ObjectKey) -> (u64, Option<Arc<Pod>>) {
-        let sources = self
-            .remote
-            .iter()
-            .map(|remote| &remote.pods)
-            .chain([&self.local]);
+        let sources = self.remote.sources().chain([&self.local]);
         let entries = sources.filter_map(|source| source.cache.get(key));
         let pods = entries.map(|entry| {
             (

@@ -174,6 +174,29 @@ impl Planner {
         self.applied.values().any(|applied| applied.has_peers)
     }
 
+    /// The namespaces whose pods the last plan depends on, or `None` if it may depend on any pod.
+    ///
+    /// Only on the default network does an address stay within a namespace for as long as a Pod lists it.
+    #[must_use]
+    pub fn peer_namespaces(&self) -> Option<BTreeSet<&str>> {
+        let mut names = BTreeSet::new();
+        for (key, applied) in self.applied.iter().filter(|(_, applied)| applied.has_peers) {
+            // A rejected policy has released its sets, and Deny rules also match the addresses of unknown pods.
+            if applied.excess.is_some() || self.ranking.policies.contains_key(key) {
+                return None;
+            }
+            for (scope, filter) in &applied.sets {
+                match scope {
+                    Scope::Named(name) if filter.network.is_default() => {
+                        names.insert(name.as_str())
+                    }
+                    Scope::Named(_) | Scope::Matching(_) => return None,
+                };
+            }
+        }
+        self.unfinished().is_empty().then_some(names)
+    }
+
     /// The port groups of the last plan that depend on the pods of other nodes, with their names.
     pub fn groups_with_peers(&self) -> impl Iterator<Item = (&String, &PortGroup)> {
         let users = self.applied.values().filter(|applied| applied.has_peers);

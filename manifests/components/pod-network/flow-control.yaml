@@ -25,7 +25,7 @@ spec:
     - kind: ServiceAccount
       serviceAccount: {name: node-agent, namespace: noverlay-system}
     resourceRules:
-    - {apiGroups: [""], resources: [pods], verbs: [list], clusterScope: true}
+    - {apiGroups: [""], resources: [pods], verbs: [list], namespaces: ["*"], clusterScope: true}
 ---
 apiVersion: flowcontrol.apiserver.k8s.io/v1
 kind: PriorityLevelConfiguration

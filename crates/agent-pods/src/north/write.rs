@@ -29,7 +29,7 @@ pub(crate) enum Change {
     /// Allocates addresses for these ports and creates them.
     Create {
         ports: Vec<Port>,
-        /// Addresses of running pods whose logical switch ports are still to be restored.
+        /// Addresses of running pods whose logical switch ports are still to be restored, and those that other namespaces list.
         reserved: Vec<(NetworkName, IpAddr)>,
     },
     /// Corrects these ports, and creates the missing ones in the disabled state.

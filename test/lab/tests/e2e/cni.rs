@@ -27,6 +27,7 @@ fn pods_are_attached_checked_and_detached() {
         late_requests_leave_the_new_sandbox_alone,
         static_pods_need_no_mirror_pod,
         errors_name_their_cause_and_leave_nothing,
+        an_address_stays_in_the_namespace_that_lists_it,
         lost_rows_are_restored,
         bandwidth_annotations_limit_traffic,
         many_pods_at_once_cause_no_route_dump,
@@ -244,6 +245,30 @@ fn errors_name_their_cause_and_leave_nothing(lab: &Standing) {
     sandbox.call("ADD").unwrap();
     assert!(wait(DEADLINE, || serves("noverlay_cni_requests_failing 0")));
     sandbox.call("DEL").unwrap();
+}
+
+fn an_address_stays_in_the_namespace_that_lists_it(lab: &Standing) {
+    let first = Sandbox::new(lab, "first", &create_pod(lab, "kube-public", "first"));
+    let address = ips(&first.call("ADD").unwrap()).remove(0);
+    first.call("DEL").unwrap();
+    let others = (4..255)
+        .map(|host| format!("10.128.0.{host}"))
+        .filter(|other| *other != address);
+    let addresses = format!("0a:00:00:00:00:01 {}", Vec::from_iter(others).join(" "));
+    on_node(lab, "ovn-nbctl lsp-add n1 foreign");
+    lab.exec(
+        "n1",
+        &["ovn-nbctl", "lsp-set-addresses", "foreign", &addresses],
+    );
+
+    let second = Sandbox::new(lab, "second", &create_pod(lab, "default", "second"));
+    second.fails("ADD", 100, "is exhausted");
+    assert!(ips(&first.call("ADD").unwrap()).contains(&address));
+    first.call("DEL").unwrap();
+    must(&["delete", "pod", "-n", "kube-public", "first", "--force"]);
+    assert!(wait(DEADLINE, || second.call("ADD").is_ok()));
+    second.call("DEL").unwrap();
+    on_node(lab, "ovn-nbctl lsp-del foreign");
 }
 
 fn lost_rows_are_restored(lab: &Standing) {

@@ -48,11 +48,10 @@ impl Drop for Component {
 }
 
 impl Component {
-    pub(crate) fn watches_remote_pods(&self) -> bool {
+    pub(crate) fn watches_remote_pods(&self, count: usize) -> bool {
         let text = prometheus::TextEncoder::new().encode_to_string(&self.context.registry.gather());
-        !text
-            .unwrap()
-            .contains("noverlay_network_policy_remote_pods 0")
+        text.unwrap()
+            .contains(&format!("noverlay_network_policy_remote_pods {count}\n"))
     }
 
     pub(crate) fn transactions(&self) -> u64 {

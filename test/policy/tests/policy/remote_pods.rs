@@ -101,7 +101,7 @@ fn only_policies_with_peers_depend_on_the_list_of_all_pods() {
     fixture
         .api
         .kubectl(&["delete", "networkpolicy", "-n", "shop", "web"]);
-    wait_for("the end of the watch", || !component.watches_remote_pods());
+    wait_for("the end of the watch", || component.watches_remote_pods(0));
     fixture.pod("shop", 20, "other");
     add_policy_with_peers(&fixture);
     fixture.eventually(&PACKET, false);
@@ -272,4 +272,50 @@ fn a_new_pod_waits_for_its_postponed_cluster_policy() {
         pod: 11,
         ..TO_NAMED_PORT
     }));
+}
+
+#[test]
+fn only_the_namespaces_of_peers_are_watched_until_a_selector_needs_all() {
+    let Some(fixture) = Fixture::start() else {
+        return;
+    };
+    for (namespace, number) in [("shop", 20), ("free", 21), ("other", 22)] {
+        fixture.namespace(namespace, "sales");
+        fixture.pod(namespace, number, "client");
+    }
+    let allow = |name, labels: serde_json::Value| {
+        let peer = json!({"namespaceSelector": {"matchLabels": labels}});
+        fixture.policy(
+            "shop",
+            name,
+            &json!({"podSelector": {}, "ingress": [{"from": [peer]}]}),
+        );
+    };
+    let from = |peer| Packet { peer, ..PACKET };
+    add_policy_with_peers(&fixture);
+    allow("odd", json!({"kubernetes.io/metadata.name": ""}));
+    let (component, lists) = start(&fixture);
+    lists.are_allowed.store(true, SeqCst);
+    fixture.attach(&component, "shop", 10, "web");
+    assert!(fixture.passes(&PACKET) && component.watches_remote_pods(1));
+
+    allow("named", json!({"kubernetes.io/metadata.name": "free"}));
+    fixture.eventually(&from("10.0.0.21"), true);
+    assert!(component.watches_remote_pods(2));
+
+    // While all pods are being listed, the earlier watches still revoke access.
+    lists.are_allowed.store(false, SeqCst);
+    let before = lists.count.load(SeqCst);
+    allow("team", json!({"team": "sales"}));
+    wait_for("the list of all pods", || lists.count.load(SeqCst) > before);
+    fixture.pod("shop", 20, "other");
+    fixture.eventually(&PACKET, false);
+    assert!(fixture.passes(&from("10.0.0.21")) && !fixture.passes(&from("10.0.0.22")));
+
+    lists.are_allowed.store(true, SeqCst);
+    wait_for("the end of the earlier watches", || {
+        component.watches_remote_pods(3)
+    });
+    fixture.eventually(&from("10.0.0.22"), true);
+    assert!(fixture.passes(&from("10.0.0.21")));
 }
