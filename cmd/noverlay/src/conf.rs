@@ -209,7 +209,13 @@ pub(crate) fn diff(arguments: &DiffArguments, source: &Source) -> anyhow::Result
             well: false,
         });
     };
-    let text = frr::keep_sequence_numbers(text, &running);
+    // frr-k8s and older frr-agents share no filters.
+    let shared = forecast
+        .config
+        .as_ref()
+        .filter(|_| running.contains(frr::fabric::SHARED))
+        .map(frr::render_shared);
+    let text = frr::keep_sequence_numbers(shared.as_ref().unwrap_or(text), &running);
     let differences = frr::compare::compare(&running, &text);
     Ok(Outcome {
         out: printable(&secrets::in_text(&frr::compare::unified(&differences))),

@@ -11,6 +11,7 @@ pub mod file;
 mod filters;
 mod forwarding;
 mod installed;
+mod members;
 pub mod neighbors;
 pub mod notifications;
 mod program;

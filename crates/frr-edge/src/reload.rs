@@ -15,7 +15,7 @@ use crate::program::{self, Output, ProgramError};
 use crate::refusal::{self, Refusal};
 use crate::scratch::Scratch;
 use crate::vty::{VtyError, says_gone};
-use crate::{additions, default_instance, filters, forwarding, surplus};
+use crate::{additions, default_instance, filters, forwarding, members, surplus};
 
 /// A check reads one file and starts nothing.
 const CHECK_DEADLINE: Duration = Duration::from_secs(20);
@@ -142,6 +142,18 @@ impl Frr {
         }
     }
 
+    /// If `wanted` differs from `loaded`, which FRR must be running, only by neighbors with shared filters that join or leave,
+    /// applies that and returns true. The caller must compare the result, because rejected lines are not reported.
+    ///
+    /// # Errors
+    /// If vtysh cannot run or does not end.
+    pub async fn change_members(&self, loaded: &str, wanted: &str) -> Result<bool, ProgramError> {
+        let Some(commands) = members::joins_and_leaves(loaded, wanted) else {
+            return Ok(false);
+        };
+        self.batch(Some("bgpd"), &commands).await.map(|()| true)
+    }
+
     /// Loads frr.conf into the running daemons.
     ///
     /// # Errors
@@ -256,8 +268,14 @@ impl Frr {
     /// Takes away in one go what goes as a whole.
     async fn clear_surplus(&self, wanted: &str) -> Result<(), ReloadError> {
         // A daemon that does not answer is the tool's to complain of.
-        let running = self.ask("bgpd", "show running-config").await;
-        let commands = surplus::commands(&running.unwrap_or_default(), wanted);
+        let running = self
+            .ask("bgpd", "show running-config")
+            .await
+            .unwrap_or_default();
+        if let Some(commands) = members::rebinding(&running, wanted) {
+            self.batch(None, &commands).await?;
+        }
+        let commands = surplus::commands(&running, wanted);
         if commands.is_empty() {
             return Ok(());
         }

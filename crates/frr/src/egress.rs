@@ -46,9 +46,10 @@ pub fn demote(config: &mut NodeConfig, routes: &Routes) {
         return;
     }
     let mut raw = route_map(routes);
+    // Neighbors that share their filters get no egress routes.
     let generated = crate::render(&NodeConfig {
         raw: Vec::new(),
-        ..config.clone()
+        ..crate::fabric::split(config).0
     });
     for (entry, condition) in generated.lines().zip(generated.lines().skip(1)) {
         if condition.ends_with("-allowed-ipv4") || condition.ends_with("-allowed-ipv6") {

@@ -7,6 +7,7 @@ pub mod attribution;
 pub mod compare;
 pub mod config;
 pub mod egress;
+pub mod fabric;
 pub mod lint;
 pub mod merge;
 pub mod render;
@@ -21,7 +22,7 @@ pub use config::{
 };
 pub use lint::{lint, without_self};
 pub use merge::merge;
-pub use render::render;
+pub use render::{render, render_shared};
 pub use router_id::with_router_ids;
 pub use select::{Selected, select};
 pub use sequence::keep_sequence_numbers;

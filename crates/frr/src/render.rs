@@ -11,6 +11,7 @@ use model::address::{Family, Prefix};
 use model::frr::BfdProfile;
 
 use crate::config::{Families, NeighborConfig, NodeConfig, RouterConfig, is_internal};
+use crate::fabric::{self, Groups};
 
 /// Lines of the file as they grow.
 #[derive(Default)]
@@ -26,6 +27,17 @@ impl Text {
 /// Renders frr.conf for a node; the text ends with a newline.
 #[must_use]
 pub fn render(config: &NodeConfig) -> String {
+    render_with(config, &Groups::new())
+}
+
+/// Like [`render`], but the neighbors of a large managed fabric share their filters.
+#[must_use]
+pub fn render_shared(config: &NodeConfig) -> String {
+    let (rest, groups) = fabric::split(config);
+    render_with(&rest, &groups)
+}
+
+fn render_with(config: &NodeConfig, groups: &Groups<'_>) -> String {
     let mut text = Text::default();
     text.line("log stdout informational");
     text.line("log timestamp precision 3");
@@ -37,8 +49,17 @@ pub fn render(config: &NodeConfig) -> String {
             filters::render(&mut text, neighbor, &neighbor.id(&router.vrf));
         }
     }
+    for (id, members) in groups {
+        if let Some((ip, neighbor)) = members.first_key_value() {
+            filters::render(&mut text, neighbor, id);
+            text.line(fabric::advertising_entry(id, *ip).trim_end());
+        }
+    }
     for router in &config.routers {
         render_router(&mut text, router);
+        if router.vrf.is_empty() {
+            render_groups(&mut text, router, groups);
+        }
     }
     if !config.bfd_profiles.is_empty() {
         text.line("bfd");
@@ -83,6 +104,25 @@ fn render_router(text: &mut Text, router: &RouterConfig) {
         if !networks.is_empty() {
             render_family(text, word, networks.iter().map(|p| format!("network {p}")));
         }
+    }
+}
+
+fn render_groups(text: &mut Text, router: &RouterConfig, groups: &Groups<'_>) {
+    for (id, members) in groups {
+        let mut family = "";
+        for neighbor in members.values() {
+            render_session(text, router, neighbor);
+            family = neighbor.families().as_str();
+        }
+        let lines = members.keys().flat_map(|ip| {
+            [
+                format!("neighbor {ip} activate"),
+                format!("neighbor {ip} route-map {id}-in in"),
+                format!("neighbor {ip} route-map {id}-out out"),
+                format!("neighbor {ip} route-reflector-client"),
+            ]
+        });
+        render_family(text, family, lines);
     }
 }
 
@@ -192,5 +232,7 @@ fn sorted<'a>(prefixes: impl Iterator<Item = &'a Prefix>, family: Family) -> Vec
     texts
 }
 
+#[cfg(test)]
+mod shared_tests;
 #[cfg(test)]
 mod tests;

@@ -41,6 +41,24 @@ impl Applier {
         self.settle(text).await
     }
 
+    /// Adds and removes neighbors of a large fabric without a reload. Returns what FRR runs if that was the whole change.
+    async fn change_members(&self, loaded: Option<&str>, text: &str) -> Option<Running> {
+        let loaded = loaded.filter(|loaded| loaded.contains(frr::fabric::SHARED))?;
+        let _reload = self.mgmtd.reload().await;
+        // The comparison below would miss a password that was changed by hand.
+        let before = self.frr.running().await;
+        let is_intact = before.silent.is_empty() && self.note()?.others(&before)?.is_empty();
+        if !is_intact || !self.frr.change_members(loaded, text).await.ok()? {
+            return None;
+        }
+        let running = self.frr.running().await;
+        let found = compare(&self.frr.running_config().await.ok()?, text);
+        found
+            .iter()
+            .all(|one| self.lasting.contains(one))
+            .then_some(running)
+    }
+
     /// Reverts what others changed during a reload, which would otherwise be recorded as its result.
     /// Returns what FRR then runs, or `None` if FRR or frr.conf keeps changing.
     async fn settle(&mut self, text: &str) -> Result<Option<Running>, ReloadError> {
@@ -81,6 +99,13 @@ impl Applier {
         config: &NodeConfig,
     ) -> Outcome {
         let digest = hash::short(text);
+        if let Some(running) = self.change_members(loaded.as_deref(), text).await {
+            tracing::info!("updated FRR's neighbors without a reload");
+            self.keep(text).await;
+            self.write_note(digest, daemons, running).await;
+            self.metrics.held_since(self.frr.loaded_at());
+            return Outcome::Holds;
+        }
         let timer = self.metrics.reload_seconds.start_timer();
         let outcome = self.reload(text, loaded, &daemons).await;
         let seconds = timer.stop_and_record();

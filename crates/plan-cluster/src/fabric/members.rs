@@ -29,13 +29,10 @@ use crate::world::FabricSettings;
 use crate::{MANAGED_BY, RA_KEY};
 
 /// Name of the prefix list of what a node may announce.
-pub const LIST: &str = "noverlay-announced";
+pub const LIST: &str = frr::fabric::LIST;
 
 /// `raw.priority` of the fabric's text; that of OVN-Kubernetes is 10.
 const PRIORITY: i64 = 20;
-
-/// Sequence number of the entry in a neighbor's outgoing route-map: generated entries are numbered from 1.
-const ENTRY: u32 = 60_000;
 
 /// Key of a node's own object.
 #[must_use]
@@ -111,7 +108,7 @@ pub(crate) fn peer(
         bfd_profiles: bfd_profiles(settings),
         raw: Some(Raw {
             priority: PRIORITY,
-            config: announcing(settings, addresses),
+            config: frr::fabric::peer_text(settings.asn, addresses),
         }),
         ..empty(peer_key(settings, &node.name), node)
     })
@@ -209,28 +206,6 @@ pub(crate) fn passes_on(running: &str, received: &Received) -> bool {
     }
     let mut ranges = received.values().flatten();
     ranges.all(|range| entries.contains(range_text(range).as_str()))
-}
-
-/// The text by which a neighbor is told what the list has.
-fn announcing(settings: &FabricSettings, addresses: &BTreeSet<IpAddr>) -> String {
-    let mut out = String::new();
-    for ip in addresses {
-        let ipv = word(Family::of(*ip), "ip", "ipv6");
-        let _ = write!(
-            out,
-            "route-map {ip}-out permit {ENTRY}\n match {ipv} address prefix-list {LIST}\nexit\n"
-        );
-    }
-    let _ = writeln!(out, "router bgp {}", settings.asn);
-    for ip in addresses {
-        let family = word(Family::of(*ip), "ipv4", "ipv6");
-        let _ = write!(
-            out,
-            " address-family {family} unicast\n  neighbor {ip} route-reflector-client\n exit-address-family\n"
-        );
-    }
-    out.push_str("exit\n");
-    out
 }
 
 fn word(family: Family, v4: &'static str, v6: &'static str) -> &'static str {
