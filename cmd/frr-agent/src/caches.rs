@@ -2,16 +2,14 @@
 //! In: watches. Out: decoded objects. Invariant: an object that cannot be decoded still says which nodes it selects.
 //! Not here: Secrets (`secrets`).
 
-use api::frr_configuration::FRRConfiguration;
 use api::frr_state::evidence::Evidence;
 use api::frr_state::{BGPSessionState, BGPSessionStateStatus, FRRNodeState, LABEL_NODE};
 use k8s_openapi::api::core::v1::Node as KubeNode;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::core::DynamicObject;
 use kube_edge::cache::watch_labelled;
-use kube_edge::{Cache, Installed, untyped, watch};
+use kube_edge::{Cache, Entry, Installed, untyped, watch};
 use model::ObjectKey;
-use model::frr::Source;
 use model::node::Node;
 use reconcile::WorkQueue;
 use serde_json::Value;
@@ -19,11 +17,12 @@ use serde_json::Value;
 use crate::beside::is_of_frr_k8s;
 use crate::key::{Configuration, Report};
 use crate::report::{MANAGED_BY, Said};
+use crate::sources::Sources;
 
 /// All caches.
 #[derive(Debug, Clone)]
 pub(crate) struct Caches {
-    pub(crate) sources: Cache<Source>,
+    pub(crate) sources: Sources,
     pub(crate) node: Cache<Node>,
     pub(crate) is_shutting_down: tokio::sync::watch::Receiver<bool>,
 }
@@ -47,12 +46,7 @@ impl Caches {
         };
         Self {
             is_shutting_down,
-            sources: installed.watch(
-                untyped::<FRRConfiguration>(client.clone(), Some(namespace)),
-                None,
-                decode,
-                enqueue(),
-            ),
+            sources: Sources::new((client, installed), namespace, queue),
             node: watch(
                 nodes,
                 Some(&format!("metadata.name={node}")),
@@ -62,17 +56,15 @@ impl Caches {
         }
     }
 
-    pub(crate) fn ready(&self) -> bool {
-        self.sources.ready() && self.node.ready()
+    /// The Node, if it exists. `None` until it and the objects for its labels have been listed.
+    pub(crate) fn listed_node(&self, name: &str) -> Option<Option<Entry<Node>>> {
+        let own = self
+            .node
+            .ready()
+            .then(|| self.node.get(&ObjectKey::new("", name)))?;
+        let is_listed = |own: &Entry<Node>| self.sources.for_node(&own.value.labels).ready();
+        own.as_ref().is_none_or(is_listed).then_some(own)
     }
-}
-
-pub(crate) fn decode(object: &DynamicObject) -> Source {
-    let key = ObjectKey::new(
-        object.metadata.namespace.clone().unwrap_or_default(),
-        object.metadata.name.clone().unwrap_or_default(),
-    );
-    api::decode_source(key, api::read_source(object))
 }
 
 /// FRRNodeState as it stands.

@@ -6,7 +6,7 @@
 
 use frr::config::{NodeConfig, NodeInput};
 use model::node::Node;
-use model::{NodeName, ObjectKey, Problem};
+use model::{NodeName, Problem};
 use reconcile::{Action, Reconciler, WorkQueue};
 use telemetry::Readiness;
 use tokio::time::{Duration, Instant};
@@ -100,13 +100,12 @@ impl ConfigurationReconciler {
             return Action::Requeue;
         }
         self.read_bootstrap_file().await;
-        if !self.caches.ready() {
+        let Some(own) = self.caches.listed_node(self.node.as_str()) else {
             // The caches tell when they are filled.
             return self.last_good().await;
-        }
+        };
         self.readiness.set("caches", true);
-        let key = ObjectKey::new("", self.node.as_str());
-        let Some((node, uid)) = self.caches.node.get(&key).map(|e| (e.value, e.uid)) else {
+        let Some((node, uid)) = own.map(|e| (e.value, e.uid)) else {
             tracing::warn!(node = %self.node, "the Node object does not exist; keeping the last good configuration");
             self.metrics.behind(true);
             self.reports.enqueue(Report);
@@ -166,11 +165,13 @@ impl ConfigurationReconciler {
         };
         let current = frr::egress::routes(&self.selected(node).objects, &node.own_addresses());
         let config = self.egress.apply(advertised, &current);
-        self.applier.apply(&frr::render(&config), &config).await;
+        self.applier
+            .apply(&frr::render_shared(&config), &config)
+            .await;
     }
 
     async fn apply_merged(&mut self, config: &NodeConfig, node_uid: &str) -> Outcome {
-        let text = frr::render(config);
+        let text = frr::render_shared(config);
         let outcome = self.applier.apply(&text, config).await;
         if let Some(owner) = self.merged_owner(node_uid)
             && !self.merged.save(&owner, &text).await
@@ -285,7 +286,7 @@ impl ConfigurationReconciler {
     }
 
     fn selected(&self, node: &Node) -> frr::Selected {
-        let sources = &self.caches.sources;
+        let sources = self.caches.sources.for_node(&node.labels);
         sources.with(|map| frr::select(map.values().map(|e| &e.value), &node.labels))
     }
 

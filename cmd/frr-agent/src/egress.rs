@@ -10,15 +10,14 @@ use api::frr_configuration::FRRConfiguration;
 use frr::NodeConfig;
 use frr::egress::Routes;
 use kube::api::ListParams;
-use kube_edge::{Cache, untyped};
-use model::frr::Source;
+use kube_edge::untyped;
 use model::{ObjectKey, Prefix};
 use reconcile::WorkQueue;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use crate::caches::decode;
 use crate::key::Configuration;
+use crate::sources::{Sources, decode};
 
 /// The pause between checks, and the time limit of a request.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -60,7 +59,7 @@ impl Confirmation {
     pub(crate) async fn run(
         self,
         client: kube::Client,
-        sources: Cache<Source>,
+        sources: Sources,
         queue: WorkQueue<Configuration>,
     ) {
         let mut failures = 0_u8;
@@ -88,11 +87,7 @@ impl Confirmation {
 }
 
 /// Whether the API server has the same objects as the cache.
-async fn are_current(
-    client: &kube::Client,
-    sources: &Cache<Source>,
-    keys: BTreeSet<ObjectKey>,
-) -> bool {
+async fn are_current(client: &kube::Client, sources: &Sources, keys: BTreeSet<ObjectKey>) -> bool {
     for key in keys {
         let api = untyped::<FRRConfiguration>(client.clone(), Some(key.namespace.as_str()));
         // Unlike a get, a list needs no permission beyond the watch's.
@@ -100,7 +95,7 @@ async fn are_current(
         let Ok(Ok(list)) = timeout(INTERVAL, api.list(&params)).await else {
             return false;
         };
-        if list.items.first().map(decode) != sources.get(&key).map(|entry| entry.value) {
+        if list.items.first().map(decode) != sources.get(&key) {
             return false;
         }
     }

@@ -26,6 +26,7 @@ mod report;
 mod secrets;
 mod sessions;
 mod shutdown;
+mod sources;
 
 use std::future::Future;
 use std::path::PathBuf;

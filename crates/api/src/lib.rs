@@ -8,6 +8,7 @@
     reason = "the KubeSchema derive repeats each struct inside a function, where pub cannot be reached"
 )]
 
+pub mod audience;
 pub mod cluster_user_defined_network;
 pub mod crds;
 mod decode_frr;

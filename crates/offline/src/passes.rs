@@ -257,7 +257,7 @@ fn put_frr(object: &model::frr::FrrConfiguration, objects: &mut Objects) -> Resu
     if existing.is_some_and(|existing| generated::is_as_wanted(&existing, object)) {
         return Ok(());
     }
-    let object = serde_json::to_value(FRRConfiguration::from(object));
+    let object = serde_json::to_value(api::audience::labeled(object));
     objects.add(object.map_err(|error| error.to_string())?)
 }
 

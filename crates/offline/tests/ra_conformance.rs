@@ -3,7 +3,7 @@
 //! annotations, node selectors, routers in order with every field, BFD profiles, raw text), of NetworkAttachmentDefinitions,
 //! conditions, the last event on the default network, and the nodes' subnets. Where a case differs on purpose, its
 //! `difference.diff` is that difference, every line of it, and `note.md` says why.
-//! Not here: names of objects, which are derived; the managed-by label; annotations of our own (`noverlay.io/`); `NetworkAllocationSucceeded`, OVN-Kubernetes' own;
+//! Not here: names of objects, which are derived; the managed-by label; labels and annotations of our own (`noverlay.io/`); `NetworkAllocationSucceeded`, OVN-Kubernetes' own;
 //! what an API server refuses (the kube tests have case 33).
 #![expect(
     clippy::unwrap_used,
@@ -273,7 +273,7 @@ fn normal_state(state: &Value, labels: &NodeLabels) -> Value {
         list("frrconfigurations").into_iter().partition(is_managed);
     for mut object in others {
         if let Some(labels) = object["labels"].as_object_mut() {
-            labels.remove(MANAGED_BY.0);
+            labels.retain(|key, _| key != MANAGED_BY.0 && !key.starts_with("noverlay.io/"));
         }
         let identity = object["annotations"][RA_KEY].as_str().unwrap();
         let key = format!("{identity} in {}", object["namespace"].as_str().unwrap());

@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use api::frr_configuration::FRRConfiguration;
 use model::NodeName;
 use model::frr::FrrConfiguration;
 use plan_cluster::{RA_KEY, generated};
@@ -17,10 +16,16 @@ impl ClusterReconciler {
     /// The write that an object needs, if it needs one.
     pub(super) fn frr_job(&self, wanted: &Arc<FrrConfiguration>) -> Option<Job> {
         let existing = self.caches.frr.get(&wanted.key);
+        let audience = api::audience::labels(&wanted.node_selector);
+        let is_labeled = |object: &FrrConfiguration| {
+            audience
+                .iter()
+                .all(|(key, value)| object.labels.get(key) == Some(value))
+        };
         if existing.is_some_and(|e| {
             e.value
                 .object
-                .is_ok_and(|s| generated::is_as_wanted(&s, wanted))
+                .is_ok_and(|s| generated::is_as_wanted(&s, wanted) && is_labeled(&s))
         }) {
             return None;
         }
@@ -40,5 +45,5 @@ pub(super) fn node_of(object: &FrrConfiguration) -> Option<NodeName> {
 
 /// The object as the body of an apply.
 pub(super) fn body(object: &FrrConfiguration) -> Value {
-    serde_json::to_value(FRRConfiguration::from(object)).unwrap_or_default()
+    serde_json::to_value(api::audience::labeled(object)).unwrap_or_default()
 }

@@ -1,5 +1,6 @@
 //! The frr-agent on a real FRR, a real API server and peers in network namespaces. One program: each more costs its linking.
 mod bootstrap;
+mod fabric;
 mod failures;
 mod forwarding;
 mod frozen;

@@ -7,6 +7,7 @@ mod declared;
 mod documents;
 mod faults;
 mod features;
+mod fleet;
 mod guides;
 mod harness;
 mod install;
