@@ -40,7 +40,7 @@ class Fleet:
         with closing(server.connect()) as api:
             for number in range(NAMESPACES):
                 create_namespace(api, f"team-{number}")
-            spec = {"podSelector": {}, "ingress": [{"from": [{"podSelector": {}}]}]}
+            spec: object = {"podSelector": {}, "ingress": [{"from": [{"podSelector": {}}]}]}
             policies = "/apis/networking.k8s.io/v1/namespaces/team-0/networkpolicies"
             api.call("POST", policies, {"metadata": {"name": "team"}, "spec": spec})
         lab.run("pod", "add", CLIENT, "web", "-n", "team-0")
