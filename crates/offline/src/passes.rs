@@ -254,6 +254,11 @@ fn put_frr(object: &model::frr::FrrConfiguration, objects: &mut Objects) -> Resu
         let source = api::decode_source(object.key.clone(), Ok(typed));
         source.object.ok()
     });
+    let audience = api::audience::labels(&object.node_selector);
+    let existing = existing.filter(|existing| {
+        let mut labels = audience.iter();
+        labels.all(|(key, value)| existing.labels.get(key) == Some(value))
+    });
     if existing.is_some_and(|existing| generated::is_as_wanted(&existing, object)) {
         return Ok(());
     }
