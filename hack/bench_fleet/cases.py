@@ -163,7 +163,9 @@ class Fleet:
         self.put("join: until a client has reported it, s", time.monotonic() - start)
         time.sleep(10)
         writes = [
-            r for r in self.audit.requests()[seen:] if r.is_write() and r.resource != "leases"
+            r
+            for r in self.audit.requests()[seen:]
+            if r.is_write() and r.resource not in ("leases", "configmaps")
         ]
         # Sessions with simulated nodes keep changing their state, so only new ones count.
         paths = {r.path for r in writes}

@@ -105,7 +105,12 @@ metadata:
   name: noverlay-leader
   namespace: noverlay-system
 rules:
-# The leader's Lease, the relay of Node changes, and the node-agents' heartbeats.
+# The relay of Node changes.
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [node-changes]
+  verbs: [create, patch]
+# The leader's Lease, and the node-agents' heartbeats.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, list, watch, create, update]
@@ -197,10 +202,10 @@ rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [create, patch]
-# In a large cluster, the cluster-manager relays the changes of Nodes through this Lease.
-- apiGroups: [coordination.k8s.io]
-  resources: [leases]
-  resourceNames: [noverlay-node-changes]
+# In a large cluster, the cluster-manager relays the changes of Nodes through this ConfigMap.
+- apiGroups: [""]
+  resources: [configmaps]
+  resourceNames: [node-changes]
   verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

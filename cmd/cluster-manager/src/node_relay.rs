@@ -7,7 +7,7 @@ use kube_edge::cache::relay;
 use kube_edge::{Cache, Leadership};
 use model::node::Node;
 
-/// In a smaller cluster, the kubelets update Nodes less often than the relay would renew its Lease.
+/// In a smaller cluster, the kubelets update Nodes less often than the relay would send heartbeats.
 const FEWEST_NODES: usize = 150;
 const CHECK: Duration = Duration::from_secs(1);
 

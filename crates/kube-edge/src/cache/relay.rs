@@ -1,9 +1,11 @@
 //! Relays the changes of Nodes from the cluster-manager to the node-agents, without the kubelets' periodic status updates.
 //!
-//! One Lease carries consecutive sections of the Node watch. An agent lists and watches the Nodes itself, and closes that watch
+//! One ConfigMap carries consecutive sections of the Node watch. An agent lists and watches the Nodes itself, and closes that watch
 //! only while each section continues where it is. After a gap or a silence, it resumes the watch from the same version.
 //!
-//! Invariant: a failure of the relay delays a change by at most [`SILENCE`], and loses none.
+//! It is not a Lease, because RBAC lets the agents write those.
+//!
+//! Invariant: the relay loses no change, and adds at most [`SILENCE`] to the delay of a watch.
 
 mod publish;
 mod section;
@@ -16,16 +18,15 @@ use std::time::Duration;
 use api::heartbeat::NAMESPACE;
 use futures::StreamExt;
 use futures::stream::BoxStream;
-use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::Node;
+use k8s_openapi::api::core::v1::{ConfigMap, Node};
+use kube::Api;
 use kube::runtime::watcher::{Error, Event};
-use kube::{Api, ResourceExt};
 use model::ObjectKey;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
 pub use self::publish::publish;
-use self::section::{ANNOTATION, LEASE, Section, nodes, version_after};
+use self::section::{KEY, NAME, Section, nodes, version_after};
 use super::item::Item;
 use super::source::{Collection, Text};
 use super::{Cache, Follower, map_event, watch};
@@ -36,7 +37,7 @@ const SILENCE: Duration = publish::HEARTBEAT.saturating_mul(3);
 /// Further sections are dropped, which the reader sees as a gap.
 const BACKLOG: usize = 64;
 
-/// Watches all Nodes. Of a Node's status, `decode` may use only the addresses, and the type and status of the conditions.
+/// Watches all Nodes. Of a Node's status, `decode` may use only the addresses, the boot ID, and the type and status of the conditions.
 /// An entry's version can be older than the Node's.
 pub fn watch_nodes<T: Clone + PartialEq + Send + Sync + 'static>(
     client: &kube::Client,
@@ -44,19 +45,20 @@ pub fn watch_nodes<T: Clone + PartialEq + Send + Sync + 'static>(
     changed: impl Fn(Option<&ObjectKey>) + Send + 'static,
 ) -> Cache<T> {
     let (sender, sections) = mpsc::channel(BACKLOG);
-    let receive = move |lease: &Lease| {
-        if let Some(Ok(section)) = lease
-            .annotations()
-            .get(ANNOTATION)
+    let receive = move |map: &ConfigMap| {
+        if let Some(Ok(section)) = map
+            .data
+            .as_ref()
+            .and_then(|data| data.get(KEY))
             .map(|text| serde_json::from_str(text))
         {
             drop(sender.try_send(section));
         }
     };
-    let leases = Api::namespaced(client.clone(), NAMESPACE);
-    let lease = watch(
-        leases,
-        Some(&format!("metadata.name={LEASE}")),
+    let maps = Api::namespaced(client.clone(), NAMESPACE);
+    let relay = watch(
+        maps,
+        Some(&format!("metadata.name={NAME}")),
         receive,
         |_| {},
     );
@@ -75,7 +77,7 @@ pub fn watch_nodes<T: Clone + PartialEq + Send + Sync + 'static>(
                 }))
             });
             follower.run(&mut items.boxed()).await;
-            drop(lease);
+            drop(relay);
         },
     )
 }

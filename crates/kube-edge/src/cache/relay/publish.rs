@@ -1,4 +1,4 @@
-//! Writes the relay's Lease.
+//! Writes the relay's ConfigMap.
 //!
 //! A failed write is not repeated: the agents see the gap, and get the changes from the API server.
 
@@ -6,28 +6,27 @@ use std::time::Duration;
 
 use api::heartbeat::NAMESPACE;
 use futures::StreamExt;
-use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, MicroTime};
+use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::PostParams;
-use kube::{Api, ResourceExt};
+use kube::api::{Api, Patch, PatchParams};
+use serde_json::json;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::section::{ANNOTATION, LEASE, Recorder, Section, nodes};
+use super::section::{KEY, NAME, Recorder, Section, nodes};
 use crate::client::CALL_DEADLINE;
 
 /// The longest time between two sections.
 pub(super) const HEARTBEAT: Duration = Duration::from_secs(2);
 /// A change waits this long for others.
 const GATHER: Duration = Duration::from_millis(100);
-/// Half of the API server's limit for annotations.
+/// Well below the API server's limit for an object.
 const FULL: usize = 128 << 10;
 
 /// Relays the changes of Nodes until the future is dropped. Only one process should run it.
 pub async fn publish(client: &kube::Client) {
-    let leases = Api::namespaced(client.clone(), NAMESPACE);
+    let maps = Api::namespaced(client.clone(), NAMESPACE);
     let (mut events, mut recorder) = (nodes(client).events(), Recorder::default());
-    let (mut stored, mut is_failing) = (None, false);
+    let mut is_failing = false;
     loop {
         let mut due = Instant::now() + HEARTBEAT;
         while recorder.bytes() < FULL && Instant::now() < due {
@@ -46,32 +45,26 @@ pub async fn publish(client: &kube::Client) {
         let Some(section) = recorder.cut() else {
             continue;
         };
-        let written = timeout(CALL_DEADLINE, write(&leases, stored.take(), &section)).await;
+        let written = timeout(CALL_DEADLINE, write(&maps, &section)).await;
         match written.unwrap_or_else(|elapsed| Err(kube::Error::Service(elapsed.into()))) {
-            Ok(lease) => (stored, is_failing) = (Some(lease), false),
+            Ok(()) => is_failing = false,
             Err(error) if !std::mem::replace(&mut is_failing, true) => {
-                tracing::warn!(%error, "cannot write Lease {LEASE}; until that succeeds, every node-agent watches all Nodes");
+                tracing::warn!(%error, "cannot write ConfigMap {NAME}; until that succeeds, every node-agent watches all Nodes");
             }
             Err(_) => {}
         }
     }
 }
 
-async fn write(
-    leases: &Api<Lease>,
-    stored: Option<Lease>,
-    section: &Section,
-) -> kube::Result<Lease> {
-    let mut lease = match stored {
-        Some(lease) => lease,
-        None => leases.get_opt(LEASE).await?.unwrap_or_default(),
-    };
+async fn write(maps: &Api<ConfigMap>, section: &Section) -> kube::Result<()> {
     let text = serde_json::to_string(section).map_err(kube::Error::SerdeError)?;
-    lease.metadata.name = Some(LEASE.to_owned());
-    lease.annotations_mut().insert(ANNOTATION.to_owned(), text);
-    // One empty entry turns field tracking off, which would add half to each heartbeat.
-    lease.metadata.managed_fields = Some(vec![ManagedFieldsEntry::default()]);
-    lease.spec.get_or_insert_default().renew_time = Some(MicroTime(Timestamp::now()));
-    // An update creates a missing Lease.
-    leases.replace(LEASE, &PostParams::default(), &lease).await
+    // Without the time, an unchanged section would cause no event.
+    let map = json!({
+        "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": NAME},
+        "data": {KEY: text, "time": Timestamp::now().to_string()},
+    });
+    let options = PatchParams::apply("noverlay").force();
+    maps.patch(NAME, &options, &Patch::Apply(map))
+        .await
+        .map(drop)
 }

@@ -11,9 +11,9 @@ use serde_json::{Value, json};
 use crate::cache::item::Identity;
 use crate::cache::source::{Collection, Text};
 
-pub(super) const LEASE: &str = "noverlay-node-changes";
+pub(super) const NAME: &str = "node-changes";
 /// If agents ever need more of a Node, they need a new key.
-pub(super) const ANNOTATION: &str = "noverlay.io/node-changes";
+pub(super) const KEY: &str = "changes";
 
 pub(super) fn nodes(client: &kube::Client) -> Collection {
     Collection {
@@ -127,8 +127,10 @@ impl Recorder {
             let conditions = Vec::from_iter(
                 conditions.map(|c| json!({"type": c.get("type"), "status": c.get("status")})),
             );
-            let status =
-                json!({"addresses": whole.pointer("/status/addresses"), "conditions": conditions});
+            let info = whole
+                .pointer("/status/nodeInfo")
+                .map(|info| json!({"bootID": info.get("bootID")}));
+            let status = json!({"addresses": whole.pointer("/status/addresses"), "conditions": conditions, "nodeInfo": info});
             let mut part = json!({"metadata": whole.get("metadata"), "spec": whole.get("spec"), "status": status});
             let hash = self.hasher.hash_one(part.to_string());
             part.get_mut("metadata")?

@@ -13,7 +13,7 @@ fn node(version: u64, ready: &str) -> Text {
     let node = json!({
         "metadata": {"name": "n1", "resourceVersion": version.to_string(), "labels": {"a": "b"}, "annotations": {"k8s.ovn.org/node-id": "7"}},
         "spec": {"unschedulable": true},
-        "status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.1"}], "conditions": [condition], "images": [{"sizeBytes": version}]},
+        "status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.1"}], "conditions": [condition], "nodeInfo": {"bootID": "first"}, "images": [{"sizeBytes": version}]},
     });
     serde_json::value::to_raw_value(&node).unwrap()
 }
@@ -45,6 +45,19 @@ fn a_section_has_the_relevant_changes_after_a_version_that_it_includes() {
     assert!(
         matches!(&after(10).unwrap()[0], Event::Apply(part) if decode(part) == decode(&node(12, "False")))
     );
+}
+
+#[test]
+fn a_reboot_is_relayed() {
+    let mut recorder = Recorder::default();
+    recorder.record(Event::Apply(node(10, "True")));
+    let rebooted = node(11, "True").get().replace("first", "second");
+    recorder.record(Event::Apply(serde_json::from_str(&rebooted).unwrap()));
+    let Event::Apply(text) = &recorder.cut().unwrap().events_after(10).unwrap()[0] else {
+        panic!("not an update");
+    };
+    let relayed: Node = serde_json::from_str(text.get()).unwrap();
+    assert_eq!(relayed.status.unwrap().node_info.unwrap().boot_id, "second");
 }
 
 #[test]
