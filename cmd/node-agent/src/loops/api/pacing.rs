@@ -133,7 +133,11 @@ fn has_same_faults(networks: [&NetworkRoutes; 2], joining: &Joining<'_>) -> bool
     let unreachable = paths
         .each_ref()
         .map(|p| (p.unreachable, &*p.unreachable_nodes));
-    are_same(gaps, |gap| &gap.node, joining)
+    // A written report that counts a new node as healthy must not outlast that node's failure.
+    let has_worsened = networks[0].expected == networks[1].expected
+        && (gaps[0].0 < gaps[1].0 || gaps[0].0 == 0 && failures[0].0 < failures[1].0);
+    !has_worsened
+        && are_same(gaps, |gap| &gap.node, joining)
         && are_same(failures, |failure| &failure.node, joining)
         && are_same(unreachable, |node| node, joining)
 }

@@ -68,6 +68,7 @@ fn only_counts_and_joining_nodes_wait() {
     assert!(waits(&healthy, report(1000, [0])));
     assert!(waits(&damaged, report(1000, (0..1).chain(20..40))));
 
+    assert!(!waits(&report(1000, []), report(1000, [0])));
     assert!(!waits(&healthy, report(1000, [0, 7])));
     assert!(!waits(&report(999, [7]), report(1000, [0])));
     assert!(!waits(&damaged, report(1000, 19..40)));
