@@ -30,6 +30,14 @@ pub(crate) struct NodeEntry {
     pub(crate) is_leaving: bool,
 }
 
+impl NodeEntry {
+    /// Whether the node's agent may give a pod an address that a Pod of another namespace still lists.
+    pub(crate) fn reuses_addresses(&self) -> bool {
+        let has = |key| self.published.contains_key(key);
+        has(model::node::annotation::CHASSIS_ID) && !has(model::node::annotation::OTHER_ADDRESSES)
+    }
+}
+
 /// The last plan, and what it rests on.
 #[derive(Debug)]
 pub(crate) struct Planned {
@@ -50,6 +58,8 @@ pub(crate) struct Planned {
     pub(crate) networks: Option<Arc<pod_network::Networks>>,
     /// The additional input of the policy component.
     pub(crate) unbuilt_subnets: Option<Arc<agent_policy::Unbuilt>>,
+    /// Whether [`NodeEntry::reuses_addresses`] holds for another node.
+    pub(crate) has_address_reuse: bool,
     /// The additional input of the Services component.
     pub(crate) services: Option<agent_services::NodeState>,
     pub(crate) underlay: Option<Arc<agent_services::Underlay>>,

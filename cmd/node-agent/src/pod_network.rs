@@ -58,6 +58,10 @@ pub(crate) fn start(
         daemon.spawn_source("unbuilt networks", subnets);
         let (policies, task) = agent_policy::start_with_unbuilt(&context, Some(south), unbuilt)?;
         daemon.spawn_source("network policies", task);
+        let reuse = publish(planned.clone(), policies.address_reuse(), |plan| {
+            Some(plan.has_address_reuse)
+        });
+        daemon.spawn_source("address reuse", reuse);
         Some(policies)
     } else {
         None

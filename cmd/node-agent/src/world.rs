@@ -321,6 +321,12 @@ impl World {
             nodes.values().map(|e| e.value.node.name.clone()).collect()
         };
         Planned {
+            has_address_reuse: self.nodes.with(|all| {
+                let own = snapshot.node.as_ref().map(|node| &node.name);
+                all.values().any(|entry| {
+                    entry.value.reuses_addresses() && Some(&entry.value.node.name) != own
+                })
+            }),
             fast_path: crate::fast_path::scope::Scope::of(snapshot, &plan).map(Arc::new),
             plan,
             stale: stale.clone(),

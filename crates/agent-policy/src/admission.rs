@@ -25,6 +25,7 @@ pub(crate) const ANSWER: &str = "the Northbound database to answer";
 pub struct Policies {
     pub(crate) requests: mpsc::UnboundedSender<Request>,
     pub(crate) existing: Existing,
+    pub(crate) address_reuse: watch::Sender<Option<bool>>,
 }
 
 /// A pod's policies could not be applied in time.
@@ -108,6 +109,13 @@ fn has_any<T: Clone>(cache: &Cache<T>, namespace: &str) -> bool {
 }
 
 impl Policies {
+    /// Takes whether another node may give a pod an address that a Pod of another namespace still lists. Only a watch of all
+    /// pods notices that.
+    #[must_use]
+    pub fn address_reuse(&self) -> watch::Sender<Option<bool>> {
+        self.address_reuse.clone()
+    }
+
     /// The namespaces that have a policy. `None` if the cluster has one, or the policies have not been listed yet.
     #[must_use]
     pub fn namespaces(&self) -> Option<BTreeSet<String>> {

@@ -106,6 +106,7 @@ impl Controller {
         let mut resync = Resync::default();
         let mut definitions = self.inputs.admin.existing.installed.clone();
         let mut status = self.client.watch();
+        let mut address_reuse = self.inputs.address_reuse.subscribe();
         let mut south = self.south.as_ref().unwrap_or(&self.client).watch();
         loop {
             let started = Instant::now();
@@ -130,22 +131,14 @@ impl Controller {
                     awaited.unwrap_or("the pod's ports to appear in the Northbound database"),
                 );
             }
-            let timers = [
-                failure.map(|failure| failure.retry_at),
-                self.inputs.stop_at(),
-                self.unlisted.as_ref().map(|_| Instant::now() + RECHECK),
-            ];
-            let retry_at = timers
-                .into_iter()
-                .flatten()
-                .filter(|at| *at > started)
-                .min();
+            let retry_at = self.next_timer(failure, started);
             let event = async {
                 tokio::select! {
                     () = self.wake.notified() => {}
                     () = definitions.changed() => {}
                     Ok(()) = status.changed() => {}
                     Ok(()) = south.changed() => {}
+                    Ok(()) = address_reuse.changed() => {}
                     Ok(()) = self.context.networks.changed() => {}
                     Ok(()) = self.subnets.unbuilt.changed() => {}
                     Some(request) = self.requests.recv() => self.pending.push(request),
@@ -158,6 +151,15 @@ impl Controller {
             };
             check.during(event).await;
         }
+    }
+
+    fn next_timer(&self, failure: Option<&Failure>, after: Instant) -> Option<Instant> {
+        let timers = [
+            failure.map(|failure| failure.retry_at),
+            self.inputs.stop_at(),
+            self.unlisted.as_ref().map(|_| Instant::now() + RECHECK),
+        ];
+        timers.into_iter().flatten().filter(|at| *at > after).min()
     }
 
     /// Passes the networks and administrator policies to the planner. Returns the input that has not been read yet, if any.

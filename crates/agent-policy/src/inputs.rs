@@ -16,7 +16,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::{Api, ResourceExt};
 use model::{NodeName, ObjectKey};
 use plan_policy::{Labels, Planner, Pod, Policy};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use self::admin::AdminInputs;
@@ -65,6 +65,7 @@ pub(crate) struct Inputs {
     pub(crate) admin: AdminInputs,
     local: Pods,
     remote: Remote,
+    pub(crate) address_reuse: watch::Sender<Option<bool>>,
     /// The address sets were planned without some pods, and must be built again when those are loaded.
     is_partial: bool,
     namespaces: Source<Result<Labels, Box<str>>>,
@@ -86,6 +87,7 @@ impl Inputs {
             policies,
             local: watch_pods(kube, None, &format!("spec.nodeName={node}"), wake),
             remote: Remote::default(),
+            address_reuse: watch::Sender::default(),
             is_partial: false,
             namespaces: Source::watch(Api::all(kube.clone()), None, wake, labels, |problem| {
                 Err(problem.into())
@@ -120,7 +122,8 @@ impl Inputs {
 
     /// Starts or stops watching the pods of other nodes, as the last plan requires.
     pub(crate) fn adjust_remote(&mut self, planner: &mut Planner) {
-        let has_ended = self.remote.adjust(planner, |namespace| {
+        let needs_all = *self.address_reuse.borrow() == Some(true);
+        let has_ended = self.remote.adjust(planner, needs_all, |namespace| {
             watch_pods(
                 &self.kube,
                 namespace,

@@ -61,5 +61,13 @@ pub fn start_with_unbuilt(
     let controller = controller::Controller::new(context, south, subnets, receiver)?;
     let existing = controller.inputs.admin.existing.clone();
     let check = Check::new("network-policy", &context.readiness);
-    Ok((Policies { requests, existing }, controller.run(check)))
+    let address_reuse = controller.inputs.address_reuse.clone();
+    Ok((
+        Policies {
+            requests,
+            existing,
+            address_reuse,
+        },
+        controller.run(check),
+    ))
 }

@@ -57,7 +57,7 @@ impl Remote {
         self.0.values().filter_map(|watch| watch.stop_at).min()
     }
 
-    fn needed(&self, planner: &Planner) -> BTreeSet<Option<String>> {
+    fn needed(&self, planner: &Planner, needs_all: bool) -> BTreeSet<Option<String>> {
         if !planner.needs_remote_pods() {
             return BTreeSet::new();
         }
@@ -68,7 +68,7 @@ impl Remote {
             None => {
                 if let Some(names) = planner
                     .peer_namespaces()
-                    .filter(|names| names.len() <= MAX_NAMESPACES)
+                    .filter(|names| !needs_all && names.len() <= MAX_NAMESPACES)
                 {
                     // A selector can ask for a name that no namespace can have, and that must not become part of a URL.
                     return names
@@ -86,9 +86,10 @@ impl Remote {
     pub(super) fn adjust(
         &mut self,
         planner: &Planner,
+        needs_all: bool,
         start: impl Fn(Option<&str>) -> Pods,
     ) -> bool {
-        let (needed, now) = (self.needed(planner), Instant::now());
+        let (needed, now) = (self.needed(planner, needs_all), Instant::now());
         for namespace in &needed {
             let new = || Watch {
                 pods: start(namespace.as_deref()),

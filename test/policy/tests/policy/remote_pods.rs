@@ -319,3 +319,21 @@ fn only_the_namespaces_of_peers_are_watched_until_a_selector_needs_all() {
     fixture.eventually(&from("10.0.0.22"), true);
     assert!(fixture.passes(&from("10.0.0.21")));
 }
+
+#[test]
+fn all_pods_are_watched_if_an_older_agent_may_reuse_addresses() {
+    let Some(fixture) = Fixture::start() else {
+        return;
+    };
+    for (namespace, number) in [("shop", 20), ("other", 22)] {
+        fixture.namespace(namespace, "sales");
+        fixture.pod(namespace, number, "client");
+    }
+    add_policy_with_peers(&fixture);
+    let (component, lists) = start(&fixture);
+    lists.are_allowed.store(true, SeqCst);
+    fixture.attach(&component, "shop", 10, "web");
+    assert!(component.watches_remote_pods(1));
+    component.policies.address_reuse().send_replace(Some(true));
+    wait_for("the watch of all pods", || component.watches_remote_pods(2));
+}

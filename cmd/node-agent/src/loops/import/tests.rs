@@ -75,6 +75,7 @@ fn mk_planned(missing: Option<NotYet>, both: bool) -> Arc<Planned> {
         egress: None,
         host: None,
         fast_path: None,
+        has_address_reuse: false,
         services: None,
         underlay: None,
         networks: None,
