@@ -26,8 +26,13 @@ pub(crate) fn number(root: &Path, name: &str) -> Option<u64> {
 pub(crate) fn apply(root: &Path, ipv6: bool) -> Result<()> {
     set(root, "ipv4/ip_forward", "1")?;
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    // A node that is itself a container cannot change the table's size.
-    if let Err(error) = size_conntrack(root, cores as u64) {
+    // A node that is itself a container cannot change these sizes.
+    let sizes = [
+        size_conntrack(root, cores as u64),
+        // A route reflector's socket holds a TCP MD5 key for each client.
+        raise(root, "core/optmem_max", 1 << 20),
+    ];
+    for error in sizes.into_iter().filter_map(Result::err) {
         system::log(&format!("warning: {error:#}"));
     }
     loosen_reverse_path_filter(root)?;

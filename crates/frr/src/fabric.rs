@@ -19,7 +19,7 @@ pub const SHARED: &str = "noverlay-fabric-";
 /// Generated route-map entries are numbered from 1, so this one comes last.
 const ENTRY: u32 = 60_000;
 /// With fewer nodes as neighbors, the filters cost little and keep the names that frr-k8s gives them.
-const FEWEST: usize = 32;
+const FEWEST: usize = 64;
 
 /// The raw configuration of the object that makes a node with these addresses a neighbor of other nodes.
 #[must_use]

@@ -26,13 +26,13 @@ fn peers(count: u32) -> Vec<FrrConfiguration> {
 
 #[test]
 fn a_small_fabric_keeps_its_filter_names() {
-    let config = merged(&peers(31)).unwrap();
+    let config = merged(&peers(63)).unwrap();
     assert_eq!(render_shared(&config), render(&config));
 }
 
 #[test]
 fn every_neighbor_keeps_its_settings_and_the_content_of_its_filters() {
-    let mut objects = peers(40);
+    let mut objects = peers(70);
     objects[7].routers[0].neighbors[0].receive.all = true;
     let config = merged(&objects).unwrap();
     let (plain, shared) = (render(&config), render_shared(&config));
@@ -59,7 +59,7 @@ fn every_neighbor_keeps_its_settings_and_the_content_of_its_filters() {
 
 #[test]
 fn a_neighbor_that_another_object_refers_to_keeps_its_own_filters() {
-    let mut objects = peers(40);
+    let mut objects = peers(70);
     objects.push(mk_raw("filter", 5, "route-map 192.0.2.1-in deny 1"));
     objects.push(mk_raw(
         "weight",
@@ -74,7 +74,7 @@ fn a_neighbor_that_another_object_refers_to_keeps_its_own_filters() {
 
 #[test]
 fn demoting_an_egress_address_leaves_the_filters_shared() {
-    let objects = peers(40);
+    let objects = peers(70);
     let mut config = merged(&objects).unwrap();
     crate::egress::demote(
         &mut config,

@@ -9,9 +9,14 @@ use serde_json::{Value, json};
 fn client(address: &str, accepted: &str) -> Value {
     let neighbor = json!({"address": address, "asn": 64512, "holdTime": "90s", "keepaliveTime": "30s", "enableGracefulRestart": true,
         "toReceive": {"allowed": {"prefixes": [{"prefix": accepted, "le": 24}]}}});
+    let (ip, family) = if address.contains(':') {
+        ("ipv6", "ipv6")
+    } else {
+        ("ip", "ipv4")
+    };
     let raw = format!(
-        "route-map {address}-out permit 60000\n match ip address prefix-list noverlay-announced\nexit\n\
-         router bgp 64512\n address-family ipv4 unicast\n  neighbor {address} route-reflector-client\n exit-address-family\nexit\n"
+        "route-map {address}-out permit 60000\n match {ip} address prefix-list noverlay-announced\nexit\n\
+         router bgp 64512\n address-family {family} unicast\n  neighbor {address} route-reflector-client\n exit-address-family\nexit\n"
     );
     json!({"apiVersion": "frrk8s.metallb.io/v1beta1", "kind": "FRRConfiguration",
         "metadata": {"name": address, "namespace": "frr-k8s-system", "labels": {"noverlay.io/audience": "route-reflector"}},
@@ -90,24 +95,27 @@ fn filters_become_shared_without_a_reset_and_then_a_join_needs_no_reload() {
     let (since, version) = (fixture.both_up(), reflects(&fixture, true));
     assert!(version.is_number());
 
-    add(&fixture, (1..=30).map(|host| format!("192.0.2.{host}")));
-    loads(&fixture, 32, 1);
+    add(
+        &fixture,
+        (1..=31).flat_map(|host| [format!("192.0.2.{host}"), format!("2001:db8::{host}")]),
+    );
+    loads(&fixture, 64, 2);
     let reloads = || fixture.metric("noverlay_frr_reloads_total", "");
     let before = reloads();
-    add(&fixture, ["192.0.2.31"]);
-    loads(&fixture, 33, 1);
+    add(&fixture, ["2001:db8::32"]);
+    loads(&fixture, 65, 2);
     fixture.delete("192.0.2.1");
-    loads(&fixture, 32, 1);
+    loads(&fixture, 64, 2);
     assert!(before > 0.0 && reloads() == before);
 
     fixture.delete("192.0.2.2");
-    loads(&fixture, 31, 31);
+    loads(&fixture, 63, 63);
     add(&fixture, ["192.0.2.2"]);
-    loads(&fixture, 32, 1);
+    loads(&fixture, 64, 2);
     assert_eq!(reflects(&fixture, true), version);
 
     fixture.api.apply(&client(FAR, "10.129.0.0/16").to_string());
-    loads(&fixture, 32, 2);
+    loads(&fixture, 64, 3);
     reflects(&fixture, false);
     fixture.far_is_undisturbed(since);
 }
