@@ -13,7 +13,7 @@ use model::node::addresses::{
 use model::{Family, Mac, NetworkName, Prefix};
 
 use crate::cidr;
-use crate::matches::{is_management, on_every_node, one_of};
+use crate::matches::{is_management, on_each_node, one_of};
 use crate::policy::Protocol;
 use crate::rows::{Acl, Direction, Verdict};
 use crate::tiers::Rank;
@@ -102,7 +102,10 @@ impl Fabric {
     }
 
     /// Those of the default network, and of one other.
-    fn ranges(&self, network: Option<&NetworkName>) -> impl Iterator<Item = &ClusterSubnet> {
+    fn ranges(
+        &self,
+        network: Option<&NetworkName>,
+    ) -> impl Iterator<Item = &ClusterSubnet> + Clone {
         let visible = self
             .ranges
             .iter()
@@ -169,7 +172,7 @@ impl Fabric {
                 .copied()
                 .chain(own.iter().copied().map(Prefix::host));
             let ranges = || self.ranges(network).filter(|range| in_family(&range.cidr));
-            let management = ranges().filter_map(|range| on_every_node(range, MANAGEMENT));
+            let management = on_each_node(ranges(), MANAGEMENT);
             let hosts = one_of(
                 &field,
                 hosts
@@ -180,8 +183,8 @@ impl Fabric {
             let on_link = match family {
                 Family::V4 => one_of(
                     &field,
-                    ranges()
-                        .filter_map(|range| on_every_node(range, u128::MAX))
+                    on_each_node(ranges(), u128::MAX)
+                        .into_iter()
                         .chain(["224.0.0.0/3".to_owned()]),
                 ),
                 Family::V6 => one_of(&field, ["fe80::/10", "ff00::/8"]),

@@ -38,6 +38,31 @@ pub(crate) fn on_every_node(range: &ClusterSubnet, offset: u128) -> Option<Strin
     masked(range, offset, bits_after(range, range.host_len))
 }
 
+/// The values for the address at `offset` in every node's subnet.
+///
+/// A mask that is not a prefix makes Open vSwitch cache flows for each external address, so few subnets are listed one by one.
+pub(crate) fn on_each_node<'a>(
+    ranges: impl Iterator<Item = &'a ClusterSubnet> + Clone,
+    offset: u128,
+) -> Vec<String> {
+    const MAX_LISTED: usize = 1024;
+    let listed = ranges.clone().flat_map(|range| {
+        let length = range.host_len.max(range.cidr.bits());
+        (0..).map_while(move |index| {
+            range
+                .cidr
+                .subnet(index, length)?
+                .nth(offset & bits_after(range, length))
+        })
+    });
+    if listed.clone().nth(MAX_LISTED).is_some() {
+        return ranges
+            .filter_map(|range| on_every_node(range, offset))
+            .collect();
+    }
+    listed.map(|address| address.to_string()).collect()
+}
+
 /// The values for all addresses of a range except those of management ports. Their number does not depend on the nodes.
 pub(crate) fn except_management(range: &ClusterSubnet) -> impl Iterator<Item = String> {
     let bits = 0..bits_after(range, range.host_len).count_ones();
@@ -59,6 +84,20 @@ mod tests {
     use std::net::Ipv4Addr;
 
     use super::*;
+
+    #[test]
+    fn few_subnets_need_no_mask() {
+        let values = |cidr: &str, offset| {
+            let range = ClusterSubnet {
+                cidr: cidr.parse().unwrap(),
+                host_len: 24,
+            };
+            on_each_node([range].iter(), offset)
+        };
+        assert_eq!(values("10.0.2.0/23", 2), ["10.0.2.2", "10.0.3.2"]);
+        assert_eq!(values("10.0.2.0/24", u128::MAX), ["10.0.2.255"]);
+        assert_eq!(values("10.0.0.0/13", 2), ["10.0.0.2/255.248.0.255"]);
+    }
 
     #[test]
     fn masks_separate_management_ports_from_pods() {
