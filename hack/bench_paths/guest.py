@@ -115,7 +115,7 @@ def main() -> None:
     results = {}
     try:
         check_clock()
-        run("modprobe", "--all", "openvswitch", "vport-geneve", "veth")
+        run("modprobe", "--all", "openvswitch", "vport-geneve", "veth", "nft_fwd_netdev")
         time.sleep(max(0, MINIMUM_UPTIME - time.monotonic()))
         for path, states in job["snapshots"].items():
             with replay.running(states, installation) as nodes:

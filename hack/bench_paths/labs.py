@@ -96,6 +96,12 @@ class Lab:
         """Pauses the node-agents once they have verified both paths, so that `select` lasts."""
         sets = " and ".join(ADDRESS_SETS.values())
         wait_until(f"the node-agents to add their peer to {sets}", self.has_both_paths)
+        wait_until(
+            "the fast path",
+            lambda: all(
+                "map @hops" in pod.node.run("nft", "list ruleset netdev") for pod in self.pods
+            ),
+        )
         for node in NODES:
             lab(self.name, "daemon", "freeze", node, "node-agent")
         yield
@@ -139,7 +145,7 @@ def running(name: str, setup: Setup, *options: str) -> Iterator[Lab]:
 
 
 def adopted(setup: Setup) -> AbstractContextManager[Lab]:
-    return running("dpadopt", setup, *setup.adopt_options())
+    return running("dpadopt", setup, *setup.adopt_options(), "--fast-path")
 
 
 def native(setup: Setup) -> AbstractContextManager[Lab]:

@@ -50,7 +50,9 @@ def site_of(arguments: argparse.Namespace) -> Site:
     if not name.startswith("adopt"):
         return Lab(f"--settings={'cni' if name == 'lab' else name}", *datapath)
     real = arguments.ovn_kubernetes and f"--ovn-kubernetes={arguments.ovn_kubernetes}"
-    return Lab(real or "--adopt", f"--gateway-mode={name.removeprefix('adopt-')}", *datapath)
+    mode = f"--gateway-mode={name.removeprefix('adopt-')}"
+    fast_path = [] if arguments.from_release else ["--fast-path"]
+    return Lab(real or "--adopt", mode, *datapath, *fast_path)
 
 
 def run(site: Site, arguments: argparse.Namespace) -> list[str]:

@@ -134,6 +134,10 @@ pub(crate) struct Outward {
     #[arg(long, conflicts_with_all = ["example", "overlay", "adopt", "ovn_kubernetes"])]
     #[serde(default)]
     pub(crate) fallback: bool,
+    /// Sets `[gateway] fast-path = true` (adopt mode).
+    #[arg(long, conflicts_with_all = ["example", "overlay"])]
+    #[serde(default)]
+    pub(crate) fast_path: bool,
     /// Leave the NIC to the host, as the overlay cni-routed does (needs --gateway-mode local).
     #[arg(long, conflicts_with_all = ["example", "overlay", "adopt", "ovn_kubernetes", "dual_homed"])]
     #[serde(default)]
@@ -188,7 +192,12 @@ impl Outward {
         } else {
             ""
         };
-        path.unwrap_or_default() + &interval.unwrap_or_default() + fallback
+        let fast_path = if self.fast_path {
+            "[gateway]\nfast-path = true\n[no-overlay]\n"
+        } else {
+            ""
+        };
+        path.unwrap_or_default() + &interval.unwrap_or_default() + fallback + fast_path
     }
 
     /// Pods of the default network reach each other over tunnels.
@@ -240,10 +249,16 @@ impl Outward {
             path: _,
             probe_interval: _,
             fallback: _,
+            fast_path: _,
             no_uplink,
             disable_snat_multiple_gws,
         } = self;
-        let mut more: Vec<String> = self.path_keys().lines().map(str::to_owned).collect();
+        let mut more: Vec<String> = self
+            .path_keys()
+            .lines()
+            .filter(|line| !line.starts_with('['))
+            .map(str::to_owned)
+            .collect();
         more.extend(settings.iter().map(|name| format!("settings of {name}")));
         more.extend(no_uplink.then(|| "no uplink".to_owned()));
         more.extend(disable_snat_multiple_gws.then(|| "disable-snat-multiple-gws".to_owned()));
