@@ -321,12 +321,7 @@ impl World {
             nodes.values().map(|e| e.value.node.name.clone()).collect()
         };
         Planned {
-            has_address_reuse: self.nodes.with(|all| {
-                let own = snapshot.node.as_ref().map(|node| &node.name);
-                all.values().any(|entry| {
-                    entry.value.reuses_addresses() && Some(&entry.value.node.name) != own
-                })
-            }),
+            has_address_reuse: self.has_address_reuse(snapshot),
             fast_path: crate::fast_path::scope::Scope::of(snapshot, &plan).map(Arc::new),
             plan,
             stale: stale.clone(),
@@ -342,6 +337,14 @@ impl World {
             egress: self.egress_site(snapshot),
             host: crate::host_needs::HostNeeds::of(snapshot, &self.settings).map(Arc::new),
         }
+    }
+
+    fn has_address_reuse(&self, snapshot: &Snapshot) -> bool {
+        self.nodes.with(|all| {
+            let own = snapshot.node.as_ref().map(|node| &node.name);
+            all.values()
+                .any(|entry| entry.value.reuses_addresses() && Some(&entry.value.node.name) != own)
+        })
     }
 
     fn egress_site(&self, snapshot: &Snapshot) -> Option<Arc<plan_egress::Site>> {
