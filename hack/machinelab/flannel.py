@@ -86,6 +86,8 @@ def install_flannel(machines: Machines) -> None:
     lines = [x for x in cluster.quick_start() if not x.startswith(("kubectl a", "kubectl w"))]
     edits = {"--skip-phases=addon/kube-proxy": "--pod-network-cidr=10.244.0.0/16"}
     cluster.follow(machines, lines, edits)
+    # Without a request, it gets no CPU time on a busy machine, and keeps removed endpoints.
+    kubectl("set resources -n kube-system daemonset/kube-proxy --requests=cpu=100m")
     kubectl("taint node n1 node-role.kubernetes.io/control-plane-")
     kubectl(f"apply -f {host.tools('--flannel')}/kube-flannel.yml")
     kubectl("wait --for=condition=Ready nodes --all --timeout=5m")
