@@ -38,6 +38,14 @@ impl NodeEntry {
     }
 }
 
+/// Completes a node's annotations, so that [`NodeEntry::reuses_addresses`] is false for it.
+pub(crate) fn mark_as_current(annotations: &mut BTreeMap<String, String>) {
+    if annotations.contains_key(model::node::annotation::CHASSIS_ID) {
+        let key = model::node::annotation::OTHER_ADDRESSES.to_owned();
+        annotations.entry(key).or_insert_with(|| "[]".to_owned());
+    }
+}
+
 /// The last plan, and what it rests on.
 #[derive(Debug)]
 pub(crate) struct Planned {

@@ -55,8 +55,9 @@ pub(crate) fn with_other_addresses(snapshot: &Snapshot) -> Option<BTreeMap<Strin
             .iter()
             .flat_map(|node| &node.host_paths.addresses),
     );
-    // Even an empty list is published, because other nodes recognize an older agent by its absence.
-    all.insert(annotation::OTHER_ADDRESSES.to_owned(), array(&others));
+    if !others.is_empty() {
+        all.insert(annotation::OTHER_ADDRESSES.to_owned(), array(&others));
+    }
     Some(all)
 }
 

@@ -124,10 +124,11 @@ impl ApiReconciler {
     async fn annotations(&mut self) -> Result<Action, WriteError> {
         let planned = self.inputs.planned.borrow().clone();
         let wanted = planned.and_then(|planned| planned.plan.annotations.clone());
-        let (Some(own), Some(wanted)) = (self.own(), wanted) else {
+        let (Some(own), Some(mut wanted)) = (self.own(), wanted) else {
             // The Node or the plan brings the next pass.
             return Ok(Action::AwaitChange);
         };
+        crate::planned::mark_as_current(&mut wanted);
         let existing = &own.value.published;
         let same =
             |key: &str, text: &str| existing.get(key).is_some_and(|have| same_json(have, text));
