@@ -146,6 +146,9 @@ def main() -> None:
     results = {}
     try:
         check_clock()
+        # As node-setup sizes it. A profile of new connections fills the default table.
+        run("modprobe", "nf_conntrack", "hashsize=65536")
+        Path("/proc/sys/net/netfilter/nf_conntrack_max").write_text("262144")
         for name, cluster in job["clusters"].items():
             if name in (cases.SHARED, cases.ROUTED):
                 run("modprobe", "--all", "openvswitch", "nft_fwd_netdev", "nft_flow_offload")
