@@ -343,7 +343,7 @@ fn annotate(lab: &Lab) -> Result<()> {
             .words("apply --server-side --validate=false --force-conflicts --field-manager=ovnkube -f -")
             .input(object.to_string())
             .run()?;
-        let none = json!({"metadata": {"annotations": {(HOST_MTU): null}}}).to_string();
+        let none = json!({"metadata": {"annotations": {(HOST_MTU): null, "noverlay.io/other-addresses": null}}}).to_string();
         let patch = ["patch", "node", name, "--type=merge", "--patch", &none];
         kubectl(lab).args(patch).run()?;
     }
