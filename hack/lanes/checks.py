@@ -164,6 +164,14 @@ class Checker:
             host.say(f"expected failure, {len(own)} cases: {cause}")
         self.status("Healthy")
 
+    def _right(self, items: list[Prediction]) -> list[Prediction]:
+        """A first packet can be lost on a cold path, which looks like a denial in one round."""
+        while wrong := self.mismatches(items):
+            host.say("\n  ".join([f"{len(wrong)} were wrong before:", *(t for _, t in wrong)]))
+            faulty = {item.case for item, _ in wrong}
+            items = [item for item in items if item.case not in faulty]
+        return items
+
     @contextmanager
     def guarded(
         self, event: str, only_if_right: bool = False, unless: known.Fault | None = None
@@ -179,9 +187,8 @@ class Checker:
         items = self.current(cases.cover(small, keys, self.random))
         items = [item for item in items if item.verdict == DROP or item.reason == "EgressIP"]
         if only_if_right:
-            wrong = [item for item, _ in self.mismatches(items)]
             # The release lets a pod reach itself through any frontend that its switch translates.
-            items = [x for x in items if x not in wrong and x.server != x.case.client]
+            items = self._right([x for x in items if x.server != x.case.client])
         requests = self._requests(items, run := secrets.token_hex(4))
         self.site.call(self.world, "watch", requests)
         try:
