@@ -145,16 +145,7 @@ fn targets(
     let by_node = Seen::Exactly(node_address);
     let mut targets = Vec::new();
     if own.family() == Family::of(api) {
-        // An advertised network's VRF has the leaves' default route, and never uses the management link.
-        let is_advertised = lab
-            .networks
-            .iter()
-            .any(|n| n.name == one.name && !n.has_tunnels());
-        let by_node = if is_advertised {
-            by_node
-        } else {
-            Seen::Exactly(super::paths::source_for_api(lab, node))
-        };
+        let by_node = Seen::Exactly(super::paths::source_for_api(lab, node));
         targets.push(("API server".to_owned(), api, by_node));
         // OVN-Kubernetes has it by its own port alone, where nobody tells whom he sees.
         if lab.ovn_kubernetes.is_none() && !lab.outward.pod_network {
