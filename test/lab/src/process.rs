@@ -21,6 +21,8 @@ use crate::state::{Lab, text, write_whole};
 
 /// Daemons that get a higher CPU priority: if they are starved, packets are lost and BFD sessions time out.
 const TIME_CRITICAL: [&str; 3] = ["ovs-vswitchd", "bfdd", "bgpd"];
+/// Their priority.
+const NICE: &str = "-10";
 
 /// How a daemon is started.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,6 +67,10 @@ pub(crate) fn start(lab: &Lab, start: Start, restarts: u32) -> Result<Record> {
             tail(&start.log, 10)
         );
     };
+    if TIME_CRITICAL.contains(&start.name.as_str()) {
+        // With autogroups, `nice` applies only within a session, and each daemon has its own. Other kernels lack this file.
+        drop(std::fs::write(format!("/proc/{pid}/autogroup"), NICE));
+    }
     let record = Record {
         start,
         pid,
@@ -80,7 +86,7 @@ fn launch(lab: &Lab, start: &Start) -> Result<i32> {
     // setsid: a terminal's Ctrl-C or hang-up is not for the daemons.
     let namespace = lab.namespace(&start.node);
     let nice: &[&str] = if TIME_CRITICAL.contains(&start.name.as_str()) {
-        &["nice", "-n", "-10"]
+        &["nice", "-n", NICE]
     } else {
         &[]
     };

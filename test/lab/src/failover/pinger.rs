@@ -83,23 +83,23 @@ impl Pinger {
                 if several {
                     name.push_str(&format!(" at {address}"));
                 }
-                pinger.add(name, &lab.pod_namespace(&from.name), *address)?;
+                pinger.add(name, &lab.pod_namespace(&from.name), *address, slower())?;
             }
         }
         Ok(pinger)
     }
 
     /// Starts one for each way.
-    pub(super) fn of(ways: &[Way]) -> Result<Self> {
+    pub(super) fn of(ways: &[Way], slowdown: u32) -> Result<Self> {
         let mut pinger = Self { pairs: Vec::new() };
         for way in ways {
-            pinger.add(way.name.clone(), &way.namespaces.0, way.to)?;
+            pinger.add(way.name.clone(), &way.namespaces.0, way.to, slowdown)?;
         }
         Ok(pinger)
     }
 
-    fn add(&mut self, name: String, namespace: &str, to: IpAddr) -> Result<()> {
-        let pace = PACE * f64::from(slower());
+    fn add(&mut self, name: String, namespace: &str, to: IpAddr, slowdown: u32) -> Result<()> {
+        let pace = PACE * f64::from(slowdown);
         let source = source_address(namespace, to)?;
         let mut child = tool("ping")
             .words(&format!("-n -D -i {pace} -I {source} {to}"))

@@ -126,7 +126,8 @@ pub(super) fn serve(ways: &[Way]) -> Result<()> {
 
 impl Streams {
     /// Starts them on these ways, which are served.
-    pub(super) fn start(lab: &Lab, ways: &[Way]) -> Result<Self> {
+    pub(super) fn start(lab: &Lab, ways: &[Way], slowdown: u32) -> Result<Self> {
+        let pace = PACE * slowdown;
         let ports = Arc::new(Mutex::new(Ports::of(lab)));
         let mut streams = Self {
             over: Arc::default(),
@@ -143,15 +144,17 @@ impl Streams {
                 to: way.to,
             };
             let (stream, over) = (connect(&stays)?, Arc::clone(&streams.over));
-            let work = move || exchange(stream, &stays.name, &over);
+            let work = move || exchange(stream, &stays.name, &over, pace);
             streams.inside = Some(std::thread::spawn(work));
         }
         for way in ways {
             let (over, of, ports) = (Arc::clone(&streams.over), way.clone(), Arc::clone(&ports));
-            (streams.flows).push(std::thread::spawn(move || flows(&of, &ports, &over)));
+            (streams.flows).push(std::thread::spawn(move || flows(&of, &ports, &over, pace)));
             let stream = connect(way)?;
             let (over, name) = (Arc::clone(&streams.over), way.name.clone());
-            (streams.connections).push(std::thread::spawn(move || exchange(stream, &name, &over)));
+            (streams.connections).push(std::thread::spawn(move || {
+                exchange(stream, &name, &over, pace)
+            }));
         }
         Ok(streams)
     }
@@ -281,7 +284,7 @@ impl Ports {
     }
 }
 
-fn flows(way: &Way, ports: &Mutex<Ports>, over: &AtomicBool) -> Seen {
+fn flows(way: &Way, ports: &Mutex<Ports>, over: &AtomicBool, pace: Duration) -> Seen {
     let mut seen = Seen::default();
     let block = || {
         let mut ports = ports.lock().unwrap_or_else(PoisonError::into_inner);
@@ -304,7 +307,7 @@ fn flows(way: &Way, ports: &Mutex<Ports>, over: &AtomicBool) -> Seen {
         } else if open.is_empty() {
             break;
         }
-        std::thread::sleep(PACE * slower());
+        std::thread::sleep(pace);
         open.retain(|(socket, sent)| !seen.is_settled(way, socket, sent.elapsed()));
     }
     let lost = sending.mul_f64(seen.unanswered as f64 / seen.flows.max(1) as f64);
@@ -344,7 +347,7 @@ fn connect(way: &Way) -> Result<TcpStream> {
     stream.with_context(|| format!("cannot connect before the event: {}", way.name))
 }
 
-fn exchange(mut stream: TcpStream, name: &str, over: &AtomicBool) -> Exchanges {
+fn exchange(mut stream: TcpStream, name: &str, over: &AtomicBool, pace: Duration) -> Exchanges {
     let mut all = Exchanges::default();
     while !over.load(Ordering::Relaxed) {
         let (begun, message) = (now(), all.count.to_be_bytes());
@@ -369,7 +372,7 @@ fn exchange(mut stream: TcpStream, name: &str, over: &AtomicBool) -> Exchanges {
             }
         }
         all.longest = all.longest.max(begun.elapsed());
-        std::thread::sleep(PACE * slower());
+        std::thread::sleep(pace);
     }
     all
 }

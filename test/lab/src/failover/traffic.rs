@@ -19,6 +19,10 @@ const BEFORE: Duration = Duration::from_millis(500);
 /// How long traffic runs after an event, for OVN to turn the last rows into flows.
 const AFTER: Duration = Duration::from_secs(2);
 
+/// The full rate serves to time outages, and takes most of a core in the userspace datapath. On a busy machine, it overflows
+/// ovs-vswitchd's receive queues.
+const STATE_ONLY_SLOWDOWN: u32 = 5;
+
 /// The traffic that events run under.
 #[derive(Clone, Copy)]
 pub(super) struct Traffic<'a> {
@@ -48,8 +52,13 @@ impl Traffic<'_> {
         limit: Duration,
         event: impl FnOnce() -> Result<()>,
     ) -> Result<Outcome> {
-        let pinger = Pinger::of(self.ways)?;
-        let streams = Streams::start(self.lab, self.ways)?;
+        let slowdown = slower().max(if self.state_only {
+            STATE_ONLY_SLOWDOWN
+        } else {
+            1
+        });
+        let pinger = Pinger::of(self.ways, slowdown)?;
+        let streams = Streams::start(self.lab, self.ways, slowdown)?;
         std::thread::sleep(BEFORE);
         let start = now();
         event().with_context(|| format!("{name}: {text}"))?;
