@@ -13,13 +13,13 @@ from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import TypedDict
 
-from bench_paths import replay
+from bench_paths import profiler, replay
 from bench_paths.counting import descriptor, loop
 from bench_paths.guest import check_clock
 from bench_paths.hosts import run
 from bench_pods.system import BenchError
 
-from . import cases, profiler, state
+from . import cases, state
 from .cases import Case, Unit
 from .rig import Rig
 

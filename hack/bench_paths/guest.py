@@ -10,13 +10,14 @@ import mmap
 import re
 import sys
 import time
+from collections import defaultdict
 from collections.abc import Callable
 from pathlib import Path
 from typing import TypedDict
 
 from bench_pods.system import BenchError
 
-from . import counting, replay, snapshot, traffic
+from . import counting, profiler, replay, snapshot, traffic
 from .hosts import run
 from .paths import PodPath, verified
 
@@ -93,6 +94,21 @@ def datapath_work(nodes: replay.Replay) -> str:
     return f"{flows:.1f} datapath lookups and {tracked:.1f} conntrack actions"
 
 
+def profile(nodes: replay.Replay) -> str:
+    """The shares of a UDP packet for each kernel module, and for the most expensive functions."""
+    with traffic.udp(nodes.pods) as connection:
+        per_packet(connection, nodes)
+        ends = counting.descriptor(connection.client), counting.descriptor(connection.server)
+        with replay.stopped(nodes.daemons):
+            shares = profiler.shares(lambda: counting.loop("exchanges", *ends, MANY))
+    modules: dict[str, float] = defaultdict(float)
+    for function, share in shares.items():
+        module = re.search(r"\[(.*)\]", function)
+        modules[module[1] if module else "the rest"] += share
+    parts = sorted(modules.items()) + list(shares.items())[:5]
+    return ", ".join(f"{name} {share:.0%}" for name, share in parts)
+
+
 def measure(path: PodPath, nodes: replay.Replay, connections: int) -> Result:
     pods = nodes.pods
     traffic.wait_for_pods(pods)
@@ -105,6 +121,8 @@ def measure(path: PodPath, nodes: replay.Replay, connections: int) -> Result:
             result["loopback"][name] = per_packet(connection, nodes)
     if nodes.daemons:
         result["work"] = datapath_work(nodes)
+    if path == PodPath.HOST:
+        result["work"] += f"; profile: {profile(nodes)}"
     result["fragments"] = traffic.fragmented_datagrams(pods)
     return result
 
