@@ -299,6 +299,7 @@ impl Kernel {
                 .neighbours()
                 .add(device, router)
                 .link_layer_address(&mac.0)
+                .flags(crate::facts::gateway_flags(router))
                 .replace()
                 .execute()
                 .await?;

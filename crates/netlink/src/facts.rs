@@ -11,6 +11,7 @@ use model::kernel::{LinkFact, RuleSelector};
 use model::route::TableId;
 use model::steering;
 use model::{Family, InterfaceAddr, Prefix};
+use netlink_packet_route::neighbour::NeighbourFlags;
 
 use crate::message::{AF_INET, AF_INET6, address, attributes, number};
 
@@ -211,6 +212,15 @@ pub(crate) struct Neighbor {
     pub(crate) payload: Vec<u8>,
 }
 
+/// Every 30 s, Linux discards the path MTUs that it has learned through an IPv6 neighbor that is not a router.
+pub(crate) fn gateway_flags(ip: IpAddr) -> NeighbourFlags {
+    if ip.is_ipv6() {
+        NeighbourFlags::Router
+    } else {
+        NeighbourFlags::empty()
+    }
+}
+
 /// A neighbor: ndmsg of 12 bytes, then attributes. `None` is one that is not permanent, a proxy, or of a link without MACs.
 pub(crate) fn neighbor(payload: &[u8]) -> Result<Option<Neighbor>, &'static str> {
     let (&[_, _, _, _, i, j, k, l, s, t, flags, _], rest) = payload
@@ -226,7 +236,11 @@ pub(crate) fn neighbor(payload: &[u8]) -> Result<Option<Neighbor>, &'static str>
             _ => {}
         }
     }
-    let found = ip.zip(mac).filter(|_| is_permanent);
+    // Earlier releases omitted the flag, so their entries are written again.
+    let is_outdated = protocol == model::kernel::PROTOCOL
+        && ip
+            .is_some_and(|ip| !NeighbourFlags::from_bits_retain(flags).contains(gateway_flags(ip)));
+    let found = ip.zip(mac).filter(|_| is_permanent && !is_outdated);
     Ok(found.map(|(ip, mac)| Neighbor {
         link: u32::from_ne_bytes([i, j, k, l]),
         ip,

@@ -424,7 +424,10 @@ impl Writer {
     ) -> Result<(), PutError> {
         let link = find(links, device)?;
         let add = self.handle.neighbours().add(link.index, ip);
-        let mut add = add.link_layer_address(&mac.0).replace();
+        let mut add = add
+            .link_layer_address(&mac.0)
+            .flags(crate::facts::gateway_flags(ip))
+            .replace();
         let protocol = NeighbourAttribute::Protocol(RouteProtocol::from(PROTOCOL));
         add.message_mut().attributes.push(protocol);
         Ok(add.execute().await?)

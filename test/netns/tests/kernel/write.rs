@@ -549,7 +549,7 @@ fn services_are_held() {
         ),
         (
             "neigh show dev br-ex",
-            "fd69::4 lladdr 0a:58:1b:ac:71:41 PERMANENT",
+            "fd69::4 lladdr 0a:58:1b:ac:71:41 router PERMANENT",
         ),
         (
             "-4 route show table main",
