@@ -12,6 +12,7 @@ mod nodes;
 pub(crate) mod paths;
 pub(crate) mod sessions;
 
+use api::cluster_user_defined_network::Transport;
 use model::node::Node;
 use serde::Serialize;
 
@@ -49,6 +50,10 @@ impl Report {
         let declared = settings.map(|settings| &settings.network.transport);
         let mode = settings.map(|settings| settings.ovn.topology);
         let mut all = vec![networks::default_line(ras, &nodes, in_force, declared)];
+        let is_tunneled = mode == Some(settings::OvnTopology::Build)
+            && all
+                .iter()
+                .all(|line| line.transport == Some(Transport::Geneve));
         all.extend(networks::lines(
             &snapshot.networks,
             attachments,
@@ -56,7 +61,7 @@ impl Report {
             mode,
         ));
         Self {
-            nodes: nodes::lines(snapshot, &nodes),
+            nodes: nodes::lines(snapshot, &nodes, is_tunneled),
             fabric: fabric::line(&nodes),
             networks: all,
             route_advertisements: advertisements::lines(ras),

@@ -83,6 +83,22 @@ fn a_node_that_gets_no_subnet_on_purpose_is_no_fault() {
 }
 
 #[test]
+fn a_default_network_on_geneve_needs_no_report() {
+    for (transport, expected) in [("geneve", Some(0)), ("no-overlay", None)] {
+        let mut cluster = Cluster::managed("build");
+        cluster.config = cluster
+            .config
+            .map(|text| text.replace("= no-overlay", &format!("= {transport}")));
+        cluster.remove("RouteAdvertisements");
+        cluster.get("NodeRoutes", "n1")["status"]["networks"][0]["name"] = json!("cluster_udn_red");
+        assert_eq!(
+            crate::facts::Report::of(&cluster.snapshot()).nodes[0].expected,
+            expected
+        );
+    }
+}
+
+#[test]
 fn a_cluster_on_geneve_says_so_and_fails_no_check() {
     let mut cluster = Cluster::managed("adopt");
     cluster.config = Some("[default]\ntransport = geneve\n".to_owned());
