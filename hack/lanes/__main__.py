@@ -67,6 +67,7 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
         "upgrade": arguments.from_release,
         "policies": site.has_features,
         "fast-path": site.is_kernel and not (site.is_shared or site.is_adopted),
+        "flows": not site.is_adopted,
         "mistakes": not site.is_adopted,
     }
     failed = []

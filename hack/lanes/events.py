@@ -11,6 +11,7 @@ from machinelab import host
 
 from . import known, policies
 from .checks import Checker
+from .flows import flows
 from .oracle import PASS, SPEAKER_LABEL
 from .population import BALANCERS, NODES, Population, crd, egress_ip, having
 from .probe import VXLAN
@@ -231,6 +232,7 @@ EVENTS: dict[str, Callable[[Checker], None]] = {
     "table": Checker.table,
     "fast-path": fast_path,
     "why": partial(Checker.why, count=100),
+    "flows": flows,
     "flush": flush,
     "restarts": restarts,
     "policies": new_policies,

@@ -115,6 +115,11 @@ class Lab(Site):
             host.run(*self.command, "pod", "add", pod["spec"]["nodeName"], name, "-n", namespace)
             self._start_probe(f"{namespace}.{name}", f"{namespace}.{name}")
 
+    def flows(self) -> str:
+        command = [*self.command, "noverlay", "flows", "--output=json", "--log-file"]
+        logs = {node: self.directory / node / "ovn-controller.log" for node in NODES}
+        return "".join(host.run(*command, log, f"--node={node}") for node, log in logs.items())
+
     def world(self) -> World:
         if self.has_features:
             return super().world()

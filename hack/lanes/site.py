@@ -102,6 +102,11 @@ class Site(ABC):
         host.require(done.stdout, f"noverlay {line}: {done.stderr}")
         return dict(json.loads(done.stdout))
 
+    def flows(self) -> str:
+        """The policy logs, as JSON lines."""
+        words = ["flows", "--output=json", "--since=1h", "--request-timeout=1m"]
+        return host.run(*self.client("noverlay", words))
+
     def world(self) -> World:
         own = self.get(f"{','.join(KINDS + NETWORKS)} -A -l lane")
         return World(own + self.get("nodes,namespaces"), self.surroundings)

@@ -309,6 +309,10 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [list]
+# noverlay flows: whether nodes have dropped records.
+- apiGroups: [""]
+  resources: [events]
+  verbs: [list]
 # noverlay why --port and bundle: what decides a connection.
 - apiGroups: [""]
   resources: [services]
@@ -360,6 +364,10 @@ rules:
 - apiGroups: [""]
   resources: [pods]
   verbs: [list]
+# noverlay flows: the policy logs.
+- apiGroups: [""]
+  resources: [pods/log]
+  verbs: [get]
 # The agents' heartbeats.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]

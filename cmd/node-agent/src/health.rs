@@ -135,7 +135,7 @@ pub(crate) fn start(daemon: &mut Daemon, sources: &Sources) -> anyhow::Result<()
     let routes_written = Arc::clone(&sources.routes_written);
     let increments = increment_after_writes(observer.north.probe.clone(), routes_written);
     daemon.spawn_source("nb_cfg", increments);
-    if let Some(directory) = liveness::run_directory(&sources.settings.ovn_north.address) {
+    if let Some(directory) = crate::appctl::run_directory(&sources.settings.ovn_north.address) {
         let increment = Arc::clone(&sources.routes_written);
         daemon.spawn_source("ovn-liveness", liveness::run(directory, increment));
     }

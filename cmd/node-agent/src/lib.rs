@@ -16,6 +16,7 @@
 //! ```
 
 mod adopt;
+mod appctl;
 pub mod databases;
 mod fabric_guard;
 mod fast_path;
@@ -36,6 +37,7 @@ pub mod paths;
 mod planned;
 mod pod_bypass;
 mod pod_network;
+mod policy_logs;
 mod probing;
 mod refused_vrfs;
 mod routed_links;

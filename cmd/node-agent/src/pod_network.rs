@@ -52,17 +52,7 @@ pub(crate) fn start(
         transactions: sources.metrics.transactions.clone(),
     };
     let policies = if enabled.network_policy {
-        let south = databases::south(&sources.settings)?;
-        let (sender, unbuilt) = watch::channel(None);
-        let subnets = publish(planned.clone(), sender, |plan| plan.unbuilt_subnets.clone());
-        daemon.spawn_source("unbuilt networks", subnets);
-        let (policies, task) = agent_policy::start_with_unbuilt(&context, Some(south), unbuilt)?;
-        daemon.spawn_source("network policies", task);
-        let reuse = publish(planned.clone(), policies.address_reuse(), |plan| {
-            Some(plan.has_address_reuse)
-        });
-        daemon.spawn_source("address reuse", reuse);
-        Some(policies)
+        Some(start_policies(daemon, &context, sources, planned)?)
     } else {
         None
     };
@@ -86,6 +76,34 @@ pub(crate) fn start(
         services::start(daemon, &context, sources, planned, policies, egress)?;
     }
     Ok(())
+}
+
+fn start_policies(
+    daemon: &mut Daemon,
+    context: &Context,
+    sources: &Sources,
+    planned: &PlannedReceiver,
+) -> anyhow::Result<agent_policy::Policies> {
+    let south = databases::south(&sources.settings)?;
+    let (sender, unbuilt) = watch::channel(None);
+    let subnets = publish(planned.clone(), sender, |plan| plan.unbuilt_subnets.clone());
+    daemon.spawn_source("unbuilt networks", subnets);
+    let (policies, task) = agent_policy::start_with_unbuilt(context, Some(south), unbuilt)?;
+    let (name, text) = sources.configuration.now().file.clone().unwrap_or_default();
+    policies.set_log_rate(settings::parse_log_rate(&name, &text)?);
+    daemon.spawn_source("network policies", task);
+    let reuse = publish(planned.clone(), policies.address_reuse(), |plan| {
+        Some(plan.has_address_reuse)
+    });
+    daemon.spawn_source("address reuse", reuse);
+    if let Some(directory) = crate::appctl::run_directory(&sources.settings.ovn_north.address) {
+        let bridges = host::BridgeControl::new(sources.settings.ovs_rundir.clone());
+        daemon.spawn_source(
+            "policy logs",
+            crate::policy_logs::Counter::new(context, directory, bridges)?.run(),
+        );
+    }
+    Ok(policies)
 }
 
 fn start_pods(

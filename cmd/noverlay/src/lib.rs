@@ -11,6 +11,7 @@ mod convert;
 mod diagnosis;
 mod examples;
 mod facts;
+mod flows;
 mod output;
 mod pages;
 mod plan;
@@ -115,17 +116,22 @@ pub fn arguments(words: impl IntoIterator<Item = OsString>) -> Arguments {
 
 /// [`Command`] is exhaustive and released, so newer commands are added here.
 fn all_commands() -> clap::Command {
-    Arguments::command().subcommand(router_config::Arguments::command())
+    Arguments::command()
+        .subcommand(router_config::Arguments::command())
+        .subcommand(flows::Arguments::command())
 }
 
 /// Parses and runs any command, including those that [`Command`] lacks. The exit status is that of [`main`].
 pub fn run_command_line(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     let matches = parse(all_commands(), words);
-    let Some(own) = matches.subcommand_matches(router_config::NAME) else {
+    let Some((name @ (router_config::NAME | flows::NAME), own)) = matches.subcommand() else {
         return main(decode(&matches));
     };
     let source = Source::new(matches.get_one("kubeconfig").cloned(), decode(&matches));
-    exit_code(source.and_then(|source| Ok(shown(&router_config::run(decode(own), &source)?))))
+    exit_code(source.and_then(|source| match name {
+        flows::NAME => flows::run(&decode(own), &source),
+        _ => Ok(shown(&router_config::run(decode(own), &source)?)),
+    }))
 }
 
 fn decode<T: FromArgMatches>(matches: &clap::ArgMatches) -> T {

@@ -45,7 +45,7 @@ pub struct SourceArguments {
 pub(crate) const GLOBAL_OPTIONS: &str = "Global options";
 
 /// kubectl's syntax: a Go duration, or a number of seconds.
-fn timeout(text: &str) -> Result<Duration, &'static str> {
+pub(crate) fn timeout(text: &str) -> Result<Duration, &'static str> {
     let seconds = text.parse::<u32>().ok().map(u64::from);
     let duration = seconds.map(Duration::from_secs);
     duration

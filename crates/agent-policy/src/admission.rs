@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
@@ -25,6 +26,7 @@ pub(crate) const ANSWER: &str = "the Northbound database to answer";
 pub struct Policies {
     pub(crate) requests: mpsc::UnboundedSender<Request>,
     pub(crate) existing: Existing,
+    pub(crate) log_rate: Arc<AtomicU32>,
     pub(crate) address_reuse: watch::Sender<Option<bool>>,
 }
 
@@ -70,7 +72,7 @@ impl Request {
     }
 }
 
-type AdminKind = (ApiResource, Cache<Arc<plan_policy::AdminPolicy>>);
+type AdminKind = (ApiResource, Cache<decode::admin::Watched>);
 
 /// The policies of all kinds.
 #[derive(Debug, Clone)]
@@ -109,6 +111,11 @@ fn has_any<T: Clone>(cache: &Cache<T>, namespace: &str) -> bool {
 }
 
 impl Policies {
+    /// Sets how many records each ACL may log per second. Call it before running the loop.
+    pub fn set_log_rate(&self, rate: u32) {
+        self.log_rate.store(rate.max(1), Ordering::Relaxed);
+    }
+
     /// Takes whether another node may give a pod an address that a Pod of another namespace still lists. Only a watch of all
     /// pods notices that.
     #[must_use]

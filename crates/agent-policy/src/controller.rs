@@ -8,6 +8,7 @@
 //! transaction, ovn-northd 25.03.0 can advance `sb_cfg` before its retry commits, so the Southbound copy of `nb_cfg` must agree.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use agent_core::Context;
@@ -71,6 +72,7 @@ pub(crate) struct Controller {
     committed: Vec<(i64, Request)>,
     failure: Option<Failure>,
     backoff: Backoff,
+    pub(crate) log_rate: Arc<AtomicU32>,
 }
 
 impl Controller {
@@ -98,6 +100,7 @@ impl Controller {
             pending: Vec::new(),
             committed: Vec::new(),
             failure: None,
+            log_rate: Arc::new(north::meter::DEFAULT_RATE.into()),
             backoff: Backoff::new(Duration::from_millis(20), Duration::from_secs(5)),
         })
     }
@@ -305,7 +308,11 @@ impl Controller {
             .planned(&changes.policies, &self.planner, &self.inputs);
         self.inputs.adjust_remote(&mut self.planner);
         let is_complete = self.inputs.is_complete();
-        self.tracker.diff(replica, &self.planner, is_complete)
+        let transaction = self.tracker.diff(replica, &self.planner, is_complete)?;
+        if !self.planner.has_logging() {
+            return Ok(transaction);
+        }
+        north::meter::ensure(transaction, replica, self.log_rate.load(Ordering::Relaxed))
     }
 
     /// Returns the new `nb_cfg` if the transaction selects it. The server sends its monitor updates before its reply, so the

@@ -1,6 +1,7 @@
 //! Decodes Kubernetes objects into the planner's inputs.
 
 pub mod admin;
+pub mod logging;
 pub mod peers;
 pub mod pod;
 pub mod policy;

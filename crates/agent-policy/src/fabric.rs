@@ -217,6 +217,7 @@ impl Guard {
                     transaction,
                     (&name, ids),
                     ([switch.port].into(), &acls),
+                    None,
                     actual,
                     replica,
                 )?;

@@ -15,6 +15,7 @@ use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::{Api, ResourceExt};
 use model::{NodeName, ObjectKey};
+use plan_policy::logging::Logging;
 use plan_policy::{Labels, Planner, Pod, Policy};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -28,11 +29,15 @@ use crate::decode;
 /// Completed pods can outnumber running ones, and no longer own their addresses.
 const NOT_COMPLETED: &str = "status.phase!=Succeeded,status.phase!=Failed";
 
-impl<T: Clone, E: Clone + ToString> Source<Result<T, E>> {
+impl<T: Clone> Source<T> {
     /// The UID of an object that policies cannot use, and the reason.
-    fn problem(&self, key: &ObjectKey) -> Option<(String, String)> {
+    fn problem<E: ToString>(
+        &self,
+        key: &ObjectKey,
+        error: fn(T) -> Option<E>,
+    ) -> Option<(String, String)> {
         let entry = self.cache.get(key)?;
-        Some((entry.uid, entry.value.err()?.to_string()))
+        Some((entry.uid, error(entry.value)?.to_string()))
     }
 }
 
@@ -68,7 +73,7 @@ pub(crate) struct Inputs {
     pub(crate) address_reuse: watch::Sender<Option<bool>>,
     /// The address sets were planned without some pods, and must be built again when those are loaded.
     is_partial: bool,
-    namespaces: Source<Result<Labels, Box<str>>>,
+    namespaces: Source<(Result<Labels, Box<str>>, Logging)>,
     /// The versions of admitted pods that are newer than the cache's.
     ahead: BTreeMap<ObjectKey, u64>,
 }
@@ -77,7 +82,12 @@ impl Inputs {
     pub(crate) fn watch(kube: &kube::Client, node: &NodeName, wake: &Arc<Notify>) -> Self {
         let policy = |object: &NetworkPolicy| Arc::new(decode::policy::decode(object));
         let unreadable = |problem: &str| Arc::new(decode::policy::unreadable(problem));
-        let labels = |object: &Namespace| decode::labels(object.labels()).map_err(Box::from);
+        let labels = |object: &Namespace| {
+            (
+                decode::labels(object.labels()).map_err(Box::from),
+                decode::logging::valid("Namespace", object),
+            )
+        };
         let policies = Source::watch(Api::all(kube.clone()), None, wake, policy, unreadable);
         Self {
             kube: kube.clone(),
@@ -90,7 +100,7 @@ impl Inputs {
             address_reuse: watch::Sender::default(),
             is_partial: false,
             namespaces: Source::watch(Api::all(kube.clone()), None, wake, labels, |problem| {
-                Err(problem.into())
+                (Err(problem.into()), Logging::new())
             }),
             ahead: BTreeMap::new(),
         }
@@ -155,10 +165,14 @@ impl Inputs {
             let namespace = ObjectKey::new("", pod.namespace.as_str());
             problems.extend(
                 self.namespaces
-                    .problem(&namespace)
+                    .problem(&namespace, |(labels, _)| labels.err())
                     .map(|found| (namespace, found)),
             );
-            problems.extend(self.local.problem(&pod).map(|found| (pod, found)));
+            problems.extend(
+                self.local
+                    .problem(&pod, Result::err)
+                    .map(|found| (pod, found)),
+            );
         }
         problems
     }
@@ -175,12 +189,14 @@ impl Inputs {
     /// Passes on the changes since the previous call.
     pub(crate) fn update(&mut self, planner: &mut Planner) {
         for key in self.namespaces.take_changed() {
-            let labels = self
+            let (labels, logging) = self
                 .namespaces
                 .cache
                 .get(&key)
-                .and_then(|entry| entry.value.ok());
-            planner.set_namespace(&key.name, labels);
+                .map(|entry| entry.value)
+                .unzip();
+            planner.set_namespace(&key.name, labels.and_then(Result::ok));
+            planner.set_logging(&key.name, logging.unwrap_or_default());
         }
         let mut pods = self.local.take_changed();
         let mut listed = Vec::new();

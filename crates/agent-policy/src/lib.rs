@@ -22,8 +22,12 @@ use ovsdb::ClientConfig;
 use tokio::sync::watch;
 
 pub use admission::{AdmitError, Policies};
+pub use north::meter::LOG_METER;
 pub use removal::remove_rows;
 pub use subnets::{Subnets, Unbuilt};
+
+/// The reason of a Node's event about policy log records that the rate limit dropped.
+pub const RECORDS_DROPPED: &str = "PolicyLogRecordsDropped";
 
 /// Starts the watches. Returns the handle for admitting pods, and the loop, which the caller must run and which never ends.
 ///
@@ -67,6 +71,7 @@ pub fn start_with_unbuilt(
             requests,
             existing,
             address_reuse,
+            log_rate: Arc::clone(&controller.log_rate),
         },
         controller.run(check),
     ))

@@ -4,6 +4,7 @@
 
 pub(crate) mod diff;
 mod hold;
+pub(crate) mod meter;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -40,6 +41,7 @@ pub(crate) fn monitor() -> Vec<MonitorTable> {
         MonitorTable::new(PORT_GROUP, &["name", "ports", "acls", "external_ids"]),
         MonitorTable::new(ADDRESS_SET, &["name", "addresses", "external_ids"]),
         MonitorTable::new(ACL, &acl).optional(&["tier"]),
+        meter::monitor(),
     ]
 }
 
@@ -296,7 +298,7 @@ impl Tracker {
                 self.groups.postponed.insert(name.clone());
                 continue;
             }
-            transaction = diff::port_group(transaction, name, desired, actual, replica)?;
+            transaction = diff::port_group(transaction, name, planner, actual, replica)?;
         }
         Ok(transaction)
     }

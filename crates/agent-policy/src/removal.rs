@@ -9,10 +9,10 @@ use prometheus::IntCounterVec;
 use reconcile::Backoff;
 use telemetry::Chain;
 
-use crate::north::{ADDRESS_SET, PORT_GROUP};
+use crate::north::{ADDRESS_SET, PORT_GROUP, meter};
 
 /// The database deletes the ACLs with their port groups.
-const TABLES: [&str; 2] = [PORT_GROUP, ADDRESS_SET];
+const TABLES: [&str; 3] = [PORT_GROUP, ADDRESS_SET, meter::TABLE];
 
 /// Deletes all rows of NetworkPolicies in one transaction, and retries until none is left. It needs no API server.
 pub async fn remove_rows(north: ClientConfig, transactions: IntCounterVec) {

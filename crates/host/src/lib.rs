@@ -93,6 +93,17 @@ impl BridgeControl {
         Ok(lines.all(|line| !line.starts_with(['+', '-']) || is_excluded(line, &self.excluded)))
     }
 
+    /// The output of `ovs-ofctl meter-stats`.
+    ///
+    /// # Errors
+    /// If the bridge cannot be reached.
+    pub async fn meter_statistics(&self, bridge: &str) -> Result<String, FlowError> {
+        match self.run("meter-stats", bridge, &[], String::new()).await? {
+            (0, output) => Ok(output),
+            (_, output) => Err(failed("meter-stats", bridge, output)),
+        }
+    }
+
     /// The output of `ovs-ofctl diff-flows`.
     async fn differences(&self, bridge: &str, flows: &[Flow]) -> Result<String, FlowError> {
         let (code, said) = self

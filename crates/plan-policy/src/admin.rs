@@ -29,11 +29,19 @@ impl AdminPolicy {
         self.ingress.iter().chain(&self.egress)
     }
 
-    /// The number of ACL priorities that it needs. Consecutive rules with the same action share one.
-    pub(crate) fn levels(&self) -> usize {
-        let runs = |rules: &[AdminRule]| rules.chunk_by(|a, b| a.action == b.action).count();
-        runs(&self.ingress).max(runs(&self.egress))
+    /// The number of ACL priorities that it needs.
+    pub(crate) fn levels(&self, is_logged: bool) -> usize {
+        runs(&self.ingress, is_logged)
+            .count()
+            .max(runs(&self.egress, is_logged).count())
     }
+}
+
+/// The consecutive rules that share an ACL priority. OVN logs any match among those, so logged rules do not share if they fit.
+pub(crate) fn runs(rules: &[AdminRule], is_logged: bool) -> impl Iterator<Item = &[AdminRule]> {
+    const MAX_SEPARATE: usize = 1000;
+    let may_share = !is_logged || rules.len() > MAX_SEPARATE;
+    rules.chunk_by(move |a, b| may_share && a.action == b.action)
 }
 
 /// The groups of policies, in the order of evaluation.

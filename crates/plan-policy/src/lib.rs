@@ -21,6 +21,7 @@ pub mod cidr;
 mod decision;
 pub mod fabric;
 mod hosts;
+pub mod logging;
 mod matches;
 mod peers;
 mod planner;

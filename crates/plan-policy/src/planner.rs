@@ -12,6 +12,7 @@ use model::{NetworkName, ObjectKey};
 
 use crate::budget::{Budget, Cost};
 use crate::decision::{self, Connection, Decision};
+use crate::logging::{Logger, Logs};
 use crate::peers::{Filter, PeerIndex, in_namespace};
 use crate::pod::{Pod, PortId, SwitchPort};
 use crate::policy::Policy;
@@ -41,6 +42,7 @@ pub struct Planner {
 #[derive(Debug, Default)]
 struct Applied {
     groups: Vec<String>,
+    logs: Logs,
     sets: BTreeSet<(Scope, Filter)>,
     cost: Cost,
     /// Whether the result depends on the pods of other nodes.
@@ -393,6 +395,7 @@ impl Planner {
                 ranking: &self.ranking,
                 index: &mut self.index,
                 used: &mut applied.sets,
+                logger: Logger::new(key, self.ranking.logging_of(key)),
             };
             let group = PortGroup {
                 policy: key.clone(),
@@ -400,6 +403,7 @@ impl Planner {
                 ports: members.iter().map(|member| member.id).collect(),
                 acls: renderer.acls(&policy.expanded()),
             };
+            applied.logs.append(&mut renderer.logger.logs);
             self.groups.insert(name.clone(), group);
             applied.groups.push(name);
             applied.cost.rows += policy.rows();
@@ -414,6 +418,18 @@ impl Planner {
     #[must_use]
     pub fn port_groups(&self) -> &BTreeMap<String, PortGroup> {
         &self.groups
+    }
+
+    /// The logged ACLs of a policy's port groups.
+    #[must_use]
+    pub fn logs(&self, policy: &ObjectKey) -> Option<&Logs> {
+        self.applied.get(policy).map(|applied| &applied.logs)
+    }
+
+    /// Whether logging is on for any namespace or policy.
+    #[must_use]
+    pub fn has_logging(&self) -> bool {
+        !self.ranking.logging.is_empty()
     }
 
     /// The desired address sets, by name.

@@ -8,9 +8,10 @@ use std::sync::Arc;
 use model::address::ClusterSubnet;
 use model::{Family, NetworkName, ObjectKey, Prefix};
 
-use crate::admin::{Action, AdminPolicy, AdminRule, Node, Tier};
+use crate::admin::{Action, AdminPolicy, AdminRule, Node, Tier, runs};
 use crate::cidr;
 use crate::hosts::Hosts;
+use crate::logging::Logging;
 use crate::matches::is_management;
 use crate::peers::in_namespace;
 use crate::policy::{Peers, Rule};
@@ -29,6 +30,8 @@ pub(crate) struct Ranking {
     pub(crate) subnets: BTreeMap<NetworkName, Vec<Prefix>>,
     pub(crate) pod_ranges: BTreeMap<NetworkName, Vec<ClusterSubnet>>,
     pub(crate) has_tiers: bool,
+    /// By the name of a namespace, or by the key of a cluster-scoped policy, which has a colon.
+    pub(crate) logging: BTreeMap<String, Logging>,
 }
 
 /// The pods that rules are resolved for.
@@ -47,6 +50,14 @@ pub(crate) struct Resolved {
 }
 
 impl Ranking {
+    pub(crate) fn logging_of(&self, policy: &ObjectKey) -> Option<&Logging> {
+        self.logging.get(if policy.namespace.is_empty() {
+            &policy.name
+        } else {
+            &policy.namespace
+        })
+    }
+
     /// The policies that can select the pods of a namespace.
     pub(crate) fn candidates<'a>(
         &'a self,
@@ -97,7 +108,8 @@ impl Ranking {
         if !self.has_tiers {
             return Some("OVN has no ACL tiers, so only Deny rules apply; use OVN 23.06 or later");
         }
-        let last = self.first_level(key, policy) + policy.levels() - 1;
+        let last =
+            self.first_level(key, policy) + policy.levels(self.logging_of(key).is_some()) - 1;
         let is_full = Rank::rule(policy.tier, last, Action::Deny).is_none();
         is_full.then_some(
             "its tier has no ACL priority left, so its last rules allow nothing; use fewer rules",
@@ -116,7 +128,7 @@ impl Ranking {
             Direction::Egress => &policy.egress,
         };
         let runs =
-            (self.first_level(key, policy)..).zip(rules.chunk_by(|a, b| a.action == b.action));
+            (self.first_level(key, policy)..).zip(runs(rules, self.logging_of(key).is_some()));
         let rules = runs.flat_map(|(level, run)| run.iter().map(move |rule| (level, rule)));
         let resolved = rules.enumerate().filter_map(|(index, (level, rule))| {
             let rank = self.rank(policy.tier, level, rule.action, subjects.is_certain)?;

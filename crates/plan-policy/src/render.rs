@@ -11,6 +11,7 @@ use model::address::ClusterSubnet;
 use model::{Family, NetworkName, ObjectKey};
 
 use crate::admin::{Action, AdminPolicy, Tier};
+use crate::logging::Logger;
 use crate::matches::{except_management, on_every_node, one_of};
 use crate::peers::{Filter, PeerIndex};
 use crate::pod::{Pod, PortId, SwitchPort};
@@ -42,6 +43,7 @@ pub(crate) struct Renderer<'a> {
     pub(crate) index: &'a mut PeerIndex,
     /// Collects the address sets that the ACLs use.
     pub(crate) used: &'a mut BTreeSet<(Scope, Filter)>,
+    pub(crate) logger: Logger<'a>,
 }
 
 /// Alternative terms. An empty list matches nothing.
@@ -55,16 +57,20 @@ impl Renderer<'_> {
             (Direction::Egress, &policy.egress),
         ] {
             let Some(rules) = rules else { continue };
-            let mut allowed = self.always_allowed(direction);
-            for rule in rules {
-                allowed.extend(self.rule(direction, rule));
+            let allowed = self.always_allowed(direction);
+            for (index, rule) in rules.iter().enumerate() {
+                for term in self.rule(direction, rule) {
+                    let acl = self.acl(direction, Verdict::Allow, &term);
+                    acls.extend(self.logger.apply(acl, Action::Accept, Some(index)));
+                }
             }
             acls.extend(
                 allowed
                     .iter()
                     .map(|term| self.acl(direction, Verdict::Allow, term)),
             );
-            acls.insert(self.acl(direction, Verdict::Drop, "ip"));
+            let isolation = self.acl(direction, Verdict::Drop, "ip");
+            acls.extend(self.logger.apply(isolation, Action::Deny, None));
             acls.extend(self.keep_blocked(direction, NETWORK_POLICY_TIER));
         }
         acls
@@ -97,9 +103,17 @@ impl Renderer<'_> {
                 }
             }
             for rule in rules {
-                ranked.push((rule.rank, self.rule(direction, &rule.traffic)));
-                if rule.rank.action == Action::Deny {
-                    ranked.push((rule.rank, self.fragments(direction, &rule.traffic)));
+                let mut terms = self.rule(direction, &rule.traffic);
+                let action = match (rule.rank.action, policy.tier) {
+                    (Action::Pass, Tier::Firewall) => Action::Accept,
+                    (action, _) => action,
+                };
+                if action == Action::Deny {
+                    terms.extend(self.fragments(direction, &rule.traffic));
+                }
+                for term in terms {
+                    let acl = self.acl(direction, Verdict::Ranked(rule.rank), &term);
+                    acls.extend(self.logger.apply(acl, action, Some(rule.index)));
                 }
             }
             for (rank, terms) in ranked {
@@ -164,7 +178,12 @@ impl Renderer<'_> {
             blocks: ranges.iter().map(|range| range.cidr).collect(),
             ..Peers::default()
         });
-        for Resolved { rank, traffic, .. } in rules {
+        for Resolved {
+            rank,
+            traffic,
+            index,
+        } in rules
+        {
             if rank.action == Action::Deny
                 && traffic
                     .peers
@@ -176,7 +195,8 @@ impl Renderer<'_> {
                     ports: traffic.ports.clone(),
                 };
                 for term in self.rule(direction, &rule) {
-                    acls.push(self.acl(direction, Verdict::Ranked(Rank::UNKNOWN_SOURCE), &term));
+                    let acl = self.acl(direction, Verdict::Ranked(Rank::UNKNOWN_SOURCE), &term);
+                    acls.extend(self.logger.apply(acl, Action::Deny, Some(*index)));
                 }
             }
         }

@@ -51,3 +51,7 @@ where
     let why = format!("out of range; allowed: {allowed}");
     Err(r.wrong(section, key, &value.to_string(), &why))
 }
+
+pub(crate) fn log_rate(r: &mut Reader<'_>) -> Result<u32, SettingsError> {
+    number(r, ("logging", "acl-logging-rate-limit"), 20, 1..=u32::MAX)
+}

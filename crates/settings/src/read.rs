@@ -112,6 +112,18 @@ pub fn parse_hosts(file: &str, text: &str) -> Result<crate::Hosts, SettingsError
     ))
 }
 
+/// Reads only `[logging] acl-logging-rate-limit`.
+///
+/// # Errors
+/// If the syntax or that value is invalid.
+pub fn parse_log_rate(file: &str, text: &str) -> Result<u32, SettingsError> {
+    crate::limits::log_rate(&mut Reader::new(
+        file,
+        Syntax::of(file),
+        &table(file, text)?,
+    ))
+}
+
 fn settings(
     file: &str,
     text: &str,
@@ -485,6 +497,7 @@ fn logging(r: &mut Reader<'_>) -> Result<Logging, SettingsError> {
     let levels = ["error", "warn", "info", "debug", "trace"].map(|level| (level, level));
     let level = r.word(SECTION, "level", &levels)?;
     let text = r.word(SECTION, "format", &[("json", false), ("text", true)])?;
+    crate::limits::log_rate(r)?;
     Ok(Logging {
         level: level.unwrap_or("info").to_owned(),
         text: text.unwrap_or(false),

@@ -9,23 +9,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::UnixStream;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
+use crate::appctl::{SOUTHBOUND, connect};
+
 /// The Southbound database is here because the agent has no session with it in adopt mode.
 const DAEMONS: [&str; 3] = ["ovn-northd", "ovn-controller", SOUTHBOUND];
-const SOUTHBOUND: &str = "ovnsb_db";
 /// The pause between two requests, and the time allowed for a reply.
 const PERIOD: Duration = Duration::from_secs(2);
 /// What `ovn-appctl version` sends.
 const REQUEST: &[u8] = br#"{"id":0,"method":"version","params":[]}"#;
-
-/// OVN's run directory, if the Northbound database is local.
-pub(super) fn run_directory(northbound_address: &str) -> Option<PathBuf> {
-    let socket = Path::new(northbound_address.strip_prefix("unix:")?);
-    socket.parent().map(Path::to_owned)
-}
 
 /// Notifies `increment` whenever one of the daemons stops answering.
 pub(super) async fn run(directory: PathBuf, increment: Arc<Notify>) {
@@ -46,18 +40,8 @@ async fn watch<F: Future<Output = io::Result<()>>>(ask: impl Fn() -> F, incremen
     }
 }
 
-async fn socket_name(directory: &Path, daemon: &str) -> io::Result<String> {
-    if daemon == SOUTHBOUND {
-        return Ok(format!("{daemon}.ctl"));
-    }
-    let pid = tokio::fs::read_to_string(directory.join(format!("{daemon}.pid"))).await?;
-    let pid: u32 = pid.trim().parse().map_err(io::Error::other)?;
-    Ok(format!("{daemon}.{pid}.ctl"))
-}
-
 async fn ask(directory: &Path, daemon: &str) -> io::Result<()> {
-    let socket = directory.join(socket_name(directory, daemon).await?);
-    let mut stream = UnixStream::connect(socket).await?;
+    let mut stream = connect(directory, daemon).await?;
     stream.write_all(REQUEST).await?;
     // Closing a socket with unread data would reset the connection, which the daemon logs.
     match stream.read(&mut [0; 1024]).await? {
@@ -73,6 +57,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
+    use crate::appctl::run_directory;
 
     #[test]
     fn only_a_local_database_has_a_run_directory() {

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use agent_policy::decode::{admin, policy};
+use agent_policy::decode::{admin, logging, policy};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use model::user_network::Reach;
 use model::{Cause, NetworkName, ObjectKey};
@@ -97,6 +97,10 @@ pub(super) fn review(
         };
         has_policies |= matches!(preview, Preview::Policy);
         let line = |text: &str| format!("{kind} {name}: {text}");
+        if settings.pod_network.network_policy {
+            out.warnings
+                .extend(logging_problem(kind, preview, object).map(|text| line(&text)));
+        }
         match (preview, settings.ovn.topology) {
             (Preview::Report, _) if unchanged.is_some() => out.warnings.push(line(
                 "the daemons own this kind, and may overwrite the object",
@@ -131,6 +135,21 @@ pub(super) fn review(
         out.warnings.extend(budgets(objects));
     }
     out
+}
+
+fn logging_problem(kind: &str, preview: Preview, object: &Value) -> Option<String> {
+    object
+        .pointer("/metadata/annotations")?
+        .get(logging::ANNOTATION)?;
+    if kind == "Namespace"
+        || matches!(preview, Preview::Admin(kind) if kind != admin::Kind::Firewall)
+    {
+        return logging::decode(&typed::<kube::api::DynamicObject>(object).ok()?).1;
+    }
+    Some(format!(
+        "annotation {} has no effect on this kind; annotate the Namespace",
+        logging::ANNOTATION
+    ))
 }
 
 fn preview_of(kind: &str, object: &Value) -> Option<Preview> {

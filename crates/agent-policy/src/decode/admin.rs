@@ -8,9 +8,12 @@ mod ports;
 #[cfg(test)]
 mod tests;
 
+use std::sync::Arc;
+
 use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
 use model::ObjectKey;
+use plan_policy::logging::Logging;
 use plan_policy::{Action, AdminPolicy, AdminRule, Peers, PodPeer, Rule, Scope, Selector, Tier};
 
 use self::fields::{Decoded, Field};
@@ -77,6 +80,20 @@ impl Kind {
             Self::Admin | Self::Baseline => ("action", "ports"),
             Self::Firewall => ("type", "ports"),
         }
+    }
+}
+
+/// What the node-agent keeps of an object.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Watched {
+    pub(crate) policy: Arc<AdminPolicy>,
+    pub(crate) logging: Logging,
+}
+
+pub(crate) fn watched(kind: Kind, object: &DynamicObject) -> Watched {
+    Watched {
+        policy: Arc::new(decode(kind, object)),
+        logging: super::logging::valid(&kind.resource().kind, object),
     }
 }
 

@@ -6,7 +6,7 @@ use kube::Api;
 use kube::api::DynamicObject;
 use kube_edge::{Cache, Installed};
 use model::node::addresses::NodeAddresses;
-use plan_policy::{AdminPolicy, Node, Planner};
+use plan_policy::{Node, Planner};
 use tokio::sync::Notify;
 
 use super::source::Source;
@@ -16,7 +16,7 @@ use crate::decode::{self, admin::Kind};
 pub(crate) struct AdminInputs {
     kube: kube::Client,
     wake: Arc<Notify>,
-    policies: [(Kind, Source<Arc<AdminPolicy>>); 4],
+    policies: [(Kind, Source<decode::admin::Watched>); 4],
     nodes: Option<Source<(Node, NodeAddresses)>>,
     pub(crate) existing: Existing,
 }
@@ -30,8 +30,7 @@ impl AdminInputs {
         let installed = Installed::start(kube);
         let policies = Kind::ALL.map(|kind| {
             let api = Api::all_with(kube.clone(), &kind.resource());
-            let decode =
-                move |object: &DynamicObject| Arc::new(decode::admin::decode(kind, object));
+            let decode = move |object: &DynamicObject| decode::admin::watched(kind, object);
             (
                 kind,
                 Source::new(wake, |changed| installed.watch(api, None, decode, changed)),
@@ -78,12 +77,19 @@ impl AdminInputs {
             .filter(|(_, source)| source.cache.ready())
         {
             for key in source.take_changed() {
-                let policy = source.cache.get(&key).map(|entry| entry.value);
+                let (policy, logging) = source
+                    .cache
+                    .get(&key)
+                    .map(|entry| (entry.value.policy, entry.value.logging))
+                    .unzip();
                 let key = kind.key(&key);
                 for problem in policy.iter().flat_map(|policy| &policy.problems) {
                     tracing::warn!("{key}: {problem}");
                 }
                 planner.set_admin_policy(&key, policy);
+                if key.namespace.is_empty() {
+                    planner.set_logging(&key.name, logging.unwrap_or_default());
+                }
             }
         }
         if !planner.needs_nodes() {

@@ -9,8 +9,10 @@ use agent_core::COMPONENT;
 use ovsdb::{
     AccessError, Atom, Condition, Datum, Mutation, Record, Replica, Row, Transaction, Uuid,
 };
-use plan_policy::{Acl, AddressSet, Direction, PortGroup};
+use plan_policy::logging::Logs;
+use plan_policy::{Acl, AddressSet, Direction, Planner};
 
+use super::meter::LOG_METER;
 use super::{ACL, ADDRESS_SET, Ids, PORT_GROUP, has_tiers};
 
 const OWNER: (&str, &str) = (COMPONENT, "policy");
@@ -101,11 +103,11 @@ fn address_changes(
 pub(super) fn port_group(
     transaction: Transaction,
     name: &str,
-    desired: Option<&PortGroup>,
+    planner: &Planner,
     actual: Actual<'_>,
     replica: &Replica,
 ) -> Result<Transaction, AccessError> {
-    let Some(desired) = desired else {
+    let Some(desired) = planner.port_groups().get(name) else {
         return Ok(delete(transaction, PORT_GROUP, actual));
     };
     let policy = desired.policy.to_string();
@@ -124,6 +126,7 @@ pub(super) fn port_group(
         transaction,
         (name, ids),
         (ports, &desired.acls),
+        planner.logs(&desired.policy),
         actual,
         replica,
     )
@@ -134,6 +137,7 @@ pub(crate) fn write_group(
     mut transaction: Transaction,
     (name, ids): (&str, Ids<'_>),
     (ports, desired): (BTreeSet<Uuid>, &BTreeSet<Acl>),
+    logs: Option<&Logs>,
     actual: Actual<'_>,
     replica: &Replica,
 ) -> Result<Transaction, AccessError> {
@@ -155,11 +159,26 @@ pub(crate) fn write_group(
     }
     let mut acls = BTreeSet::new();
     for acl in desired {
-        let row = acl_row(acl, has_tiers(replica)).with("external_ids", Datum::map(owner));
+        // Only this key is compared, so an agent from before policy logs also replaces a logged row.
+        let log = logs.and_then(|logs| logs.get(acl));
+        let summary = log.map(|log| format!("{} {}", log.name, log.severity));
+        let own_ids = Ids::from_iter(
+            owner
+                .into_iter()
+                .chain(summary.as_deref().map(|text| ("noverlay.io/log", text))),
+        );
+        let mut row = acl_row(acl, has_tiers(replica)).with("external_ids", own_ids);
         let mut candidates = by_match.get(acl.matches.as_str()).into_iter().flatten();
         if let Some((uuid, _)) = candidates.find(|(_, actual)| is_equal(&row, actual)) {
             acls.insert(*uuid);
         } else {
+            if let Some(log) = log {
+                row = row
+                    .with("log", true)
+                    .with("name", &log.name)
+                    .with("severity", log.severity)
+                    .with("meter", LOG_METER);
+            }
             let uuid = ovsdb::random_uuid();
             transaction = transaction.insert(ACL, uuid, row);
             acls.insert(uuid);

@@ -12,6 +12,7 @@ use model::{NetworkName, ObjectKey, Prefix};
 use super::{Applied, Planner};
 use crate::admin::{AdminPolicy, Node};
 use crate::decision::{self, AdminDecision, Connection};
+use crate::logging::{Logger, Logging};
 use crate::peers::in_namespace;
 use crate::ranking::Subjects;
 use crate::render::{Member, Renderer};
@@ -28,13 +29,35 @@ impl Planner {
             if policy.rules().any(|rule| !rule.nodes.is_empty()) {
                 self.ranking.node_users.insert(key.clone());
             }
-            let levels = policy.levels();
+            let levels = policy.levels(self.ranking.logging_of(key).is_some());
             self.ranking.policies.insert(key.clone(), (policy, levels));
         }
         // The ranks of the others may change.
         let applied = in_namespace(&self.applied, &key.namespace).map(|(key, _)| key);
         let others = applied.filter(|key| self.ranking.policies.contains_key(key));
         self.stale.extend(others.chain([key]).cloned());
+    }
+
+    /// Sets what is logged. `owner` is a namespace, or the name in the key of a cluster-scoped policy.
+    pub fn set_logging(&mut self, owner: &str, logging: Logging) {
+        let old = self.ranking.logging.remove(owner).unwrap_or_default();
+        let has_changed = old != logging;
+        self.ranking
+            .logging
+            .extend((!logging.is_empty()).then(|| (owner.to_owned(), logging)));
+        if !has_changed {
+            return;
+        }
+        self.stale
+            .extend(in_namespace(&self.applied, owner).map(|(key, _)| key.clone()));
+        let policies = &self.ranking.policies;
+        let own =
+            in_namespace(policies, owner).chain(policies.get_key_value(&ObjectKey::new("", owner)));
+        for (key, policy) in
+            Vec::from_iter(own.map(|(key, (policy, _))| (key.clone(), Arc::clone(policy))))
+        {
+            self.set_admin_policy(&key, Some(policy));
+        }
     }
 
     /// Sets whether the Northbound schema has ACL tiers. A new planner assumes that it has none.
@@ -153,6 +176,7 @@ impl Planner {
                 ranking: &self.ranking,
                 index: &mut self.index,
                 used: &mut applied.sets,
+                logger: Logger::new(key, self.ranking.logging_of(key)),
             };
             let group = PortGroup {
                 policy: key.clone(),
@@ -160,6 +184,7 @@ impl Planner {
                 ports: members.iter().map(|member| member.id).collect(),
                 acls: renderer.admin_acls(policy, subjects),
             };
+            applied.logs.append(&mut renderer.logger.logs);
             self.groups.insert(name.clone(), group);
             applied.groups.push(name);
         }

@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 
 use model::{Family, Prefix};
-use plan_policy::{Acl, Direction, Planner, PortId, Verdict};
+use plan_policy::{Acl, Direction, Planner, PortId};
 
 use crate::cluster::{Packet, port_name};
 
 type Test = Box<dyn Fn(&Packet<'_>) -> bool>;
 
-/// The direction, verdict and terms of every ACL.
-pub(crate) struct Compiled(Vec<(Direction, Verdict, Vec<Test>)>);
+/// Every ACL with its terms.
+pub(crate) struct Compiled(Vec<(Acl, Vec<Test>)>);
 
 impl Compiled {
     pub(crate) fn of(planner: &Planner) -> Self {
@@ -21,21 +21,30 @@ impl Compiled {
                 .matches
                 .split(" && ")
                 .map(|text| term(planner, acl.direction, text));
-            (acl.direction, acl.verdict, terms.collect())
+            (acl.clone(), terms.collect())
         };
         Self(acls.map(compile).collect())
     }
 
     pub(crate) fn allows(&self, packet: &Packet<'_>, has_tiers: bool) -> bool {
-        let matching = (self.0.iter()).filter(|(direction, _, terms)| {
-            *direction == packet.direction && terms.iter().all(|term| term(packet))
+        self.deciding(packet, has_tiers)
+            .iter()
+            .all(|acl| acl.verdict.action() != "drop")
+    }
+
+    /// The ACLs of which OVN takes one for the final verdict on a new connection.
+    pub(crate) fn deciding(&self, packet: &Packet<'_>, has_tiers: bool) -> Vec<&Acl> {
+        let matching = (self.0.iter()).filter(|(acl, terms)| {
+            acl.direction == packet.direction && terms.iter().all(|term| term(packet))
         });
-        let matching = Vec::from_iter(matching.map(|(_, verdict, _)| *verdict));
+        let matching = Vec::from_iter(matching.map(|(acl, _)| acl));
         for tier in 0..=3 {
-            let verdicts = matching.iter().filter(|v| !has_tiers || v.tier() == tier);
-            let highest = verdicts.clone().map(|v| v.priority()).max();
-            let winners = verdicts.filter(|v| Some(v.priority()) == highest);
-            let actions = BTreeSet::from_iter(winners.map(|v| v.action()));
+            let verdicts = matching
+                .iter()
+                .filter(|v| !has_tiers || v.verdict.tier() == tier);
+            let highest = verdicts.clone().map(|v| v.verdict.priority()).max();
+            let winners = verdicts.filter(|v| Some(v.verdict.priority()) == highest);
+            let actions = BTreeSet::from_iter(winners.clone().map(|v| v.verdict.action()));
             assert!(actions.len() <= 1, "OVN may choose any of {actions:?}");
             assert!(
                 tier > 0 || highest < Some(1050),
@@ -44,10 +53,10 @@ impl Compiled {
             match actions.first().copied() {
                 None => {}
                 Some("pass") => assert!(has_tiers),
-                Some(action) => return action != "drop",
+                Some(_) => return winners.copied().collect(),
             }
         }
-        true
+        Vec::new()
     }
 }
 
@@ -87,6 +96,10 @@ fn term(planner: &Planner, direction: Direction, text: &str) -> Test {
 fn comparison(planner: &Planner, direction: Direction, field: &str, values: Vec<&str>) -> Test {
     match (field, direction) {
         ("flags.loopback" | "pkt.mark" | "ct_mark.blocked", _) => Box::new(|_| false),
+        ("ct_state[0]", _) => {
+            let is_new = values == ["1"];
+            Box::new(move |_| is_new)
+        }
         ("outport", Direction::Ingress) | ("inport", Direction::Egress) => {
             let groups = values.iter().filter_map(|value| value.strip_prefix('@'));
             let ids: BTreeSet<PortId> = groups

@@ -14,7 +14,7 @@ mod naive;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use plan_policy::{Connection, Planner};
+use plan_policy::{Action, Connection, Planner, logging};
 use proptest::prelude::*;
 
 use crate::cluster::{Cluster, change};
@@ -57,6 +57,44 @@ proptest! {
             }
             prop_assert_eq!(planner.needs_remote_pods(), fresh.needs_remote_pods());
         }
+    }
+
+    #[test]
+    fn logs_change_no_verdict_and_name_the_deciding_rule(changes in prop::collection::vec(change(), 30..80)) {
+        let mut cluster = Cluster::default();
+        changes.into_iter().for_each(|change| cluster.apply(change));
+        let mut planner = cluster.planned();
+        let plain = planner.port_groups().clone();
+        let policies = BTreeSet::from_iter(plain.values().map(|group| &group.policy));
+        let set = |planner: &mut Planner, actions: &[Action]| {
+            for key in &policies {
+                let owner = if key.namespace.is_empty() { &key.name } else { &key.namespace };
+                planner.set_logging(owner, actions.iter().map(|action| (*action, "info")).collect());
+            }
+            planner.plan()
+        };
+        let changes = set(&mut planner, &[Action::Accept, Action::Deny]);
+        assert_reported(&plain, planner.port_groups(), &changes.port_groups);
+        let logs = BTreeMap::from_iter(policies.iter().flat_map(|key| planner.logs(key).unwrap()));
+        let acls = acls::Compiled::of(&planner);
+        for packet in cluster.packets() {
+            prop_assert_eq!(acls.allows(&packet, cluster.has_tiers), naive::allows(&cluster, &packet), "{:?}", packet);
+            let Some((protocol, port)) = packet.destination.filter(|_| cluster.has_tiers) else { continue };
+            let (network, peer) = (&packet.port.network.into(), model::Prefix::host(packet.peer));
+            let connection = Connection { pod: packet.pod, network, direction: packet.direction, peer, protocol, port };
+            let Some(decision) = planner.decide(&connection) else { continue };
+            let name = |key, rule| logging::name(key, packet.direction, rule);
+            let admin = planner.decide_admin(&connection);
+            let expected: BTreeSet<_> = match &admin {
+                Some(admin) => [name(&admin.policy, Some(admin.rule))].into(),
+                None if decision.allows() => decision.allowing.iter().map(|(key, rule)| name(key, Some(*rule))).collect(),
+                None => decision.isolating.iter().map(|key| name(key, None)).collect(),
+            };
+            let logged = BTreeSet::from_iter(acls.deciding(&packet, true).into_iter().filter_map(|acl| Some(logs.get(acl)?.name.clone())));
+            prop_assert!(logged.is_subset(&expected) && logged.is_empty() == expected.is_empty(), "{:?} {:?}", logged, expected);
+        }
+        set(&mut planner, &[]);
+        prop_assert_eq!(planner.port_groups(), &plain);
     }
 
     #[test]

@@ -1,0 +1,44 @@
+//! The meter that limits the policy logs. It is fair, so OVN gives each ACL its own copy.
+
+use ovsdb::{AccessError, Condition, Datum, MonitorTable, Replica, Row, Transaction};
+
+pub(crate) const TABLE: &str = "Meter";
+/// The meter's name. OVN appends two underscores and the ACL's UUID for each copy.
+pub const LOG_METER: &str = "noverlay_np_log";
+/// Records per second and ACL.
+pub(crate) const DEFAULT_RATE: u32 = 20;
+
+pub(super) fn monitor() -> MonitorTable {
+    MonitorTable::new(TABLE, &["name", "external_ids"])
+}
+
+/// Creates the meter, or replaces it if it was created with another rate.
+pub(crate) fn ensure(
+    mut transaction: Transaction,
+    replica: &Replica,
+    rate: u32,
+) -> Result<Transaction, AccessError> {
+    let ids = Datum::map([("noverlay.io/rate", rate.to_string())]);
+    for (uuid, row) in replica.table(TABLE)? {
+        if row.get::<&str>("name")? == LOG_METER {
+            if row.datum("external_ids") == Some(&ids) {
+                return Ok(transaction);
+            }
+            transaction = transaction.delete(TABLE, vec![Condition::uuid(*uuid)]);
+        }
+    }
+    let (band, rate) = (ovsdb::random_uuid(), i64::from(rate));
+    let limit = Row::new()
+        .with("action", "drop")
+        .with("rate", rate)
+        .with("burst_size", rate);
+    let meter = Row::new()
+        .with("name", LOG_METER)
+        .with("unit", "pktps")
+        .with("fair", true)
+        .with("bands", band)
+        .with("external_ids", ids);
+    Ok(transaction
+        .insert("Meter_Band", band, limit)
+        .insert(TABLE, ovsdb::random_uuid(), meter))
+}
