@@ -67,6 +67,8 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
         "upgrade": arguments.from_release,
         "policies": site.has_features,
         "fast-path": site.is_kernel and not (site.is_shared or site.is_adopted),
+        "dns-names": not site.is_adopted,
+        "egress": not site.is_adopted,
         "flows": not site.is_adopted,
         "mistakes": not site.is_adopted,
     }

@@ -30,7 +30,7 @@ def agrees(item: Prediction, answer: str, arrived_from: set[str]) -> bool:
     if is_leak(item, arrived_from):
         return False
     if item.verdict == PASS:
-        return server == item.server
+        return server == item.server and answer.endswith(item.dscp)
     return answer == "ECONNREFUSED" if item.verdict == REFUSE else not has_replied
 
 

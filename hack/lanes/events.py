@@ -11,15 +11,16 @@ from machinelab import host
 
 from . import known, policies
 from .checks import Checker
+from .dns_names import dns_names
 from .flows import flows
 from .oracle import PASS, SPEAKER_LABEL
-from .population import BALANCERS, NODES, Population, crd, egress_ip, having
-from .probe import VXLAN
+from .population import BALANCERS, NEWER_KINDS, NODES, Population, crd, egress_ip, having
+from .probe import SMALL, VXLAN
 from .site import Site, routes
 
 ASSIGNABLE = "k8s.ovn.org/egress-assignable"
-# The table `lab` belongs to the userspace lab's wiring. A flush skips the fast path's tables.
-FLUSH = "nft list tables | grep -vE 'netdev lab|fast-path{}' | sed 's/^/delete /' | nft -f -"
+# The table `lab` belongs to the userspace lab's wiring. A flush skips tables with an owner.
+FLUSH = "nft list tables | grep -vE 'netdev lab|dns|fast-path{}' | sed 's/^/delete /' | nft -f -"
 ANY_STATE = "Healthy, Degraded or Broken"
 
 
@@ -94,6 +95,27 @@ def upgrade(check: Checker) -> None:
         check.site.upgrade()
         check.status("Healthy")
     host.require(_passwords(check.site) == before, "the upgrade changed the BGP passwords")
+
+
+def egress(check: Checker) -> None:
+    """The EgressQoS objects and EgressServices stay for the later steps."""
+    site = check.site
+    site.kubectl("label node n1 node.kubernetes.io/exclude-from-external-load-balancers-")
+    site.kinds += NEWER_KINDS
+    site.apply(check.population.egress())
+    small = [i for i in check.candidates if (i.case.port, i.case.size) == (8080, SMALL)]
+    items = [item for item in check.current(small) if item.verdict == PASS]
+    marked = [item for item in items if item.dscp or item.server == "outside"]
+    inbound = [item for item in items if item.case.client == "outside"]
+    check.packets("EgressQoS and EgressService", marked + inbound)
+    host.require(len({item.dscp for item in marked}) > 3, "too few DSCP values were compared")
+    hosts = site.kubectl("get nodes -l egress-service.k8s.ovn.org/shop-some -o name").split()
+    host.require(hosts == ["node/n1"], f"the label is on {hosts}")
+    statuses = {item["status"]["status"] for item in site.get("egressqoses -A")}
+    host.require(statuses == {"EgressQoS Rules applied"}, str(statuses))
+    shown = json.dumps(site.noverlay(f"why shop/some {site.surroundings.outside['remote'][0]}"))
+    host.require("EgressService shop/some" in shown and "DSCP 46" in shown, shown)
+    check.status("Healthy")
 
 
 def flush(check: Checker) -> None:
@@ -232,6 +254,8 @@ EVENTS: dict[str, Callable[[Checker], None]] = {
     "table": Checker.table,
     "fast-path": fast_path,
     "why": partial(Checker.why, count=100),
+    "egress": egress,
+    "dns-names": dns_names,
     "flows": flows,
     "flush": flush,
     "restarts": restarts,

@@ -5,7 +5,8 @@ import os
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 
 from machinelab import host, images
@@ -84,8 +85,13 @@ class Lab(Site):
         return host.run(*self.command, "exec", place, "sh", "-ec", script, stdin=stdin)
 
     def _start_probe(self, place: str, *words: str) -> None:
+        self._start(place, f"exec {self.probe_command(place)} {' '.join(words)}")
+
+    def start_outside(self, name: str, command: str) -> None:
+        self._start("outside", f"exec {command}")
+
+    def _start(self, place: str, script: str) -> None:
         """`hack/lab down` ends it with its network namespace."""
-        script = f"exec {self.probe_command(place)} {' '.join(words)}"
         with (self.directory / "probes.log").open("a") as log:
             command = [*self.command, "exec", place, "sh", "-c", script]
             subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
@@ -154,6 +160,17 @@ class Lab(Site):
                 continue
             file.with_suffix(".new").write_text(file.read_text() + text)
             file.with_suffix(".new").replace(file)
+
+    def use_configuration(self) -> None:
+        self.restart(dict.fromkeys(NODES, ("noverlay",)))
+
+    @contextmanager
+    def agent_frozen(self, node: str) -> Iterator[None]:
+        self._daemons("freeze", node, ["node-agent"])
+        try:
+            yield
+        finally:
+            self._daemons("thaw", node, ["node-agent"])
 
     def _daemons(self, verb: str, place: str, names: Sequence[str]) -> None:
         for name in names:

@@ -1,7 +1,8 @@
 """Two kubeadm machines, installed as the README's quick start says."""
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from itertools import groupby
 
 from machinelab import checks, cluster, host, images, lan, machine, scenarios
@@ -94,6 +95,22 @@ class Machines(Site):
     def configure(self, text: str) -> None:
         self.shell("n1", f"cat >>{self.directory}/noverlay.conf", text)
         self._roll_out()
+
+    def use_configuration(self) -> None:
+        """The rollout of `configure` has restarted the daemons."""
+
+    def start_outside(self, name: str, command: str) -> None:
+        host.start(name, "sh", "-c", f"exec {command}")
+
+    @contextmanager
+    def agent_frozen(self, node: str) -> Iterator[None]:
+        pid = self.shell(node, "pidof node-agent").strip()
+        self.shell(node, f"kill -STOP {pid}")
+        try:
+            yield
+        finally:
+            # Its liveness probe may have replaced it.
+            self.shell(node, f"kill -CONT {pid} || true")
 
     def _roll_out(self) -> None:
         self.shell("n1", f"{cluster.ADMIN}; kubectl apply -k {self.directory}")

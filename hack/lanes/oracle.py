@@ -6,7 +6,7 @@ from typing import NamedTuple
 from . import policies
 from .policies import NETWORK_POLICY, Side
 from .probe import LARGE, VXLAN
-from .world import DEFAULT, LAYER2, TENANT, End, Frontend, Object, World, selects
+from .world import DEFAULT, LAYER2, TENANT, End, Frontend, Object, World, contains, selects
 
 PASS, DROP, REFUSE = "pass", "drop", "refuse"
 # The specifications allow more than one result.
@@ -40,6 +40,8 @@ class Prediction:
     reason: str = ""
     # Empty if nothing promises a source address.
     sources: frozenset[str] = frozenset()
+    # The end of the server's answer, if an EgressQoS specifies it.
+    dscp: str = ""
     features: set[str] = field(default_factory=set)
     # See Side.terms.
     terms: set[str] = field(default_factory=set)
@@ -49,7 +51,7 @@ class Prediction:
         source = f" from {' or '.join(sorted(self.sources))}" if self.sources else ""
         return (
             f"{client} > {target} {entry} {protocol}/{port} ({self.address} {self.port}, {size} B)"
-            f": expected {self.verdict}{source} ({self.reason})"
+            f": expected {self.verdict}{source} {self.dscp}({self.reason})"
         )
 
 
@@ -70,6 +72,8 @@ def predict(world: World, case: Case) -> Prediction:
         _between(world, result, server, case.entry, keeps_source=True)
         if server.namespace and (outcome := _isolation(world, client, server, case)):
             result.verdict, result.reason = outcome
+        if case.protocol == "UDP" and client.node != server.node:
+            result.dscp = _dscp(world, client, server, result.address)
     # The external machine runs the host's kernel, which may lack SCTP.
     if case.protocol == "SCTP" and world.outside.name in (case.client, result.server):
         result.verdict = OPEN
@@ -78,6 +82,17 @@ def predict(world: World, case: Case) -> Prediction:
     result.features |= {case.protocol, ("IPv4", "IPv6")[case.family]}
     result.features |= {"large packets"} if case.size == LARGE else set()
     return result
+
+
+def _dscp(world: World, client: End, server: End, address: str) -> str:
+    objects = world.within("EgressQoS", client.namespace)
+    if not objects or server.namespace and world.networks[server.namespace].kind == LAYER2:
+        return ""
+    for rule in objects[0]["spec"]["egress"]:
+        is_selected = selects(rule.get("podSelector", {}), client.labels)
+        if is_selected and contains(rule.get("dstCIDR", address), address):
+            return f"dscp={rule['dscp']}"
+    return "dscp=0"
 
 
 def _isolation(world: World, client: End, server: End, case: Case) -> tuple[str, str] | None:
@@ -220,6 +235,10 @@ def _leave(world: World, result: Prediction, server: End, role: str) -> None:
 
 
 def egress_ip(world: World, pod: End) -> Object:
+    for item in world.within("EgressService", pod.namespace):
+        service = world.services[f"{pod.namespace}/{item['metadata']['name']}"]
+        if selects({"matchLabels": service["spec"]["selector"]}, pod.labels):
+            return {"egressIPs": world.frontends(service)["LoadBalancer"].addresses}
     for spec in (item["spec"] for item in world.objects["EgressIP"]):
         is_selected = selects(spec["namespaceSelector"], world.labels[pod.namespace])
         if is_selected and selects(spec.get("podSelector", {}), pod.labels):

@@ -13,6 +13,7 @@ from random import Random
 from .oracle import FABRIC_PORTS
 from .policies import ADMIN, BASELINE, CLUSTER, FIREWALL, NETWORK_POLICY
 from .probe import PORTS
+from .resolver import ECHO_PORT
 from .world import Object, Pair
 
 Slot = tuple[str, int]
@@ -25,6 +26,9 @@ VERSIONS = {
     "EndpointSlice": "discovery.k8s.io/v1",
     "CustomResourceDefinition": "apiextensions.k8s.io/v1",
 } | dict.fromkeys((FIREWALL, "EgressIP", "UserDefinedNetwork", "ClusterUserDefinedNetwork"), OVN)
+# The release has no CRDs for these.
+NEWER_KINDS = ("EgressQoS", "EgressService")
+VERSIONS |= dict.fromkeys(NEWER_KINDS, OVN)
 NODES = ("n1", "n2")
 TRAITS = ("isolated", "administered", "steered", "limited")
 EVERYWHERE = ("0.0.0.0/0", "::/0")
@@ -33,6 +37,7 @@ SECOND = {f"n{n}": (f"198.19.3.{n}", f"fd19:3::{n}") for n in (1, 2)}
 # Behind the nodes' default router.
 REMOTE = ("203.0.113.77", "2001:db8:77::1")
 REMOTE_RANGES = ("203.0.113.0/24", "2001:db8:77::/64")
+DNS_NAMES = ("*.lane.example", "fixed.example")
 
 
 def document(kind: str, path: str, labels: Object | None = None, **fields: object) -> Object:
@@ -85,7 +90,29 @@ def slices(service: Object, addresses: Pair, **endpoint: object) -> Iterator[Obj
         )
 
 
+def _firewall_names() -> Iterator[Object]:
+    echo = [{"protocol": "TCP", "port": ECHO_PORT}]
+    for action, name in ("Deny", "denied.lane.example"), *product(["Allow"], DNS_NAMES):
+        yield {"type": action, "to": {"dnsName": name}, "ports": echo}
+    dns = [{"protocol": protocol, "port": 53} for protocol in ("UDP", "TCP")]
+    for cidr, (action, ports) in product(EVERYWHERE, (("Allow", dns), ("Deny", echo))):
+        yield {"type": action, "to": {"cidrSelector": cidr}, "ports": ports}
+
+
+def _cluster_names() -> Object:
+    def rule(action: str, port: int, **to: object) -> Object:
+        protocols = [{name: {"destinationPort": {"number": port}}} for name in ("udp", "tcp")]
+        return {"action": action, "to": [to], "protocols": protocols}
+
+    rules = [rule("Accept", ECHO_PORT, domainNames=DNS_NAMES)]
+    rules += [rule("Accept", 53, networks=EVERYWHERE), rule("Deny", ECHO_PORT, networks=EVERYWHERE)]
+    spec = {"tier": "Admin", "priority": 99, "subject": {"namespaces": named("open")}}
+    return document(CLUSTER, "names", spec=spec | {"egress": rules})
+
+
 class Population:
+    has_dns_names = False
+
     def __init__(self, seed: int, is_kernel: bool, is_adopted: bool) -> None:
         protocols = ("TCP", "UDP", "SCTP") if is_kernel else ("TCP", "UDP")
         self.seed, self.protocols, self.is_adopted = seed, protocols, is_adopted
@@ -178,12 +205,26 @@ class Population:
             elif path.endswith("remote"):
                 yield from slices(service, REMOTE)
 
+    def egress(self) -> Iterator[Object]:
+        rules: list[Object] = [{"dscp": 46, "dstCIDR": cidr} for cidr in REMOTE_RANGES]
+        rules += [{"dscp": n, "podSelector": having(trait)} for n, trait in enumerate(TRAITS, 10)]
+        for name in self.namespaces:
+            yield document("EgressQoS", f"{name}/default", spec={"egress": rules})
+        # The external machine routes load-balancer IPs to n1.
+        spec = {"nodeSelector": {"matchLabels": {"kubernetes.io/hostname": "n1"}}}
+        for path in "shop/some", *(["tenant/all"] if "tenant" in self.namespaces else []):
+            yield document("EgressService", path, spec=spec)
+
     def policies(self, generation: int) -> Iterator[Object]:
         rules = _Rules(Random(f"{self.seed} {generation}"), self.slots, self.protocols)
         for name in self.namespaces:
             yield document(NETWORK_POLICY, f"{name}/lane", spec=rules.network_policy())
             if name != "open":
-                yield document(FIREWALL, f"{name}/default", spec=rules.firewall(name == "shop"))
+                firewall = rules.firewall(name == "shop")
+                firewall["egress"][:0] = _firewall_names() if self.has_dns_names else ()
+                yield document(FIREWALL, f"{name}/default", spec=firewall)
+            elif self.has_dns_names:
+                yield _cluster_names()
         pods = {"pods": {"namespaceSelector": {}, "podSelector": having("administered")}}
         guarded = {"namespaces": named(*(name for name in self.namespaces if name != "open"))}
         first, second = rules.random.sample(range(90), 2)

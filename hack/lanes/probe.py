@@ -16,6 +16,7 @@ import struct
 import sys
 from collections.abc import Coroutine
 from contextlib import suppress
+from ipaddress import ip_address
 from itertools import cycle, product
 from pathlib import Path
 from typing import Any
@@ -35,6 +36,8 @@ WATCH_PACE = 2
 SCTP_HANDSHAKE = 4
 # A token, an address, a port, a protocol, a size and a timeout.
 Request = tuple[str, str, int, str, int, float]
+# A DNS server, a protocol, a name, and whether to ask for IPv6.
+Lookup = tuple[str, str, str, bool]
 
 
 def open_socket(address: str, kind: int, protocol: int) -> socket.socket:
@@ -86,8 +89,10 @@ class Probe:
         if ":" in address:
             server.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
             server.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
+            server.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVTCLASS, protocol == "UDP")
         else:
             server.setsockopt(socket.SOL_IP, IP_PKTINFO, 1)
+            server.setsockopt(socket.SOL_IP, socket.IP_RECVTOS, protocol == "UDP")
         server.bind((address, port))
         if protocol != "UDP":
             server.listen(128)
@@ -108,17 +113,18 @@ class Probe:
 
         self.loop.add_reader(raw, receive)
 
-    def record(self, request: bytes, source: str) -> bytes:
+    def record(self, request: bytes, source: str, extra: str = "") -> bytes:
         if request.startswith(b"lane "):
             self.file.write(f"{request.split()[1].decode()} {source}\n")
-        return f"{self.name} {source}".encode().ljust(len(request) - 1) + b"\n"
+        return f"{self.name} {source} {extra}".encode().ljust(len(request) - 1) + b"\n"
 
     def datagram(self, server: socket.socket) -> None:
         with suppress(OSError):
-            request, [(level, kind, info)], _, client = server.recvmsg(LARGE, 64)
+            request, [(level, kind, info), (_, _, tos)], _, client = server.recvmsg(LARGE, 128)
+            reply = self.record(request, client[0], f"dscp={max(tos) >> 2}")
             # Reply from the address that was asked, through any interface.
             info = info[:16] + bytes(4) if level else bytes(4) + info[4:]
-            server.sendmsg([self.record(request, client[0])], [(level, kind, info)], 0, client)
+            server.sendmsg([reply], [(level, kind, info)], 0, client)
 
     def accept(self, server: socket.socket) -> None:
         async def answer(stream: socket.socket, source: str) -> None:
@@ -191,6 +197,33 @@ class Probe:
             # Keep pace with the datapath, because bursts overflow a virtual machine's queues.
             await asyncio.wait(tasks[-1:], timeout=request[-1] / 6)
         return await asyncio.gather(*tasks)
+
+    async def resolve(self, server: str, protocol: str, name: str, is_v6: bool) -> str:
+        """Asks once, and returns the address in the last record."""
+        labels = b"".join(bytes([len(label)]) + label for label in name.encode().split(b"."))
+        query = struct.pack("!3H6x", 1, 0x100, 1) + labels + bytes([0, 0, 28 if is_v6 else 1, 0, 1])
+        with await self.handshake(server, 53, protocol) as client:
+            client.send(len(query).to_bytes(2) + query if protocol == "TCP" else query)
+            answer = await self.loop.sock_recv(client, 9000)
+            while protocol == "TCP" and len(answer) < 2 + int.from_bytes(answer[:2]):
+                answer += await self.loop.sock_recv(client, 9000) or bytes(9000)
+        return str(ip_address(answer[-16:] if is_v6 else answer[-4:]))
+
+    async def look_up(self, argument: tuple[list[Lookup], int, float]) -> list[tuple[str, str]]:
+        """Connects after each lookup. Returns the addresses with the results."""
+        (lookups, port, timeout), results = argument, []
+        for lookup in lookups:
+            address = ""
+            try:
+                address = await asyncio.wait_for(self.resolve(*lookup), 12)
+                with await asyncio.wait_for(self.handshake(address, port, "TCP"), timeout) as own:
+                    # The last field is tcpi_total_retrans.
+                    is_late = any(own.getsockopt(socket.SOL_TCP, socket.TCP_INFO, 104)[100:])
+                    result = "retransmitted" if is_late else await self.exchange(own, "", SMALL)
+            except OSError as error:
+                result = errno.errorcode[error.errno or errno.ETIMEDOUT]
+            results.append((address, result if address else f"no answer: {result}"))
+        return results
 
     async def watch(self, requests: list[Request]) -> None:
         self.watcher.cancel()

@@ -6,6 +6,7 @@ import subprocess
 import sys
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import Any
 
@@ -41,6 +42,7 @@ class Site(ABC):
     is_shared: bool
     # Whether Services, policies and EgressIPs have any effect. The simulator ignores them.
     has_features = True
+    kinds: tuple[str, ...] = KINDS + NETWORKS
     # The addresses of n1, n2 and the router, and two pairs that are free for EgressIPs.
     segment: Mapping[str, Pair]
     api_server: str
@@ -77,6 +79,17 @@ class Site(ABC):
         """Appends to noverlay.conf, in which the last value of a key wins."""
 
     @abstractmethod
+    def use_configuration(self) -> None:
+        """Makes the keys take effect that need a restart."""
+
+    @abstractmethod
+    def start_outside(self, name: str, command: str) -> None:
+        """Starts a server on the router, which ends with the cluster."""
+
+    @abstractmethod
+    def agent_frozen(self, node: str) -> AbstractContextManager[None]: ...
+
+    @abstractmethod
     def restart(self, components: Mapping[str, Sequence[str]]) -> None:
         """Restarts "noverlay", "frr" or "ovn", as listed for each node."""
 
@@ -108,7 +121,7 @@ class Site(ABC):
         return host.run(*self.client("noverlay", words))
 
     def world(self) -> World:
-        own = self.get(f"{','.join(KINDS + NETWORKS)} -A -l lane")
+        own = self.get(f"{','.join(self.kinds)} -A -l lane")
         return World(own + self.get("nodes,namespaces"), self.surroundings)
 
     def add_services(self, objects: Sequence[Object]) -> None:

@@ -327,7 +327,7 @@ rules:
   resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
   verbs: [list]
 - apiGroups: [k8s.ovn.org]
-  resources: [egressfirewalls]
+  resources: [egressfirewalls, egressqoses, egressservices]
   verbs: [list]
 # noverlay check --pre and bundle: how OVN-Kubernetes and frr-k8s are configured.
 - apiGroups: [apps]

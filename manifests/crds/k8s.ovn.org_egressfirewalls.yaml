@@ -58,7 +58,7 @@ spec:
                           description: An IPv4 or IPv6 CIDR.
                           type: string
                         dnsName:
-                          description: "Not supported by noverlay: an Allow rule matches nothing, and a Deny rule matches every destination."
+                          description: A DNS name. A leading `*.` stands for one label.
                           type: string
                         nodeSelector:
                           description: Selects the addresses of nodes.

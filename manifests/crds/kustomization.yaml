@@ -8,6 +8,8 @@ resources:
 - k8s.ovn.org_clusteruserdefinednetworks.yaml
 - k8s.ovn.org_egressfirewalls.yaml
 - k8s.ovn.org_egressips.yaml
+- k8s.ovn.org_egressqoses.yaml
+- k8s.ovn.org_egressservices.yaml
 - k8s.ovn.org_routeadvertisements.yaml
 - k8s.ovn.org_userdefinednetworks.yaml
 - noverlay

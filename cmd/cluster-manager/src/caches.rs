@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 
 use api::cluster_user_defined_network::ClusterUserDefinedNetwork;
 use api::egress_ip::EgressIP;
+use api::egress_service::EgressService;
 use api::frr_configuration::FRRConfiguration;
 use api::frr_state::BGPSessionState;
 use api::nad::NetworkAttachmentDefinition;
@@ -95,6 +96,8 @@ pub(crate) struct Caches {
     /// Only where they may be advertised.
     pub(crate) egress_ips: Option<Cache<Egress>>,
     assigns_egress_ips: bool,
+    /// Only if noverlay implements them.
+    pub(crate) egress_services: Option<Cache<model::egress_service::EgressService>>,
     /// Objects of features that work by the overlay; nothing waits for them, and no kind of them need be installed.
     pub(crate) features: BTreeMap<Feature, Cache<Reach>>,
     /// Only on OpenShift.
@@ -162,10 +165,8 @@ impl Caches {
             ),
             udns: (!beside).then(|| tenant_networks(client, &installed, queue)),
             namespaces: watch(namespaces, None, api::decode_namespace, everything(queue)),
-            egress_ips: settings.features.egress_ip.then(|| {
-                let objects = untyped::<EgressIP>(client.clone(), None);
-                installed.watch(objects, None, egress_decoder(settings), everything(queue))
-            }),
+            egress_ips: egress_ips(client, &installed, settings, queue),
+            egress_services: egress_services(client, &installed, settings, queue),
             assigns_egress_ips: settings.pod_network.cni,
             installed,
         }
@@ -173,7 +174,7 @@ impl Caches {
 
     /// Each kind: whether it is listed, and the status with which its listing is refused. A kind that is not installed has no
     /// objects; without EgressIPs nothing but their advertisement is wrong. Nothing can be done without the others.
-    fn kinds(&self) -> [(&'static str, bool, Option<u16>); 10] {
+    fn kinds(&self) -> [(&'static str, bool, Option<u16>); 11] {
         fn optional<T: Clone>(cache: &Cache<T>) -> (bool, Option<u16>) {
             (cache.ready(), cache.refused())
         }
@@ -187,6 +188,8 @@ impl Caches {
                 .1
                 .filter(|_| egress_ips.0 || !self.needs_egress_ips()),
         );
+        let services = self.egress_services.as_ref().map_or((true, None), optional);
+        let lacks_services = self.installed.lacks::<EgressService>();
         let udns = self.udns.as_ref().map_or((true, None), optional);
         let operator = self.operator.as_ref().map_or((true, None), Operator::state);
         let operator = uninstalled(operator);
@@ -210,6 +213,11 @@ impl Caches {
             ),
             ("namespaces", self.namespaces.ready(), None),
             ("egressips", egress_ips.0, egress_ips.1),
+            (
+                "egressservices",
+                services.0,
+                services.1.filter(|_| lacks_services),
+            ),
             ("networks.operator.openshift.io", operator.0, operator.1),
             ("configmaps", rendered, None),
         ]
@@ -298,6 +306,30 @@ fn tenant_networks(
         decode::udn,
         everything(queue),
     )
+}
+
+fn egress_ips(
+    client: &kube::Client,
+    installed: &Installed,
+    settings: &Settings,
+    queue: &WorkQueue<Key>,
+) -> Option<Cache<Egress>> {
+    let objects = untyped::<EgressIP>(client.clone(), None);
+    settings
+        .features
+        .egress_ip
+        .then(|| installed.watch(objects, None, egress_decoder(settings), everything(queue)))
+}
+
+fn egress_services(
+    client: &kube::Client,
+    installed: &Installed,
+    settings: &Settings,
+    queue: &WorkQueue<Key>,
+) -> Option<Cache<model::egress_service::EgressService>> {
+    let objects = untyped::<EgressService>(client.clone(), None);
+    (settings.features.egress_ip && settings.pod_network.cni)
+        .then(|| installed.watch(objects, None, api::egress_service::read, everything(queue)))
 }
 
 fn egress_decoder(settings: &Settings) -> impl Fn(&kube::core::DynamicObject) -> Egress + use<> {

@@ -1,5 +1,6 @@
 //! Watches what the placement of egress addresses depends on. Only the leader does so, and only while EgressIPs exist.
 
+pub(crate) mod backing;
 mod decode;
 
 use std::collections::{BTreeMap, BTreeSet};

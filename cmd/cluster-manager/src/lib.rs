@@ -166,13 +166,14 @@ fn spawn_pod_network(
 ) {
     let now = configuration.now();
     let settings = &now.settings;
-    if settings.pod_network.network_policy {
+    if settings.pod_network.network_policy || settings.pod_network.cni {
         policy_status::spawn(
             daemon,
             client,
             &caches.installed,
             writer.clone(),
             leadership.clone(),
+            settings,
         );
     }
     if settings.pod_network.cni {

@@ -1,15 +1,16 @@
-//! The loop that writes the status of administrator policies and EgressFirewalls.
+//! The loop that writes the status of administrator policies, EgressFirewalls and EgressQoS objects.
 //! In: the objects, through the node-agent's decoder. Out: whether each can be enforced as written.
 //! Invariant: a change of an object causes at most one status change, whatever the number of nodes.
 //! Not here: failures on a node, which make its node-agent unready.
 
 use std::collections::BTreeMap;
 
-use agent_policy::decode::admin::{Kind, decode};
+use agent_policy::decode::admin;
+use api::egress_qos::{self, EgressQoS};
 use daemon::Daemon;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use kube::api::{Api, DynamicObject};
+use kube::api::{Api, ApiResource, DynamicObject};
 use kube_edge::{Cache, Installed, Leadership, Writer};
 use model::ObjectKey;
 use reconcile::{Action, Reconciler, Timing, WorkQueue};
@@ -17,6 +18,29 @@ use serde_json::{Value, json};
 use telemetry::Chain;
 
 const CONDITION: &str = "Accepted";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Kind {
+    Policy(admin::Kind),
+    Qos,
+}
+
+impl Kind {
+    fn enabled(has_policies: bool, has_qos: bool) -> impl Iterator<Item = Self> {
+        admin::Kind::ALL
+            .into_iter()
+            .filter(move |_| has_policies)
+            .map(Self::Policy)
+            .chain(has_qos.then_some(Self::Qos))
+    }
+
+    fn resource(self) -> ApiResource {
+        match self {
+            Self::Policy(kind) => kind.resource(),
+            Self::Qos => ApiResource::erase::<EgressQoS>(&()),
+        }
+    }
+}
 
 struct StatusReconciler {
     /// The status that each object still needs.
@@ -31,9 +55,14 @@ pub(crate) fn spawn(
     installed: &Installed,
     writer: Writer,
     leadership: Leadership,
+    settings: &settings::Settings,
 ) {
     let queue = WorkQueue::new();
-    let updates = Kind::ALL.map(|kind| {
+    let updates = Kind::enabled(
+        settings.pod_network.network_policy,
+        settings.pod_network.cni,
+    )
+    .map(|kind| {
         let (api, queue) = (
             Api::all_with(client.clone(), &kind.resource()),
             queue.clone(),
@@ -46,7 +75,7 @@ pub(crate) fn spawn(
         (kind, installed.watch(api, None, decode, changed))
     });
     let reconciler = StatusReconciler {
-        updates: updates.into(),
+        updates: updates.collect(),
         writer,
     };
     let run = reconcile::run(
@@ -67,9 +96,12 @@ pub(crate) fn spawn(
 
 /// `None` if the status is up to date.
 fn update(kind: Kind, object: &DynamicObject) -> Option<Value> {
-    let problems = decode(kind, object).problems;
+    let problems = match kind {
+        Kind::Policy(kind) => admin::decode(kind, object).problems,
+        Kind::Qos => egress_qos::read(object).problems,
+    };
     let stored = object.data.get("status").unwrap_or(&Value::Null);
-    if kind == Kind::Firewall {
+    if kind == Kind::Policy(admin::Kind::Firewall) {
         return firewall_status(&problems, stored);
     }
     let (status, reason, message) = if problems.is_empty() {
@@ -87,7 +119,15 @@ fn update(kind: Kind, object: &DynamicObject) -> Option<Value> {
         "type": CONDITION, "status": status, "reason": reason, "message": message,
         "observedGeneration": object.metadata.generation, "lastTransitionTime": time,
     });
-    (old != Some(&new)).then(|| json!({"conditions": [new]}))
+    let summary = if problems.is_empty() {
+        "EgressQoS Rules applied"
+    } else {
+        "EgressQoS Rules not correctly applied"
+    };
+    (old != Some(&new)).then(|| match kind {
+        Kind::Policy(_) => json!({"conditions": [new]}),
+        Kind::Qos => json!({"conditions": [new], "status": summary}),
+    })
 }
 
 /// The summaries are those of OVN-Kubernetes, because scripts wait for them.
@@ -147,11 +187,16 @@ mod tests {
 
     #[test]
     fn a_status_is_written_once_for_each_change() {
-        for kind in Kind::ALL {
+        for kind in Kind::enabled(true, true) {
             let spec = json!({"tier": "Admin", "priority": 1, "subject": {"namespaces": {}}});
             let mut object =
                 DynamicObject::new("default", &kind.resource()).data(json!({"spec": spec}));
-            for rules in [json!([]), json!([{}, {}]), json!([{}]), json!([])] {
+            for rules in [
+                json!([]),
+                json!([{"dscp": 64}, {"dscp": 1}]),
+                json!([{}]),
+                json!([]),
+            ] {
                 object.data["spec"]["egress"] = rules;
                 object.data["status"] = update(kind, &object).unwrap();
                 assert_eq!(update(kind, &object), None);

@@ -31,6 +31,7 @@ mod advertisement;
 mod attachment;
 mod configuration;
 mod egress;
+mod egress_services;
 mod fabric_objects;
 mod features;
 mod frr;
@@ -73,6 +74,7 @@ pub(crate) struct ClusterReconciler {
     planner: Planner,
     transitions: transitions::State,
     egress_nodes: crate::egress_health::Prober,
+    egress_backings: crate::egress_watch::backing::Backings,
     egress_watch: Option<crate::egress_watch::EgressWatch>,
     refusals: writes::Refusals,
     /// RouteAdvertisements whose last pass came to nothing.
@@ -115,6 +117,7 @@ impl ClusterReconciler {
             transitions: transitions::State::default(),
             egress_nodes: crate::egress_health::Prober::default(),
             egress_watch: None,
+            egress_backings: Default::default(),
             refusals: writes::Refusals::default(),
             failing: BTreeSet::new(),
             refused_before: BTreeMap::new(),
@@ -160,6 +163,7 @@ impl ClusterReconciler {
         self.transitions = transitions::State::default();
         self.egress_nodes = crate::egress_health::Prober::default();
         self.egress_watch = None;
+        self.egress_backings = Default::default();
         self.watched.follows();
         self.written = networks::Written::default();
         self.occupants = networks::Occupants::default();

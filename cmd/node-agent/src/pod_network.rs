@@ -91,6 +91,8 @@ fn start_policies(
     let (policies, task) = agent_policy::start_with_unbuilt(context, Some(south), unbuilt)?;
     let (name, text) = sources.configuration.now().file.clone().unwrap_or_default();
     policies.set_log_rate(settings::parse_log_rate(&name, &text)?);
+    let resolvers = settings::parse_resolvers(&name, &text)?;
+    policies.set_resolvers(resolvers.services, resolvers.addresses);
     daemon.spawn_source("network policies", task);
     let reuse = publish(planned.clone(), policies.address_reuse(), |plan| {
         Some(plan.has_address_reuse)

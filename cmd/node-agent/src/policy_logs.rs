@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use agent_core::{Context, events};
-use agent_policy::{LOG_METER, RECORDS_DROPPED};
+use agent_policy::{LOG_METER, RECORDS_DROPPED, SHARED_LOG_METER};
 use anyhow::Context as _;
 use host::BridgeControl;
 use model::ObjectKey;
@@ -158,14 +158,22 @@ impl Counter {
 
 fn rules(replica: &Replica) -> Rules {
     let rows = replica.table("ACL").into_iter().flatten();
-    rows.filter_map(|(uuid, row)| {
-        let name = row.get::<Vec<String>>("name").ok()?.pop()?;
-        Some((
-            format!("{LOG_METER}__{uuid}"),
-            (name, row.get::<&str>("action").ok()? == "drop"),
-        ))
-    })
-    .collect()
+    let mut rules: Rules = rows
+        .filter_map(|(uuid, row)| {
+            let name = row.get::<Vec<String>>("name").ok()?.pop()?;
+            Some((
+                format!("{LOG_METER}__{uuid}"),
+                (name, row.get::<&str>("action").ok()? == "drop"),
+            ))
+        })
+        .collect();
+    if !rules.is_empty() {
+        rules.insert(
+            SHARED_LOG_METER.to_owned(),
+            ("rules with a shared limit".to_owned(), false),
+        );
+    }
+    rules
 }
 
 /// A restart of Open vSwitch resets the counters.

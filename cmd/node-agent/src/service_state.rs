@@ -25,6 +25,11 @@ pub(crate) fn start(
     let (sender, receiver) = watch::channel(None);
     let mut health = sources.health.subscribe();
     let kubeconfig = sources.settings.kubeconfig.clone();
+    let (name, text) = sources.configuration.now().file.clone().unwrap_or_default();
+    // The daemon has validated the file.
+    let resolvers = settings::parse_resolvers(&name, &text)
+        .unwrap_or_default()
+        .addresses;
     daemon.spawn_source("node state", async move {
         let mut resolve = tokio::time::interval(RESOLVE);
         let mut api_frontends = BTreeSet::new();
@@ -35,6 +40,7 @@ pub(crate) fn start(
             if let Some(mut state) = state {
                 state.is_ovn_impaired = health.borrow_and_update().is_ovn_impaired();
                 state.cluster.api_frontends.clone_from(&api_frontends);
+                state.cluster.api_frontends.extend(resolvers.iter().map(|ip| SocketAddr::new(*ip, 53)));
                 let state = Some(Arc::new(state));
                 if state != *sender.borrow() {
                     sender.send_replace(state);

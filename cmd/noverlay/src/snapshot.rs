@@ -91,6 +91,8 @@ pub(crate) enum Kind {
     AdminNetworkPolicy,
     BaselineAdminNetworkPolicy,
     EgressFirewall,
+    EgressQos,
+    EgressService,
     UserDefinedNetwork,
 }
 
@@ -134,6 +136,8 @@ impl Kind {
             Self::AdminNetworkPolicy => "adminnetworkpolicies",
             Self::BaselineAdminNetworkPolicy => "baselineadminnetworkpolicies",
             Self::EgressFirewall => "egressfirewalls",
+            Self::EgressQos => "egressqoses",
+            Self::EgressService => "egressservices",
             Self::UserDefinedNetwork => "userdefinednetworks",
         }
     }
@@ -161,6 +165,8 @@ pub(crate) struct Snapshot {
     pub(crate) egress_ips: Option<model::egress::Requests>,
     /// The faults of their assigned addresses, by name.
     pub(crate) egress_faults: BTreeMap<String, model::egress::Faults>,
+    /// By namespace. Empty unless noverlay implements EgressQoS.
+    pub(crate) egress_qos: BTreeMap<String, model::egress_qos::EgressQos>,
     /// The pods in [`NAMESPACE`], with labels, node, container names and images, phase, conditions and addresses.
     pub(crate) daemon_pods: Vec<Pod>,
     /// The Leases in [`NAMESPACE`], except the leader's.
@@ -183,6 +189,7 @@ pub(crate) struct Snapshot {
     pub(crate) slices: Vec<EndpointSlice>,
     /// By the planner's keys. Only with [`Scope::connections`], or if noverlay enforces policies.
     pub(crate) admin_policies: BTreeMap<model::ObjectKey, Arc<plan_policy::AdminPolicy>>,
+    pub(crate) dns_names: BTreeMap<model::ObjectKey, plan_policy::dns::RuleNames>,
     /// Only with [`Scope::environment`].
     pub(crate) environment: Environment,
     /// Kinds that the API server does not serve, or that an older bundle lacks.
@@ -237,8 +244,9 @@ pub(crate) struct Workload {
 impl Snapshot {
     pub(crate) fn add_admin_policy(&mut self, kind: admin::Kind, object: &DynamicObject) {
         let key = model::ObjectKey::new(object.namespace().unwrap_or_default(), object.name_any());
-        self.admin_policies
-            .insert(kind.key(&key), Arc::new(admin::decode(kind, object)));
+        let (policy, names) = admin::decode_with_names(kind, object);
+        self.admin_policies.insert(kind.key(&key), Arc::new(policy));
+        self.dns_names.insert(kind.key(&key), names);
     }
 
     pub(crate) fn enforces_policies(&self) -> bool {

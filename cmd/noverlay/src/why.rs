@@ -8,6 +8,7 @@ mod answer;
 pub(crate) mod causes;
 mod configuration;
 mod connection;
+mod dns_names;
 mod doubts;
 mod egress;
 mod endpoint;
@@ -37,6 +38,7 @@ use plan_services::Protocol;
 pub(crate) use answer::{StepName, listed};
 pub(crate) use section::Section;
 
+use self::dns_names::Lookup;
 use self::flow::Port;
 use self::frontend::Frontend;
 use crate::diagnosis::{Diagnosis, State};
@@ -72,7 +74,7 @@ Exit status:
 pub struct WhyArguments {
     /// `NAMESPACE/POD`, `pod/NAME`, `node/NAME`, a node's name or an IP address. A node stands for its pods.
     pub source: String,
-    /// The other endpoint, in any of the same forms, or `svc/[NAMESPACE/]NAME`.
+    /// The other endpoint, in any of the same forms, `svc/[NAMESPACE/]NAME`, or `DNS-NAME=ADDRESS`.
     pub destination: String,
     /// Also evaluate NetworkPolicies and Services, for a connection to this port.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
@@ -151,6 +153,8 @@ fn answer_for_port(
     port: Option<Port>,
 ) -> anyhow::Result<answer::Answer> {
     let namespace = given_namespace.unwrap_or(default_namespace);
+    let (lookup, address) = dns_names::split(ends[1])?;
+    let ends = [ends[0], address];
     let [source, destination] = ends.map(|end| endpoint::resolve(snapshot, end, namespace));
     let (source, destination) = (source?, destination?);
     // A pod resolves the name of a Service in its own namespace.
@@ -163,8 +167,15 @@ fn answer_for_port(
         let mut ports = Frontend::named(snapshot, name, of_service).ok()?.ports();
         ports.pop().filter(|_| ports.is_empty())
     };
+    let lookup = lookup.unwrap_or(if destination.place == endpoint::Place::External {
+        Lookup::Unknown
+    } else {
+        Lookup::None
+    });
     match port.or_else(only_port) {
-        Some(port) => connection::explain(snapshot, [&source, &destination], of_service, port),
+        Some(port) => {
+            connection::explain(snapshot, [&source, &destination], of_service, port, lookup)
+        }
         None => answer(snapshot, ends, namespace),
     }
 }

@@ -157,7 +157,7 @@ fn a_misspelled_kind_or_group_is_an_error_and_a_real_one_is_not() {
         ("metallb.io/v1beta1", "FRRConfiguration", 2),
         ("v1", "Ndoe", 2),
         ("v1", "Pod", 0),
-        ("k8s.ovn.org/v1", "EgressQoS", 0),
+        ("k8s.ovn.org/v1", "NetworkQoS", 0),
         ("frrk8s.metallb.io/v1beta1", "FRRK8sConfiguration", 0),
     ] {
         plan(

@@ -6,6 +6,8 @@ use std::sync::OnceLock;
 use api::cluster_user_defined_network::ClusterUserDefinedNetwork;
 use api::egress_firewall::EgressFirewall;
 use api::egress_ip::EgressIP;
+use api::egress_qos::EgressQoS;
+use api::egress_service::EgressService;
 use api::frr_configuration::FRRConfiguration;
 use api::nad::NetworkAttachmentDefinition;
 use api::operator_network::Network;
@@ -65,7 +67,7 @@ macro_rules! kind {
     };
 }
 
-pub(crate) static KINDS: [Kind; 13] = [
+pub(crate) static KINDS: [Kind; 15] = [
     kind!(Node, namespaced: false),
     kind!(Namespace, namespaced: false),
     kind!(ConfigMap, namespaced: true),
@@ -78,6 +80,8 @@ pub(crate) static KINDS: [Kind; 13] = [
     kind!(NetworkAttachmentDefinition, "k8s.cni.cncf.io/v1", namespaced: true, crd: "k8s.cni.cncf.io_network-attachment-definitions.yaml"),
     kind!(Network, "operator.openshift.io/v1", namespaced: false, crd: "operator.openshift.io_networks.yaml"),
     kind!(EgressFirewall, "k8s.ovn.org/v1", namespaced: true, crd: "k8s.ovn.org_egressfirewalls.yaml"),
+    kind!(EgressQoS, "k8s.ovn.org/v1", namespaced: true, crd: "k8s.ovn.org_egressqoses.yaml"),
+    kind!(EgressService, "k8s.ovn.org/v1", namespaced: true, crd: "k8s.ovn.org_egressservices.yaml"),
     kind!(
         NetworkPolicy,
         "networking.k8s.io/v1",

@@ -1,5 +1,7 @@
 //! Writes an egress node's devices, nftables table, routes and addresses.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use agent_core::nft::Keeper;
@@ -8,7 +10,7 @@ use host::nft::elements::{BaseChain, ElementTable, Elements};
 use model::egress::Hosted;
 use netlink::egress::LinkRoutes;
 use ovsdb::{Client, ClientConfig};
-use plan_egress::hosting::{TABLE, chains};
+use plan_egress::hosting::{TABLE, chains_with};
 use prometheus::IntCounterVec;
 
 use crate::error::{Error, waiting};
@@ -43,6 +45,7 @@ impl Devices {
         &mut self,
         wanted: &[Hosted],
         routes: &LinkRoutes,
+        balanced: &BTreeSet<IpAddr>,
     ) -> Result<(), Error> {
         let mut table = ElementTable {
             name: TABLE,
@@ -50,16 +53,20 @@ impl Devices {
             chains: Vec::new(),
         };
         if !wanted.is_empty() {
-            table
-                .chains
-                .extend(chains(wanted).map(|(name, hook, rules)| BaseChain { name, hook, rules }));
+            table.chains.extend(
+                chains_with(wanted, balanced).map(|(name, hook, rules)| BaseChain {
+                    name,
+                    hook,
+                    rules,
+                }),
+            );
             self.keeper
                 .write(table.sync(&Elements::new(), false))
                 .await?;
         }
         // A node whose Open vSwitch is down must still give up its addresses.
         let ports = self.write_ports(wanted).await;
-        let kernel = netlink::egress::apply_routed(wanted, routes).await;
+        let kernel = netlink::egress::apply_balanced(wanted, routes, balanced.clone()).await;
         ports?;
         kernel?;
         if wanted.is_empty() {

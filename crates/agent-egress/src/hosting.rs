@@ -16,6 +16,7 @@ use model::egress::{ASSIGNABLE, Hosted, Service};
 use plan_egress::Site;
 use plan_egress::claims::{Holder, State};
 use plan_egress::host::Host;
+use plan_egress::neighbor::Claim;
 use telemetry::Condition;
 use tokio::sync::Notify;
 
@@ -39,6 +40,7 @@ pub(crate) async fn run(context: &Context, mut inputs: Inputs, check: Check) {
         label: None,
         relabeled: Arc::default(),
         assigned: BTreeSet::new(),
+        unable: BTreeSet::new(),
         is_clean: false,
     };
     let mut last = None;
@@ -80,6 +82,8 @@ struct Wanted {
     flows: Vec<survey::Flow>,
     /// The node's own addresses, and all others if it has the label.
     addresses: Assignments,
+    /// The addresses of all EgressServices.
+    balanced: BTreeSet<IpAddr>,
 }
 
 struct EgressNode<'a> {
@@ -92,6 +96,8 @@ struct EgressNode<'a> {
     relabeled: Arc<Notify>,
     /// The node's addresses in the last complete pass.
     assigned: BTreeSet<IpAddr>,
+    /// The addresses for which the last pass reported an obstacle.
+    unable: BTreeSet<IpAddr>,
     /// Whether the last pass left nothing on the host.
     is_clean: bool,
 }
@@ -105,12 +111,32 @@ impl EgressNode<'_> {
         } else if !self.is_labeled()? {
             addresses.retain(|_, (holder, ..)| *holder == Holder::Own);
         }
+        let services = requests
+            .iter()
+            .filter(|(name, _)| model::egress::is_service(name));
+        let balanced =
+            BTreeSet::from_iter(services.flat_map(|(_, request)| request.addresses.clone()));
+        // A node that has lost an address by its own fault must keep reporting that, or the address would return.
+        let unclaimed = (Holder::Nobody, Claim::new("", &self.context.node), true);
+        addresses.extend(
+            balanced
+                .iter()
+                .filter(|address| self.unable.contains(address))
+                .map(|address| (*address, unclaimed)),
+        );
         let exits = plan_egress::hosting::plan(&site, &requests);
+        addresses.extend(
+            exits
+                .iter()
+                .filter(|exit| balanced.contains(&exit.address))
+                .map(|exit| (exit.address, unclaimed)),
+        );
         Ok(Wanted {
             flows: survey::flows(&site, &requests),
             site,
             exits,
             addresses,
+            balanced,
         })
     }
 
@@ -144,7 +170,9 @@ impl EgressNode<'_> {
         self.prober.follow(wanted.site.tunnels(), &host.links);
         let mut usable = wanted.addresses.clone();
         usable.retain(|address, _| host.refusal(&wanted.site, *address).is_none());
-        let listening = self.claiming.follow(&usable, &host.links, &configured);
+        let mut claimed = usable.clone();
+        claimed.retain(|address, _| !wanted.balanced.contains(address));
+        let listening = self.claiming.follow(&claimed, &host.links, &configured);
         let states = self.claiming.claims.states();
         inputs.set_successors(wanted.site.successors(&states));
         let mut exits = wanted.exits.clone();
@@ -154,7 +182,7 @@ impl EgressNode<'_> {
                     .get(&exit.address)
                     .is_none_or(|state| *state == State::Held)
         });
-        let applied = self.apply(&exits, &host).await;
+        let applied = self.apply(&exits, &host, &wanted.balanced).await;
         let hosted = BTreeSet::from_iter(exits.iter().map(|exit| exit.address));
         let is_served =
             |ip: &IpAddr| hosted.contains(ip) && (applied.is_ok() || self.assigned.contains(ip));
@@ -166,28 +194,41 @@ impl EgressNode<'_> {
                 .or_else(|| is_served(&address).then(|| self.claiming.served(address)));
             Some((address, service?))
         });
-        self.report(&services.collect());
+        let services = services.collect();
+        self.report(&services);
         applied?;
         self.forget_connections(wanted.exits.iter().map(|exit| exit.address).collect())
             .await;
         listening.map_err(Error::Socket)
     }
 
-    async fn apply(&mut self, exits: &[Hosted], host: &Host) -> Result<(), Error> {
+    async fn apply(
+        &mut self,
+        exits: &[Hosted],
+        host: &Host,
+        balanced: &BTreeSet<IpAddr>,
+    ) -> Result<(), Error> {
         let is_idle = exits.is_empty() && self.claiming.claims.held().next().is_none();
         if !(is_idle && self.is_clean) {
             self.is_clean = false;
             let routes = exits
                 .iter()
                 .map(|exit| (exit.address, host.link_routes(exit.address)));
-            self.devices.apply(exits, &routes.collect()).await?;
+            self.devices
+                .apply(exits, &routes.collect(), balanced)
+                .await?;
             self.claiming.write_rules(&mut self.devices.keeper).await;
             self.is_clean = is_idle;
         }
         Ok(())
     }
 
-    fn report(&self, services: &BTreeMap<IpAddr, Service>) {
+    fn report(&mut self, services: &BTreeMap<IpAddr, Service>) {
+        self.unable = services
+            .iter()
+            .filter(|(_, service)| **service != Service::Served)
+            .map(|(address, _)| *address)
+            .collect();
         let mut conditions = report::conditions(services, Condition::new);
         let lost = self.prober.lost();
         conditions.extend(lost.map(|lost| report::tunnels(&lost, Condition::new)));

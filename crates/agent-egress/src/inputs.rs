@@ -1,4 +1,4 @@
-//! The EgressIPs and the node's networks, which both loops follow.
+//! The objects and the node's networks, which both loops follow.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -10,6 +10,8 @@ use kube::core::{ApiResource, DynamicObject};
 use kube_edge::{Cache, Installed, untyped};
 use model::NodeName;
 use model::egress::{Request, Requests};
+use model::egress_qos::EgressQos;
+use model::egress_service::EgressService;
 use plan_egress::Site;
 use plan_egress::claims::Holder;
 use plan_egress::neighbor::Claim;
@@ -17,6 +19,7 @@ use tokio::sync::watch;
 
 use crate::claiming::{Assignments, IGNORE_CONFLICTS};
 use crate::error::{Error, waiting};
+use crate::optional::Optional;
 
 #[derive(Debug, Clone, PartialEq)]
 struct Object {
@@ -28,6 +31,8 @@ struct Object {
 pub(crate) struct Inputs {
     /// `None` if the feature is off.
     objects: Option<(Cache<Object>, Installed)>,
+    services: Option<Optional<EgressService>>,
+    pub(crate) qos: Optional<EgressQos>,
     /// The addresses that other nodes have claimed before the API server has said so.
     successors: watch::Sender<BTreeMap<IpAddr, NodeName>>,
     succeeded: watch::Receiver<BTreeMap<IpAddr, NodeName>>,
@@ -49,6 +54,23 @@ impl Inputs {
                 .get(IGNORE_CONFLICTS)
                 .is_some_and(|value| value == "true"),
         };
+        let installed = definitions
+            .cloned()
+            .unwrap_or_else(|| Installed::start(kube));
+        let qos = Optional::watch::<api::egress_qos::EgressQoS>(
+            kube,
+            &installed,
+            api::egress_qos::read,
+            sender.clone(),
+        );
+        let services = definitions.map(|_| {
+            Optional::watch::<api::egress_service::EgressService>(
+                kube,
+                &installed,
+                api::egress_service::read,
+                sender.clone(),
+            )
+        });
         let api = untyped::<EgressIP>(kube.clone(), None);
         let objects = definitions.map(|installed| {
             (
@@ -59,6 +81,8 @@ impl Inputs {
         let (successors, succeeded) = watch::channel(BTreeMap::new());
         Self {
             objects,
+            services,
+            qos,
             successors,
             succeeded,
             changes,
@@ -80,11 +104,17 @@ impl Inputs {
                 "the API server to list egressips{status}"
             )));
         }
+        self.services.iter().try_for_each(Optional::check)?;
+        let services = self
+            .services
+            .iter()
+            .flat_map(|all| all.map(|key, object| object.request(key)));
         Ok(cache.with(|all| {
             let own = all
                 .iter()
                 .filter(|(_, entry)| !entry.value.request.is_external());
             own.map(|(key, entry)| (key.name.clone(), entry.value.request.clone()))
+                .chain(services)
                 .collect()
         }))
     }
@@ -136,10 +166,22 @@ impl Inputs {
 
     /// True also while the list is refused, so that no pod starts without its EgressIP.
     pub(crate) fn may_exist(&self) -> bool {
-        self.objects.as_ref().is_some_and(|(cache, installed)| {
-            !is_complete(cache, installed)
-                || cache.with(|all| all.values().any(|entry| !entry.value.request.is_external()))
-        })
+        self.services.iter().any(Optional::may_exist)
+            || self.objects.as_ref().is_some_and(|(cache, installed)| {
+                !is_complete(cache, installed)
+                    || cache
+                        .with(|all| all.values().any(|entry| !entry.value.request.is_external()))
+            })
+    }
+
+    /// By namespace. A refused list counts as empty, so that it holds up no EgressIP.
+    pub(crate) fn qos_objects(&self) -> Result<BTreeMap<String, EgressQos>, Error> {
+        if !self.qos.is_refused() {
+            self.qos.check()?;
+        }
+        Ok(BTreeMap::from_iter(self.qos.map(|key, object| {
+            (key.namespace.clone(), object.clone())
+        })))
     }
 
     pub(crate) fn site(&self) -> Result<Arc<Site>, Error> {

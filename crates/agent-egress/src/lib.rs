@@ -1,6 +1,6 @@
-//! The node-agent's EgressIP component: one loop steers the node's pods, and one hosts its addresses.
+//! The node-agent's component for EgressIP, EgressService and EgressQoS: one loop steers the node's pods, and one hosts its addresses.
 //!
-//! Without EgressIPs, both remove what is left, close their database sessions and watch nothing else.
+//! Without such objects, both remove what is left, close their database sessions and watch nothing else.
 //! Not here: decisions (`plan-egress`).
 
 mod admission;
@@ -11,6 +11,7 @@ mod error;
 mod hosting;
 mod inputs;
 mod north;
+mod optional;
 mod pods;
 mod removal;
 mod steering;
@@ -30,7 +31,7 @@ use tokio::sync::watch;
 pub use admission::{AdmitError, EgressIps};
 pub use removal::remove;
 
-/// Returns the handle for admitting pods, and the task, which never ends. Without `definitions`, the feature is off.
+/// Returns the handle for admitting pods, and the task, which never ends. Without `definitions`, only EgressQoS is on.
 pub fn start(
     context: Context,
     south: ClientConfig,

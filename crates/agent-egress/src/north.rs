@@ -7,6 +7,7 @@ use agent_core::rows::{self, Owned};
 use agent_core::{COMPONENT, sequence};
 use model::{NetworkName, ObjectKey};
 use ovsdb::{AccessError, Condition, Datum, MonitorTable, Replica, Row, Transaction, Uuid};
+use plan_egress::qos::Marking;
 use plan_egress::steering::Row as Planned;
 
 pub(crate) const OWNER: (&str, &str) = (COMPONENT, "egress");
@@ -71,6 +72,7 @@ pub(crate) fn pod_ports(
 pub(crate) fn diff(
     replica: &Replica,
     planned: &BTreeMap<NetworkName, Vec<Planned<Uuid>>>,
+    markings: &[Marking],
     unknown: &BTreeSet<NetworkName>,
 ) -> Result<Transaction, AccessError> {
     let (mut existing, mut wanted) = (Vec::new(), Vec::new());
@@ -97,6 +99,7 @@ pub(crate) fn diff(
     for (network, rows) in planned {
         wanted.extend(rows.iter().filter_map(|row| owned(replica, network, row)));
     }
+    wanted.extend(markings.iter().filter_map(|row| marking(replica, row)));
     Ok(rows::diff(existing, wanted).fold(Transaction::new("OVN_Northbound"), Transaction::push))
 }
 
@@ -112,6 +115,25 @@ fn owned(replica: &Replica, network: &NetworkName, planned: &Planned<Uuid>) -> O
         parents,
         Condition::uuid(named(replica, parents, parent)?),
         column,
+    ))
+}
+
+fn marking(replica: &Replica, planned: &Marking) -> Option<Owned> {
+    let ids = Datum::map([
+        OWNER,
+        (NETWORK, planned.network.as_str()),
+        (PARENT, &planned.switch),
+    ]);
+    let row = Row::new()
+        .with("priority", planned.priority)
+        .with("match", &planned.matches)
+        .with("direction", "to-lport")
+        .with("action", Datum::map(planned.actions.clone()))
+        .with("external_ids", ids);
+    Some(Owned::new(QOS, row).under(
+        SWITCH,
+        Condition::uuid(named(replica, SWITCH, &planned.switch)?),
+        "qos_rules",
     ))
 }
 

@@ -24,7 +24,7 @@ pub async fn remove(north: ClientConfig, switch: ClientConfig, transactions: Int
     let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
     let mut warned = WarnOnce::default();
     loop {
-        let host = devices.apply(&[], &[].into()).await;
+        let host = devices.apply(&[], &[].into(), &[].into()).await;
         match remove_rows(&north, &transactions).await.and(host) {
             // A host without nft has no tables.
             Ok(()) | Err(Error::Nft(NftError::Run(_))) => break,
@@ -42,7 +42,8 @@ pub async fn remove(north: ClientConfig, switch: ClientConfig, transactions: Int
 }
 
 async fn remove_rows(client: &Client, transactions: &IntCounterVec) -> Result<(), Error> {
-    let deletions = client.with_replica(|replica| north::diff(replica, &[].into(), &[].into()));
+    let deletions =
+        client.with_replica(|replica| north::diff(replica, &[].into(), &[], &[].into()));
     let deletions =
         deletions.ok_or_else(|| waiting("a connection to the Northbound database"))??;
     if !deletions.is_empty() {

@@ -37,7 +37,7 @@ pub(crate) async fn run(
             written: BTreeMap::new(),
         };
         session.run(&mut inputs, &progress, &mut outcomes).await;
-        while !inputs.may_exist() {
+        while !inputs.may_exist() && !inputs.qos.may_exist() {
             progress.send_replace(Progress::default());
             // No event says that a list has been refused.
             drop(tokio::time::timeout(RECHECK, inputs.changed()).await);
@@ -93,7 +93,8 @@ impl Session<'_> {
         if !self.north.watch().borrow().connection.is_synced() {
             return Err(offline());
         }
-        let (plan, unknown) = if requests.is_empty() {
+        let qos = inputs.qos_objects()?;
+        let (mut plan, unknown) = if requests.is_empty() && qos.is_empty() {
             self.pods = None;
             (
                 plan_egress::steering::plan(&site, &requests, &BTreeMap::new()),
@@ -113,6 +114,9 @@ impl Session<'_> {
                 site.unknown.clone(),
             )
         };
+        let markings = self.pods.as_ref().map_or_else(Vec::new, |pods| {
+            plan_egress::qos::plan(&site, &qos, &pods.by_port, &mut plan)
+        });
         // The other pods start even if the write fails.
         let mut selected =
             Vec::from_iter(settled.extract_if(.., |port, _| plan.selected.contains(port)));
@@ -123,7 +127,7 @@ impl Session<'_> {
         });
         let transaction = self
             .north
-            .with_replica(|replica| north::diff(replica, &plan.rows, &unknown))
+            .with_replica(|replica| north::diff(replica, &plan.rows, &markings, &unknown))
             .ok_or_else(offline)??;
         if !transaction.is_empty() {
             let transaction = sequence::increment(transaction).comment("noverlay: EgressIPs");
@@ -135,7 +139,7 @@ impl Session<'_> {
             )
             .await?;
         }
-        self.settle(selected, settled)
+        self.settle(selected, settled).and(inputs.qos.check())
     }
 
     /// Adds the selected pods whose rows have reached the Southbound database.

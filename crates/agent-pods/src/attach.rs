@@ -289,6 +289,19 @@ impl<'a> Attaching<'a> {
             }
         }
         self.plug().await?;
+        let primary = self.publication.primary;
+        if let Some(policies) = &node.policies
+            && !wait(
+                plugin,
+                policies.observes_lookups(&primary.name(), &primary.device()),
+            )
+            .await?
+        {
+            return Err(Failure::try_again(
+                "timed out waiting for the nftables hook for DNS names".to_owned(),
+            )
+            .into());
+        }
         let devices: Vec<String> = ports.iter().map(Port::device).collect();
         let is_final = |view: &OpenVswitch, device: &str| {
             matches!(

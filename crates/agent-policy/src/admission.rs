@@ -26,6 +26,7 @@ pub(crate) const ANSWER: &str = "the Northbound database to answer";
 pub struct Policies {
     pub(crate) requests: mpsc::UnboundedSender<Request>,
     pub(crate) existing: Existing,
+    pub(crate) dns: Arc<crate::dns::State>,
     pub(crate) log_rate: Arc<AtomicU32>,
     pub(crate) address_reuse: watch::Sender<Option<bool>>,
 }
@@ -114,6 +115,20 @@ impl Policies {
     /// Sets how many records each ACL may log per second. Call it before running the loop.
     pub fn set_log_rate(&self, rate: u32) {
         self.log_rate.store(rate.max(1), Ordering::Relaxed);
+    }
+
+    /// Sets the Services and addresses whose DNS answers count. Call it once, before running the loop.
+    pub fn set_resolvers(
+        &self,
+        services: BTreeSet<ObjectKey>,
+        addresses: BTreeSet<std::net::IpAddr>,
+    ) {
+        self.dns.configured.get_or_init(|| (services, addresses));
+    }
+
+    /// Returns when the DNS lookups of an admitted port count, or at once if its policies have no DNS names. `device` must be on the bridge.
+    pub async fn observes_lookups(&self, port: &str, device: &str) {
+        self.dns.observes(port, device).await;
     }
 
     /// Takes whether another node may give a pod an address that a Pod of another namespace still lists. Only a watch of all

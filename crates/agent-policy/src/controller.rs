@@ -53,7 +53,8 @@ struct Failure {
 
 pub(crate) struct Controller {
     context: Context,
-    client: Client,
+    pub(crate) client: Client,
+    pub(crate) dns: Arc<crate::dns::State>,
     south: Option<Client>,
     wake: Arc<Notify>,
     requests: mpsc::UnboundedReceiver<Request>,
@@ -90,6 +91,7 @@ impl Controller {
             client: context.connect_north(north::monitor()),
             inputs: Inputs::watch(&context.kube, &context.node, &wake),
             wake,
+            dns: Arc::default(),
             requests,
             planner: Planner::default().with_turns(TURN),
             has_probe_sources: false,
@@ -110,6 +112,7 @@ impl Controller {
         let mut definitions = self.inputs.admin.existing.installed.clone();
         let mut status = self.client.watch();
         let mut address_reuse = self.inputs.address_reuse.subscribe();
+        let mut misses_lookups = self.dns.misses_lookups.subscribe();
         let mut south = self.south.as_ref().unwrap_or(&self.client).watch();
         loop {
             let started = Instant::now();
@@ -141,6 +144,7 @@ impl Controller {
                     () = definitions.changed() => {}
                     Ok(()) = status.changed() => {}
                     Ok(()) = south.changed() => {}
+                    Ok(()) = misses_lookups.changed() => self.planner.set_misses_lookups(*misses_lookups.borrow()),
                     Ok(()) = address_reuse.changed() => {}
                     Ok(()) = self.context.networks.changed() => {}
                     Ok(()) = self.subnets.unbuilt.changed() => {}
@@ -230,6 +234,7 @@ impl Controller {
             return Ok(());
         };
         let mut transaction = transaction?;
+        self.dns.set_groups(self.planner.dns_groups());
         if !self.planner.unfinished().is_empty() {
             self.wake.notify_one();
             tokio::task::yield_now().await;

@@ -7,6 +7,7 @@
 mod admission;
 mod controller;
 pub mod decode;
+mod dns;
 pub mod fabric;
 mod inputs;
 mod north;
@@ -22,7 +23,7 @@ use ovsdb::ClientConfig;
 use tokio::sync::watch;
 
 pub use admission::{AdmitError, Policies};
-pub use north::meter::LOG_METER;
+pub use north::meter::{LOG_METER, SHARED_LOG_METER};
 pub use removal::remove_rows;
 pub use subnets::{Subnets, Unbuilt};
 
@@ -66,13 +67,27 @@ pub fn start_with_unbuilt(
     let existing = controller.inputs.admin.existing.clone();
     let check = Check::new("network-policy", &context.readiness);
     let address_reuse = controller.inputs.address_reuse.clone();
+    let dns = dns::run(
+        context.clone(),
+        controller.client.clone(),
+        Arc::clone(&controller.dns),
+    );
     Ok((
         Policies {
             requests,
             existing,
             address_reuse,
+            dns: Arc::clone(&controller.dns),
             log_rate: Arc::clone(&controller.log_rate),
         },
-        controller.run(check),
+        async move {
+            // In a task of its own, DNS answers do not wait for a long plan.
+            let mut tasks = tokio::task::JoinSet::new();
+            tasks.spawn(dns);
+            tokio::select! {
+                () = controller.run(check) => {}
+                _ = tasks.join_all() => {}
+            }
+        },
     ))
 }

@@ -94,7 +94,7 @@ impl Named {
         }
         for (uuid, row) in changed.iter().filter_map(|uuid| rows.get_key_value(uuid)) {
             let name: &str = row.get("name")?;
-            if name.starts_with(NAME_PREFIX) {
+            if name.starts_with(NAME_PREFIX) && !name.starts_with(plan_policy::dns::SET_PREFIX) {
                 self.by_name.insert(name.to_owned(), *uuid);
                 self.by_uuid.insert(*uuid, name.to_owned());
                 self.dirty.insert(name.to_owned());

@@ -26,6 +26,8 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         UserDefinedNetwork::crd(),
         EgressIP::crd(),
         EgressFirewall::crd(),
+        crate::egress_qos::EgressQoS::crd(),
+        crate::egress_service::EgressService::crd(),
         OperatorNetwork::crd(),
         NetworkAttachmentDefinition::crd(),
         NodeRoutes::crd(),
@@ -52,7 +54,7 @@ pub fn files() -> Result<Vec<(String, String)>, serde_json::Error> {
             if crd.spec.group == "k8s.ovn.org" {
                 whole_conditions(&mut value);
             }
-            if crd.spec.group == "frrk8s.metallb.io" {
+            if crd.spec.group == "frrk8s.metallb.io" || crd.spec.names.kind == "EgressService" {
                 spec_is_optional(&mut value);
             }
             whole_selectors(&mut value);

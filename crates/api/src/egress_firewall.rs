@@ -46,7 +46,7 @@ pub struct EgressFirewallDestination {
     /// An IPv4 or IPv6 CIDR.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cidr_selector: Option<String>,
-    /// Not supported by noverlay: an Allow rule matches nothing, and a Deny rule matches every destination.
+    /// A DNS name. A leading `*.` stands for one label.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dns_name: Option<String>,
     /// Selects the addresses of nodes.

@@ -138,7 +138,18 @@ fn is_routable(address: &IpAddr) -> bool {
     !(is_local || address.is_loopback() || address.is_multicast() || address.is_unspecified())
 }
 
-fn slot(text: &str) -> Option<((IpAddr, NetworkName), Slot)> {
+pub(crate) fn slots_text(
+    slots: &std::collections::BTreeMap<(IpAddr, NetworkName), Slot>,
+) -> String {
+    Vec::from_iter(
+        slots
+            .iter()
+            .map(|((address, network), slot)| format!("{address}/{network}={}", slot.number())),
+    )
+    .join(",")
+}
+
+pub(crate) fn slot(text: &str) -> Option<((IpAddr, NetworkName), Slot)> {
     let (address, rest) = text.split_once('/')?;
     let (network, number) = rest.split_once('=')?;
     Some((
@@ -153,15 +164,12 @@ pub fn patch(assignment: &Assignment) -> Value {
     let Some(slots) = &assignment.slots else {
         return json!({"metadata": {"annotations": {PROBLEM: assignment.problem}}});
     };
-    let slots = slots
-        .iter()
-        .map(|((address, network), slot)| format!("{address}/{network}={}", slot.number()));
     let items = assignment
         .nodes
         .iter()
         .map(|(address, node)| json!({"node": node.as_str(), "egressIP": address}));
     json!({
-        "metadata": {"annotations": {SLOTS: Vec::from_iter(slots).join(","), PROBLEM: assignment.problem}},
+        "metadata": {"annotations": {SLOTS: slots_text(slots), PROBLEM: assignment.problem}},
         "status": {"items": Vec::from_iter(items)},
     })
 }

@@ -16,6 +16,10 @@ mod tests;
 
 /// A node condition: present and False while locked pods lack the CNI plugin's nftables rules.
 pub const HOST_CLIENTS_MARKED: &str = "HostClientsMarked";
+/// False if the node cannot see the lookups for DNS names in policies. Otherwise it is absent.
+pub const DNS_LOOKUPS_OBSERVED: &str = "DnsLookupsObserved";
+/// False if the node cannot resolve a name that a policy denies. Otherwise it is absent.
+pub const DNS_NAMES_RESOLVED: &str = "DnsNamesResolved";
 /// A node condition: present with `[gateway] pod-bypass`, and True while the node uses the bypass. False is no fault.
 pub const POD_BYPASS: &str = "PodBypass";
 /// The NodeRoutes condition that says whether the host forwards pod traffic at its ingress hook. False is not a fault.

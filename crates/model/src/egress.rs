@@ -189,7 +189,26 @@ pub fn segment(links: &[LinkFact], address: IpAddr) -> Option<&LinkFact> {
         })
 }
 
-/// EgressIPs by name.
+/// Whether a request's name is that of an EgressService.
+#[must_use]
+pub fn is_service(request: &str) -> bool {
+    request.contains('/')
+}
+
+/// The kind and name of a request's object.
+#[must_use]
+pub fn title(request: &str) -> String {
+    format!(
+        "{} {request}",
+        if is_service(request) {
+            "EgressService"
+        } else {
+            "EgressIP"
+        }
+    )
+}
+
+/// EgressIPs by name, and EgressServices by `NAMESPACE/NAME`.
 pub type Requests = BTreeMap<String, Request>;
 
 /// What the choice of an address depends on.
@@ -208,7 +227,7 @@ pub struct Pod {
 impl Pod {
     /// The EgressIP that decides the pod's traffic of a family, and its exit. Without an exit, that traffic is dropped.
     ///
-    /// The oldest object that has an exit decides, so the others are its standbys.
+    /// The oldest object that has an exit decides, so the others are its standbys. EgressServices come first, in the families of their addresses.
     /// A pod keeps its address when other addresses move or are removed.
     #[must_use]
     pub fn exit<'a>(
@@ -216,8 +235,10 @@ impl Pod {
         requests: &'a Requests,
         family: Family,
     ) -> Option<(&'a str, Option<Exit<'a>>)> {
-        let selecting = requests.iter().filter(|(_, request)| {
+        let selecting = requests.iter().filter(|(name, request)| {
             !request.is_external()
+                && (!is_service(name)
+                    || request.addresses.iter().any(|ip| Family::of(*ip) == family))
                 && request.selects_namespace(&self.namespace_labels)
                 && request.pods.matches(&self.labels)
         });
@@ -226,9 +247,10 @@ impl Pod {
                 .exits()
                 .filter(|exit| *exit.network == self.network && Family::of(exit.address) == family)
         };
-        let (name, request) = selecting.min_by_key(|(_, request)| {
+        let (name, request) = selecting.min_by_key(|(name, request)| {
             (
                 exits(request).next().is_none(),
+                !is_service(name),
                 request.addresses.iter().all(|ip| Family::of(*ip) != family),
                 request.created,
             )

@@ -11,6 +11,8 @@ pub mod diff;
 pub mod direct;
 pub mod discovery;
 pub mod egress;
+pub mod egress_qos;
+pub mod egress_service;
 pub mod frr;
 pub mod gap;
 pub mod gateway;

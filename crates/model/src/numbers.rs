@@ -14,6 +14,10 @@ pub mod mark {
     pub const OWN_NODE: u32 = 0x3f8;
     /// Load-balanced packets that need SNAT and have had no reply.
     pub const UNANSWERED: u32 = 0x3f9;
+    /// A DNS answer that the node-agent has read.
+    pub const DNS_RELEASED: u32 = 0x3fa;
+    /// A frame which proves that the node-agent still reads DNS answers.
+    pub const DNS_HEARTBEAT: u32 = 0x3fb;
     /// A user-defined network's mark is this plus its ID.
     pub const NETWORKS: u32 = 0x1000;
     /// The bit with which the portmap plugin asks for masquerading.
@@ -78,6 +82,8 @@ pub mod qos {
     pub const UNMARKED: i64 = 104;
     /// Bandwidth limits.
     pub const LIMIT: i64 = 1000;
+    /// EgressQoS has about 3,000 priorities above this one.
+    pub const DSCP: i64 = 2000;
 }
 
 /// Preferences of ip rules, in addition to those in [`crate::kernel`] and [`crate::steering`].

@@ -1,4 +1,4 @@
-//! Plans every QoS rule of a pod switch.
+//! Plans the QoS rules of a pod switch. EgressQoS builds on its marks (`plan-egress`).
 //!
 //! OVN applies only the first matching rule in each direction, and gives each rule its own meter.
 //! Invariant: no packet matches both a limit and a mark in one direction. Limits match a pod's port, and marks match packets

@@ -1,4 +1,4 @@
-//! Deletes entries from the host's connection tracker. The calls block, and need `CAP_NET_ADMIN`.
+//! Lists and deletes entries of the host's connection tracker. The calls block, and need `CAP_NET_ADMIN`.
 //!
 //! `netlink-packet-netfilter` (0.4) is not used: it needs derive_more 0.99 in addition to 2, which `hack/deny.toml` forbids.
 
@@ -28,7 +28,7 @@ const CTA_PROTO_NUM: u16 = 1;
 const CTA_PROTO_SRC_PORT: u16 = 2;
 const CTA_PROTO_DST_PORT: u16 = 3;
 /// The length of `struct nfgenmsg`, which precedes the attributes.
-const HEADER: usize = 4;
+pub(crate) const HEADER: usize = 4;
 const UDP: u8 = 17;
 
 /// A tracked connection. A protocol without ports has port 0.
@@ -77,8 +77,21 @@ pub fn delete(is_selected: impl Fn(&Entry) -> bool) -> io::Result<usize> {
     Ok(entries.len())
 }
 
+/// The addresses that tracked connections of any zone lead to, after DNAT.
+///
+/// # Errors
+/// If the kernel refuses to list entries.
+pub fn destinations() -> io::Result<BTreeSet<IpAddr>> {
+    let (mut socket, mut found) = (Socket::new(NETLINK_NETFILTER)?, BTreeSet::new());
+    socket.bind_auto()?;
+    request(&socket, GET, NLM_F_DUMP, &[0; HEADER], |entry| {
+        found.extend(decode(entry).map(|entry| entry.reply.0.ip()))
+    })?;
+    Ok(found)
+}
+
 /// Sends one request, and passes the payload of each reply to `each`.
-fn request(
+pub(crate) fn request(
     socket: &Socket,
     kind: u16,
     flags: u16,
@@ -114,7 +127,7 @@ fn request(
     }
 }
 
-fn attribute(attributes: &[u8], kind: u16) -> Option<&[u8]> {
+pub(crate) fn attribute(attributes: &[u8], kind: u16) -> Option<&[u8]> {
     let mut all = NlasIterator::new(attributes).map_while(Result::ok);
     let found = all.find(|attribute| attribute.kind() == kind)?;
     let length = usize::from(found.length());

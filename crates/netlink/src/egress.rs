@@ -5,7 +5,7 @@
 
 mod survey;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 
@@ -62,8 +62,20 @@ pub async fn apply_routed(
     wanted: &[Hosted],
     routes: &LinkRoutes,
 ) -> Result<Vec<(IpAddr, LinkFact)>, EgressError> {
+    apply_balanced(wanted, routes, BTreeSet::new()).await
+}
+
+/// [`apply_routed`]. A load balancer announces the `balanced` addresses, so no link gets them.
+///
+/// # Errors
+/// As for [`apply`].
+pub async fn apply_balanced(
+    wanted: &[Hosted],
+    routes: &LinkRoutes,
+    balanced: BTreeSet<IpAddr>,
+) -> Result<Vec<(IpAddr, LinkFact)>, EgressError> {
     let (owned, routes) = (wanted.to_vec(), routes.clone());
-    let kernel = tokio::task::spawn_blocking(move || Kernel::prune(&owned, routes))
+    let kernel = tokio::task::spawn_blocking(move || Kernel::prune(&owned, routes, balanced))
         .await
         .map_err(io::Error::other)??;
     let (connection, handle, _) = rtnetlink::new_connection()?;
@@ -111,14 +123,20 @@ struct Kernel {
     routes: Vec<TableRoute>,
     /// The wanted routes through other links than the devices.
     outward: LinkRoutes,
+    balanced: BTreeSet<IpAddr>,
 }
 
 impl Kernel {
     /// Reads the kernel, and deletes surplus addresses, routes and rules. Neighbors disappear with their device.
-    fn prune(wanted: &[Hosted], outward: LinkRoutes) -> Result<Self, EgressError> {
+    fn prune(
+        wanted: &[Hosted],
+        outward: LinkRoutes,
+        balanced: BTreeSet<IpAddr>,
+    ) -> Result<Self, EgressError> {
         let mut kernel = Self {
             links: dump::links()?,
             outward,
+            balanced,
             ..Self::default()
         };
         for found in dump::addresses()?
@@ -207,7 +225,7 @@ impl Kernel {
     }
 
     fn segment(&self, address: IpAddr) -> Option<&LinkFact> {
-        model::egress::segment(&self.links, address)
+        model::egress::segment(&self.links, address).filter(|_| !self.balanced.contains(&address))
     }
 
     async fn add(&self, handle: &Handle, hosted: &Hosted) -> Result<(), EgressError> {

@@ -12,6 +12,7 @@ pub mod forwarding;
 mod kernel;
 mod message;
 pub mod neighbor;
+pub mod packet_log;
 mod pod_links;
 pub mod probe;
 pub mod steering;

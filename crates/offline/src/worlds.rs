@@ -111,6 +111,13 @@ pub(crate) fn remembering(settings: &Settings, objects: &Objects, memory: &Memor
                 .insert(name_of(object), api::egress_request::read_as_owner(object));
         }
     }
+    if settings.pod_network.cni && settings.features.egress_ip {
+        world.egress_requests.extend(
+            objects
+                .all("EgressService")
+                .map(|object| api::egress_service::read(object).request(&object_key(object))),
+        );
+    }
     for object in objects.all(NAD) {
         let attachment = api::read_attachment(object);
         world.attachments.insert(object_key(object), attachment);

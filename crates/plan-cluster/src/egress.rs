@@ -6,13 +6,14 @@
 mod health;
 mod observed;
 mod placement;
+pub mod services;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use model::egress::{Assignment, Faults, Request, Slot};
+use model::egress::{Assignment, Faults, Request, Slot, is_service, title};
 use model::intent::TargetVrf;
 use model::network::Topology;
 use model::{Cause, Family, LabelSelector, NetworkName, Prefix, hash};
@@ -66,31 +67,18 @@ fn plan(
     liveness: &Liveness,
     observed: Option<&Observed>,
 ) -> BTreeMap<String, (Assignment, Faults)> {
-    let mut requests = Vec::from_iter(&world.egress_requests);
-    requests.sort_by_key(|(_, request)| (!request.is_external(), request.created));
-    let mut allocator = Allocator {
-        world,
-        transit,
-        primary: world.primary_networks(),
-        placement: Placement::new(world, liveness, observed),
-        observed,
-        bgp_peers: bgp_peers(world),
-        owners: BTreeMap::new(),
-        recorded: BTreeSet::new(),
-        given: BTreeSet::new(),
-    };
-    for (name, request) in &requests {
-        for address in request.assignment.nodes.keys() {
-            allocator.owners.entry(*address).or_insert(name);
-        }
-        allocator
-            .recorded
-            .extend(request.assignment.slots.iter().flat_map(BTreeMap::values));
-    }
-    requests
+    let mut allocator = Allocator::new(world, transit, liveness, observed);
+    by_precedence(world)
         .into_iter()
+        .filter(|(name, _)| !is_service(name))
         .map(|(name, request)| (name.clone(), allocator.assign(name, request)))
         .collect()
+}
+
+fn by_precedence(world: &World) -> Vec<(&String, &Request)> {
+    let mut requests = Vec::from_iter(&world.egress_requests);
+    requests.sort_by_key(|(_, request)| (!request.is_external(), request.created));
+    requests
 }
 
 struct Allocator<'a> {
@@ -109,6 +97,34 @@ struct Allocator<'a> {
 }
 
 impl<'a> Allocator<'a> {
+    fn new(
+        world: &'a World,
+        transit: &'a [Prefix],
+        liveness: &'a Liveness,
+        observed: Option<&'a Observed>,
+    ) -> Self {
+        let mut allocator = Self {
+            world,
+            transit,
+            primary: world.primary_networks(),
+            placement: Placement::new(world, liveness, observed),
+            observed,
+            bgp_peers: bgp_peers(world),
+            owners: BTreeMap::new(),
+            recorded: BTreeSet::new(),
+            given: BTreeSet::new(),
+        };
+        for (name, request) in by_precedence(world) {
+            for address in request.assignment.nodes.keys() {
+                allocator.owners.entry(*address).or_insert(name);
+            }
+            allocator
+                .recorded
+                .extend(request.assignment.slots.iter().flat_map(BTreeMap::values));
+        }
+        allocator
+    }
+
     fn assign(&mut self, name: &'a str, request: &Request) -> (Assignment, Faults) {
         let before = &request.assignment;
         if request.is_external() {
@@ -271,7 +287,7 @@ impl<'a> Allocator<'a> {
         let world = self.world;
         let owner = *self.owners.entry(address).or_insert(name);
         if owner != name {
-            return Err(format!("EgressIP {owner} has it"));
+            return Err(format!("{} has it", title(owner)));
         }
         if let Some(node) = self.placement.node_with(address) {
             return Err(format!("it is an address of node {node}"));

@@ -117,7 +117,7 @@ pub struct World {
     pub known_ids: BTreeMap<String, u16>,
     /// EgressIPs by name.
     pub egress_ips: BTreeMap<String, EgressIp>,
-    /// The same objects in full, if noverlay attaches the pods and therefore implements EgressIP.
+    /// The same objects in full, if noverlay attaches the pods and therefore implements EgressIP. Also the EgressServices.
     pub egress_requests: model::egress::Requests,
     /// The API server's status where it does not list EgressIPs and never has: which there are is not known.
     pub egress_ips_refused: Option<u16>,

@@ -1,5 +1,8 @@
 //! The devices and nftables rules of an egress node.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
 use model::egress::{DEVICE_PREFIX, Exit, Hosted, Request, Requests, Slot, TransitLink};
 use model::{Family, Mac};
 
@@ -48,6 +51,15 @@ fn link(site: &Site, exit: Exit<'_>) -> Option<TransitLink> {
 /// The name, hook and rules of each chain. `hosted` must not be empty.
 #[must_use]
 pub fn chains(hosted: &[Hosted]) -> [(&'static str, &'static str, Vec<String>); 7] {
+    chains_with(hosted, &BTreeSet::new())
+}
+
+/// Like [`chains`]. The `balanced` addresses belong to Services, and therefore also accept connections.
+#[must_use]
+pub fn chains_with(
+    hosted: &[Hosted],
+    balanced: &BTreeSet<IpAddr>,
+) -> [(&'static str, &'static str, Vec<String>); 7] {
     let from_pods = format!("iifname \"{DEVICE_PREFIX}*\"");
     let is_egress = format!("ct mark {}-{}", Slot::FIRST_MARK, Slot::LAST.mark());
     // Networks may share pod addresses, so each device has its own zone. Replies are unique, and use zone 0.
@@ -71,8 +83,13 @@ pub fn chains(hosted: &[Hosted]) -> [(&'static str, &'static str, Vec<String>); 
             continue;
         }
         // Anything but a reply would reach the host's services, or loop between the node and its router.
-        let addresses = list(own().map(|one| one.address.to_string()));
-        mark.push(format!("{ip} daddr {addresses} drop"));
+        let mut closed = own()
+            .filter(|one| !balanced.contains(&one.address))
+            .map(|one| one.address.to_string())
+            .peekable();
+        if closed.peek().is_some() {
+            mark.push(format!("{ip} daddr {} drop", list(closed)));
+        }
         let by_mark = list(own().map(|one| format!("{} : {}", one.slot.mark(), one.address)));
         snat.push(format!("snat {ip} to ct mark map {by_mark}"));
     }
@@ -114,6 +131,6 @@ fn clamp_segments(hosted: &Hosted) -> Option<String> {
 }
 
 fn list(elements: impl Iterator<Item = String>) -> String {
-    let unique = std::collections::BTreeSet::from_iter(elements);
+    let unique = BTreeSet::from_iter(elements);
     format!("{{ {} }}", Vec::from_iter(unique).join(", "))
 }

@@ -11,6 +11,7 @@ pub mod claims;
 pub mod host;
 pub mod hosting;
 pub mod neighbor;
+pub mod qos;
 mod site;
 pub mod steering;
 #[cfg(test)]

@@ -81,8 +81,19 @@ pub fn plan<P: Ord + Copy>(site: &Site, requests: &Requests, pods: &BTreeMap<P, 
     };
     for (name, ports) in selected {
         if let Some(network) = site.networks.get(name) {
-            plan.rows
-                .insert(name.clone(), confine(site, name, network, ports));
+            let mut rows = confine(site, name, network, ports.clone());
+            for family in BTreeSet::from_iter(network.subnets.iter().map(Prefix::family)) {
+                let unselected = ports.iter().filter(|port| {
+                    pods.get(port)
+                        .is_some_and(|pod| pod.exit(requests, family).is_none())
+                });
+                rows.extend(
+                    spare(name, network, family, unselected.copied().collect())
+                        .into_iter()
+                        .flatten(),
+                );
+            }
+            plan.rows.insert(name.clone(), rows);
         }
     }
     // A copied object has the slots of its original until the cluster-manager corrects it.
@@ -115,13 +126,7 @@ fn confine<P>(
         let ip = family.ovn_protocol();
         let from = format!("{ip}.src == ${group}_{ip}");
         let to = |list: Vec<String>| format!("{from} && {ip}.dst == {{{}}}", list.join(", "));
-        let mark = |rule: Rule| Row::Mark {
-            switch: switch(),
-            direction: rule.direction,
-            priority: rule.priority,
-            matches: rule.matches,
-            mark: rule.mark.unwrap_or_default().into(),
-        };
+        let mark = |rule| mark_row(network, rule);
         let policy = |priority, matches, action| Row::Policy {
             router: network.router.clone(),
             priority,
@@ -143,6 +148,32 @@ fn confine<P>(
     }
     rows.push(Row::Group { name: group, ports });
     rows
+}
+
+fn mark_row<P>(network: &Network, rule: Rule) -> Row<P> {
+    Row::Mark {
+        switch: network.switch.clone(),
+        direction: rule.direction,
+        priority: rule.priority,
+        matches: rule.matches,
+        mark: rule.mark.unwrap_or_default().into(),
+    }
+}
+
+/// Exempts the pods of an EgressService in a family in which it has no address.
+fn spare<P>(
+    name: &NetworkName,
+    network: &Network,
+    family: Family,
+    ports: BTreeSet<P>,
+) -> Option<[Row<P>; 2]> {
+    let ip = family.ovn_protocol();
+    let group = format!(
+        "noverlay_egress_spared_{ip}_{}",
+        hash::fnv1a64(name.as_str())
+    );
+    let rule = Rule::exempt(&network.switch_port, &format!("{ip}.src == ${group}_{ip}"));
+    (!ports.is_empty()).then(|| [mark_row(network, rule), Row::Group { name: group, ports }])
 }
 
 /// `None` if the egress node cannot be reached yet.

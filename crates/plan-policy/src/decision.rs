@@ -118,6 +118,7 @@ pub(crate) fn decide_admin(
     ranking: &Ranking,
     connection: &Connection<'_>,
     is_isolated: bool,
+    has_name: &dyn Fn(&crate::dns::Pattern, bool) -> bool,
 ) -> Option<AdminDecision> {
     let Connection { pod, network, .. } = *connection;
     let mut policies = Vec::from_iter(ranking.candidates(&pod.namespace));
@@ -135,7 +136,14 @@ pub(crate) fn decide_admin(
             network,
             is_certain,
         };
-        for rule in ranking.resolve(key, policy, connection.direction, subjects) {
+        for mut rule in ranking.resolve(key, policy, connection.direction, subjects) {
+            if rule
+                .names
+                .iter()
+                .any(|name| has_name(name, rule.rank.action == Action::Deny))
+            {
+                rule.traffic.peers = None;
+            }
             let allows = match (compare(index, &rule.traffic, connection), rule.rank.action) {
                 (Match::None | Match::OtherPorts, _) => continue,
                 (Match::SomeAddresses, _) => None,

@@ -19,6 +19,7 @@ mod admin;
 mod budget;
 pub mod cidr;
 mod decision;
+pub mod dns;
 pub mod fabric;
 mod hosts;
 pub mod logging;

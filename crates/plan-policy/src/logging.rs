@@ -32,6 +32,8 @@ pub struct Log {
     pub name: String,
     /// The `severity` column.
     pub severity: &'static str,
+    /// Whether it shares one rate limit with other ACLs.
+    pub is_shared: bool,
 }
 
 /// The logged ACLs of a policy.
@@ -61,6 +63,7 @@ impl<'a> Logger<'a> {
         let log = Log {
             name: name(self.policy, acl.direction, rule),
             severity,
+            is_shared: false,
         };
         if action == Action::Deny {
             self.logs.entry(acl.clone()).or_insert(log);

@@ -1,6 +1,7 @@
 //! Tracks which policies a change affects, and plans only those again.
 
 mod admin;
+mod dns;
 mod hairpin;
 mod turns;
 
@@ -43,6 +44,7 @@ pub struct Planner {
 struct Applied {
     groups: Vec<String>,
     logs: Logs,
+    dns: Vec<Arc<crate::dns::Group>>,
     sets: BTreeSet<(Scope, Filter)>,
     cost: Cost,
     /// Whether the result depends on the pods of other nodes.
@@ -396,6 +398,7 @@ impl Planner {
                 index: &mut self.index,
                 used: &mut applied.sets,
                 logger: Logger::new(key, self.ranking.logging_of(key)),
+                targets: BTreeMap::new(),
             };
             let group = PortGroup {
                 policy: key.clone(),
@@ -408,6 +411,10 @@ impl Planner {
             applied.groups.push(name);
             applied.cost.rows += policy.rows();
             applied.cost.entries += policy.entries();
+        }
+        for (acl, log) in &mut applied.logs {
+            log.is_shared = acl.verdict == rows::Verdict::Allow
+                && !self.budget.affords_meters(&key.namespace, applied.cost);
         }
         applied.cost.addresses = self.index.acquired;
         applied.has_peers = !applied.sets.is_empty();

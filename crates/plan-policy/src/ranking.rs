@@ -10,6 +10,7 @@ use model::{Family, NetworkName, ObjectKey, Prefix};
 
 use crate::admin::{Action, AdminPolicy, AdminRule, Node, Tier, runs};
 use crate::cidr;
+use crate::dns::{Pattern, RuleNames};
 use crate::hosts::Hosts;
 use crate::logging::Logging;
 use crate::matches::is_management;
@@ -32,6 +33,8 @@ pub(crate) struct Ranking {
     pub(crate) has_tiers: bool,
     /// By the name of a namespace, or by the key of a cluster-scoped policy, which has a colon.
     pub(crate) logging: BTreeMap<String, Logging>,
+    pub(crate) names: BTreeMap<ObjectKey, RuleNames>,
+    pub(crate) misses_lookups: bool,
 }
 
 /// The pods that rules are resolved for.
@@ -47,6 +50,8 @@ pub(crate) struct Resolved {
     pub(crate) index: usize,
     pub(crate) rank: Rank,
     pub(crate) traffic: Rule,
+    /// Further peers.
+    pub(crate) names: Vec<Pattern>,
 }
 
 impl Ranking {
@@ -133,6 +138,17 @@ impl Ranking {
         let resolved = rules.enumerate().filter_map(|(index, (level, rule))| {
             let rank = self.rank(policy.tier, level, rule.action, subjects.is_certain)?;
             let mut traffic = self.traffic(rule, rank.action, subjects.network);
+            let names = self
+                .names
+                .get(key)
+                .filter(|_| direction == Direction::Egress);
+            let names = names
+                .and_then(|all| all.get(&index))
+                .cloned()
+                .unwrap_or_default();
+            if !names.is_empty() && !self.misses_lookups {
+                traffic.peers.get_or_insert_default();
+            }
             if !self.has_tiers && policy.tier == Tier::Firewall {
                 let nodes = self.hosts.published.values().chain([&self.hosts.local.1]);
                 let ports = nodes.flat_map(|node| node.management(subjects.network));
@@ -146,6 +162,7 @@ impl Ranking {
                 index,
                 rank,
                 traffic,
+                names,
             })
         });
         resolved.collect()

@@ -3,6 +3,8 @@
 //! Each ACL is a conjunction of one term for the ports, one for the peers and one for the destination ports. Each term tests a
 //! single field, so that ovn-controller can use conjunctive flows instead of a cross product.
 
+mod dns;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use std::net::IpAddr;
@@ -44,6 +46,8 @@ pub(crate) struct Renderer<'a> {
     /// Collects the address sets that the ACLs use.
     pub(crate) used: &'a mut BTreeSet<(Scope, Filter)>,
     pub(crate) logger: Logger<'a>,
+    /// Collects the DNS names that the ACLs use.
+    pub(crate) targets: BTreeMap<String, crate::dns::Target>,
 }
 
 /// Alternative terms. An empty list matches nothing.
@@ -108,6 +112,7 @@ impl Renderer<'_> {
                     (Action::Pass, Tier::Firewall) => Action::Accept,
                     (action, _) => action,
                 };
+                acls.extend(self.dns_acls(&rule, action));
                 if action == Action::Deny {
                     terms.extend(self.fragments(direction, &rule.traffic));
                 }
@@ -182,6 +187,7 @@ impl Renderer<'_> {
             rank,
             traffic,
             index,
+            ..
         } in rules
         {
             if rank.action == Action::Deny

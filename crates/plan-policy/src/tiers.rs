@@ -7,7 +7,7 @@
 //! | 0 | 32767 | Fabric guard | No policy may let a pod act as its node. |
 //! | 0 | 1500, 1501 | Locked ports (`agent-pods`) | No policy may open them. |
 //! | 0 | 1050 | Network isolation (`plan-node`) | No policy may connect two networks. |
-//! | 0 | 1050 | Ingress: denied hairpin | It overrides the exemptions of all policies. |
+//! | 0 | 1050 | Ingress: denied hairpin, forged DNS answers | They override the exemptions of all policies. |
 //! | 0 | 1049 | EgressFirewall exemptions | The pod's own network is not filtered. |
 //! | 0 | 1048 to 1 | EgressFirewall rules | Allow is `pass`, so it overrides no policy. It must not skip network isolation. |
 //! | 0 | 1, 2 | Source ranges (`agent-services`) | They apply before load balancing, in a stage without policies. |
@@ -54,6 +54,7 @@ impl Rank {
         priority: BELOW_ISOLATION + 1,
         action: Action::Deny,
     };
+    pub(crate) const FORGED_ANSWER: Self = Self::HAIRPIN;
     pub(crate) const KNOWN_SOURCE: Self = Self {
         tier: 0,
         priority: 2,

@@ -19,7 +19,7 @@ pub struct Cluster {
     pub node_addresses: BTreeSet<IpAddr>,
     /// The endpoints of Service `default/kubernetes`.
     pub api_endpoints: BTreeSet<SocketAddr>,
-    /// The addresses at which this node contacts the API server. A Service's load balancer may provide them.
+    /// The addresses at which this node contacts the API server, and the trusted DNS resolvers. A Service's load balancer may provide them.
     pub api_frontends: BTreeSet<SocketAddr>,
 }
 
@@ -36,6 +36,9 @@ impl Cluster {
         let (address, is_strict) = (frontend.address(), kind != Kind::LoadBalancer);
         let is_api = self.api_endpoints.contains(&address)
             || is_strict && self.api_frontends.contains(&address);
+        if is_api && port == 53 {
+            return Some("a DNS resolver");
+        }
         if is_api && protocol == Protocol::Tcp {
             return Some("the API server");
         }

@@ -12,6 +12,7 @@ mod operator;
 mod read;
 mod reader;
 mod reduce;
+mod resolvers;
 mod selector;
 
 use std::collections::BTreeSet;
@@ -28,8 +29,9 @@ use model::{Asn, LabelSelector, Network, NetworkName, ObjectKey, Prefix};
 pub use hosts::Hosts;
 pub use in_force::{Kept, UNTIL_READY};
 pub use operator::{File, InForce};
-pub use read::{load, parse, parse_for, parse_hosts, parse_log_rate, parse_over};
+pub use read::{load, parse, parse_for, parse_hosts, parse_log_rate, parse_over, parse_resolvers};
 pub use reduce::known_keys_only;
+pub use resolvers::Resolvers;
 
 /// A daemon that reads the file. All three run in a host's network, so each has its own address for metrics and probes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

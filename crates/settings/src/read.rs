@@ -124,6 +124,17 @@ pub fn parse_log_rate(file: &str, text: &str) -> Result<u32, SettingsError> {
     ))
 }
 
+/// Reads only `[pod-network] dns-resolvers`.
+///
+/// # Errors
+/// If the syntax or that value is invalid.
+pub fn parse_resolvers(file: &str, text: &str) -> Result<crate::Resolvers, SettingsError> {
+    crate::Resolvers::read(
+        &mut Reader::new(file, Syntax::of(file), &table(file, text)?),
+        is_dns_label,
+    )
+}
+
 fn settings(
     file: &str,
     text: &str,

@@ -10,7 +10,9 @@ use crate::top;
 
 /// Words in camel case that are no reasons, beside those that end in `List` and `Status`: kinds, operators and states of other programs,
 /// names of rows and of types, a word that every object replaces by its own.
-const NO_REASONS: [&str; 63] = [
+const NO_REASONS: [&str; 65] = [
+    "EgressQoS",
+    "LoadBalancerIP",
     "PodReadyToStartContainers",
     "BGPConfiguration",
     "BGPFilter",
@@ -243,6 +245,8 @@ const NO_METADATA: &[&str] = &[
     "noverlay.io/ingress-kbps",
     "noverlay.io/owner",
     "noverlay.io/peers",
+    "noverlay.io/log",
+    "noverlay.io/rate",
     "noverlay.io/pod-name",
     "noverlay.io/pod-uid",
     "noverlay.io/policy",

@@ -58,8 +58,10 @@ const ARROWS: &[(&str, &[&str])] = &[
         &[
             "agent-core",
             "api",
+            "host",
             "kube-edge",
             "model",
+            "netlink",
             "ovsdb",
             "plan-policy",
             "pod-network",

@@ -17,7 +17,7 @@ rules:
   resources: [services]
   verbs: [list, watch]
 - apiGroups: [k8s.ovn.org]
-  resources: [egressips]
+  resources: [egressips, egressqoses, egressservices]
   verbs: [list, watch]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
@@ -62,7 +62,7 @@ rules:
   resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
   verbs: [list, watch]
 - apiGroups: [k8s.ovn.org]
-  resources: [egressfirewalls]
+  resources: [egressfirewalls, egressqoses]
   verbs: [list, watch]
 - apiGroups: [policy.networking.k8s.io]
   resources: [clusternetworkpolicies/status, adminnetworkpolicies/status, baselineadminnetworkpolicies/status]
@@ -80,7 +80,7 @@ rules:
   verbs: [list, watch]
 # The status of an EgressIP is not a subresource.
 - apiGroups: [k8s.ovn.org]
-  resources: [egressfirewalls/status, egressips]
+  resources: [egressfirewalls/status, egressips, egressqoses/status, egressservices/status]
   verbs: [patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -201,8 +201,8 @@ def egress_firewall(lab: Lab) -> None:
     firewall(*({**rule, "type": "Allow", "ports": ports} for rule in deny), *deny)
     outbound("an earlier rule allows", passes=True)
 
-    firewall({"type": "Deny", "to": {"dnsName": "a.example"}, "ports": ports})
-    outbound("a DNS name denies every address", passes=False)
+    firewall({"type": "Deny", "to": {"dnsName": "a..example"}, "ports": ports})
+    outbound("an invalid name denies every address", passes=False)
     expect(lab, lab.other_pod, direct(server, 8081), server.name)
     _status(lab, "EgressFirewall", "status", "EgressFirewall Rules not correctly applied")
     configuration = lab.directory / "n1/node-agent/config/noverlay.conf"

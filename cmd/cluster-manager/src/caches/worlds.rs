@@ -42,7 +42,8 @@ impl Caches {
             self.attachments.revision(),
             self.cudns.revision() + self.udns.as_ref().map_or(0, Cache::revision),
             self.namespaces.revision(),
-            self.egress_ips.as_ref().map_or(0, Cache::revision),
+            self.egress_ips.as_ref().map_or(0, Cache::revision)
+                + self.egress_services.as_ref().map_or(0, Cache::revision),
             // Whether they are listed at all is part of the world.
             self.egress_ips_refused().map_or(0, u64::from),
         ]
@@ -93,7 +94,6 @@ impl Caches {
                 world.cudns.extend(named);
             });
         }
-        self.add_egress_ips(&mut world, settings);
         for (feature, cache) in &self.features {
             cache.with(|map| {
                 let used = map.iter();
@@ -101,6 +101,7 @@ impl Caches {
                 world.features_used.extend(used);
             });
         }
+        self.add_egress_ips(&mut world, settings);
         world.attachments = self.attachments.with(|map| {
             map.iter()
                 .map(|(k, e)| (k.clone(), e.value.clone()))
@@ -118,6 +119,16 @@ impl Caches {
     }
 
     fn add_egress_ips(&self, world: &mut World, settings: &Settings) {
+        if let Some(cache) = &self.egress_services {
+            cache.with(|all| {
+                world
+                    .egress_requests
+                    .extend(all.iter().map(|(key, entry)| entry.value.request(key)))
+            });
+            world.features_used.retain(|(feature, _), _| {
+                *feature != plan_cluster::unsupported::Feature::EgressService
+            });
+        }
         world.egress_ips_refused = self.egress_ips_refused();
         for (key, entry) in self
             .egress_ips

@@ -19,21 +19,33 @@ use crate::key::Key;
 
 const CONCURRENT_WRITES: usize = 16;
 
+fn outcome(results: impl IntoIterator<Item = Result<(), WriteError>>) -> Action {
+    let mut action = Action::NoChange;
+    for error in results.into_iter().filter_map(Result::err) {
+        action = Action::Requeue;
+        if !error.is_conflict() && !error.is_not_leading() {
+            tracing::warn!(error = %Chain(&error), "cannot assign an egress address, retrying");
+        }
+    }
+    action
+}
+
 impl ClusterReconciler {
     pub(super) async fn assign_egress_ips(&mut self, world: &World) -> Action {
         if !self.settings.pod_network.cni {
             return self.release_egress_ips().await;
         }
+        let services = self.egress_services(world);
+        let targets =
+            &egress::probe_targets(world) | &egress::services::probe_targets(world, &services);
         let queue = self.clients.queue.clone();
         let liveness = self
             .egress_nodes
-            .follow(&egress::probe_targets(world), move || {
-                queue.enqueue(Key::EgressIps)
-            });
+            .follow(&targets, move || queue.enqueue(Key::EgressIps));
         if world.egress_requests.is_empty() {
             self.egress_watch = None;
             self.clients.metrics.egress_problems.reset();
-            return Action::NoChange;
+            return outcome([self.label_egress_hosts(world).await]);
         }
         let watch = self.egress_watch.get_or_insert_with(|| {
             EgressWatch::start(
@@ -49,21 +61,24 @@ impl ClusterReconciler {
         let plans =
             egress::assign_observed(world, &self.settings.transit_subnets, &liveness, &observed);
         self.export_problems(world, &plans);
+        let hosts = egress::services::assign(
+            world,
+            &self.settings.transit_subnets,
+            (&liveness, &observed),
+            &services,
+            &plans,
+        );
         let mut writes = Vec::new();
         for (name, plan) in plans {
             writes.push(self.record_assignment(world, name, plan));
         }
-        let mut results = futures::stream::iter(writes).buffer_unordered(CONCURRENT_WRITES);
-        let mut action = Action::NoChange;
-        while let Some(result) = results.next().await {
-            if let Err(error) = result {
-                action = Action::Requeue;
-                if !error.is_conflict() && !error.is_not_leading() {
-                    tracing::warn!(error = %Chain(&error), "cannot assign an EgressIP, retrying");
-                }
-            }
-        }
-        action
+        let mut results: Vec<_> = futures::stream::iter(writes)
+            .buffer_unordered(CONCURRENT_WRITES)
+            .collect()
+            .await;
+        results.push(self.record_egress_services(&services, hosts).await);
+        results.push(self.label_egress_hosts(world).await);
+        outcome(results)
     }
 
     /// The address is empty for a problem of the whole object.

@@ -30,7 +30,7 @@ const OVERHEAD: u64 = 16 << 20;
 
 /// The lists and their files. FRRConfigurations come first, so that their passwords are known when messages are redacted.
 /// Likewise, selectors come before the pods whose labels they use.
-pub(super) const KINDS: [(Kind, &str); 24] = [
+pub(super) const KINDS: [(Kind, &str); 26] = [
     (Kind::FrrConfiguration, "frrconfigurations.json"),
     (Kind::Node, "nodes.json"),
     (Kind::NodeRoutes, "noderoutes.json"),
@@ -59,6 +59,8 @@ pub(super) const KINDS: [(Kind, &str); 24] = [
         "baselineadminnetworkpolicies.json",
     ),
     (Kind::EgressFirewall, "egressfirewalls.json"),
+    (Kind::EgressQos, "egressqoses.json"),
+    (Kind::EgressService, "egressservices.json"),
     (Kind::Service, "services.json"),
     (Kind::EndpointSlice, "endpointslices.json"),
     (Kind::Pod, "pods.json"),
@@ -148,7 +150,12 @@ impl Archive {
         let file = file_of(kind)?;
         let is_newer = matches!(
             kind,
-            Kind::NetworkPolicy | Kind::Service | Kind::EndpointSlice | Kind::UserDefinedNetwork
+            Kind::NetworkPolicy
+                | Kind::Service
+                | Kind::EndpointSlice
+                | Kind::UserDefinedNetwork
+                | Kind::EgressQos
+                | Kind::EgressService
         );
         if (is_newer || kind.is_admin_policy()) && !self.files.contains_key(file) {
             return Ok(Answer::NotInstalled);

@@ -40,7 +40,9 @@ pub(super) struct Redactor {
 impl Redactor {
     pub(super) fn object(&mut self, kind: Kind, object: &RawValue) -> serde_json::Result<Value> {
         let mut object: Value = serde_json::from_str(object.get())?;
-        if matches!(kind, Kind::NetworkPolicy | Kind::Service) || kind.is_admin_policy() {
+        if matches!(kind, Kind::NetworkPolicy | Kind::Service | Kind::EgressQos)
+            || kind.is_admin_policy()
+        {
             self.selector_keys.collect(&object);
         }
         if kind == Kind::Pod {

@@ -108,8 +108,12 @@ fn unassigned_egress_ips(snapshot: &Snapshot) -> impl Iterator<Item = Finding> {
                 .then_some("the cluster-manager has not assigned it yet");
             let problem = request.assignment.problem.as_deref().or(pending)?;
             Some(Finding::new(
-                Cause::EgressIpNotAssigned,
-                format!("EgressIP {name}: {problem}"),
+                if model::egress::is_service(name) {
+                    Cause::EgressServiceNotServed
+                } else {
+                    Cause::EgressIpNotAssigned
+                },
+                format!("{}: {problem}", model::egress::title(name)),
             ))
         })
 }
@@ -161,6 +165,21 @@ fn no_leader(snapshot: &Snapshot) -> Option<String> {
     Some(format!("no cluster-manager has renewed the Lease{since}"))
 }
 
+fn invalid_qos(snapshot: &Snapshot) -> impl Iterator<Item = Finding> {
+    snapshot
+        .egress_qos
+        .iter()
+        .filter_map(|(namespace, object)| {
+            Some(Finding::new(
+                Cause::EgressQosInvalid,
+                format!(
+                    "EgressQoS {namespace}/default: {}",
+                    object.problems.first()?
+                ),
+            ))
+        })
+}
+
 fn invalid_policies(snapshot: &Snapshot) -> impl Iterator<Item = Finding> {
     let enforced = snapshot
         .admin_policies
@@ -184,7 +203,7 @@ pub(super) fn others(
     let malformed = malformed.map(|object| Finding::new(Cause::MalformedObject, &object.message));
     let mut findings: Vec<Finding> = malformed.collect();
     findings.extend(outdated_definition(snapshot));
-    findings.extend(invalid_policies(snapshot));
+    findings.extend(invalid_policies(snapshot).chain(invalid_qos(snapshot)));
     findings.extend(super::node_ports::excess(snapshot));
     findings.extend(super::drained::findings(snapshot));
     findings.extend(unassigned_egress_ips(snapshot));

@@ -289,8 +289,14 @@ impl<'e, 'a> Examination<'e, 'a> {
                 self.add(cause, &condition.message, &[]);
             }
         }
-        if let Some(condition) = self.node.failed(reports::HOST_CLIENTS_MARKED) {
-            self.push(Finding::reported(condition), &[]);
+        for kind in [
+            reports::HOST_CLIENTS_MARKED,
+            reports::DNS_LOOKUPS_OBSERVED,
+            reports::DNS_NAMES_RESOLVED,
+        ] {
+            if let Some(condition) = self.node.failed(kind) {
+                self.push(Finding::reported(condition), &[]);
+            }
         }
         let explains_requests = is_explained || self.has(Cause::PodsNotServed);
         if let Some(finding) = self.node.failed(PODS_ATTACHABLE).map(Finding::reported)

@@ -29,12 +29,25 @@ enum Preview {
     Slice,
     ServiceRange,
     Pod,
+    Qos,
+    EgressService,
     /// Only OVN-Kubernetes implements it, and only over Geneve.
     Overlay(Feature, fn(&Value) -> Reach),
     /// The daemons write it.
     Report,
     /// The daemons use only its existence or its age.
     Presence,
+}
+
+impl Preview {
+    fn under(self, settings: &Settings) -> Self {
+        if matches!(self, Self::EgressService)
+            && !(settings.pod_network.cni && settings.features.egress_ip)
+        {
+            return Self::Overlay(Feature::EgressService, api::features::egress_service);
+        }
+        self
+    }
 }
 
 const OVN: &str = "k8s.ovn.org";
@@ -64,7 +77,8 @@ const KINDS: &[(&str, &str, Preview)] = &[
     ("discovery.k8s.io", "EndpointSlice", Preview::Slice),
     (NETWORKING, "ServiceCIDR", Preview::ServiceRange),
     ("", "Pod", Preview::Pod),
-    (OVN, "EgressService", Preview::Overlay(Feature::EgressService, api::features::egress_service)),
+    (OVN, "EgressService", Preview::EgressService),
+    (OVN, "EgressQoS", Preview::Qos),
     (OVN, "AdminPolicyBasedExternalRoute", Preview::Overlay(Feature::ExternalGateway, api::features::external_route)),
     (OVN, "ClusterNetworkConnect", Preview::Overlay(Feature::NetworkConnect, api::features::network_connect)),
     (FRR, "FRRNodeState", Preview::Report),
@@ -95,6 +109,7 @@ pub(super) fn review(
         let Some(preview) = preview_of(kind, object).filter(|_| is_new) else {
             continue;
         };
+        let preview = preview.under(settings);
         has_policies |= matches!(preview, Preview::Policy);
         let line = |text: &str| format!("{kind} {name}: {text}");
         if settings.pod_network.network_policy {
@@ -196,6 +211,8 @@ fn check(
                 .flatten();
             Vec::from_iter(agent_policy::decode::labels(&labels.unwrap_or_default()).err())
         }
+        (Preview::Qos, ..) if enabled.cni => api::egress_qos::read(object).problems,
+        (Preview::EgressService, ..) => Vec::from_iter(api::egress_service::read(object).error),
         (Preview::Service, _, true) => services::service(typed(object)?, settings),
         (Preview::Slice, _, true) => agent_services::decode::slice(&typed(object)?, "")
             .invalid
@@ -297,6 +314,7 @@ mod tests {
             name.to_lowercase()
                 .replace('-', "")
                 .replace("ies", "y")
+                .replace("qoses", "qos")
                 .trim_end_matches('s')
                 .to_owned()
         };

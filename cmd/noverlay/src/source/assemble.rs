@@ -154,7 +154,21 @@ async fn add_egress_ips(store: &Store, scope: &Scope, out: &mut Snapshot) -> any
         .objects
         .iter()
         .map(|object| (object.name_any(), api::egress_request::read(object)));
-    let requests = model::egress::Requests::from_iter(requests);
+    let mut requests = model::egress::Requests::from_iter(requests);
+    if out.settings.iter().any(|settings| settings.pod_network.cni) {
+        let list = |kind| store.list::<kube::api::DynamicObject>(kind, None);
+        for object in list(Kind::EgressQos).await?.objects {
+            out.egress_qos.insert(
+                object.namespace().unwrap_or_default(),
+                api::egress_qos::read(&object),
+            );
+        }
+        for object in list(Kind::EgressService).await?.objects {
+            let key =
+                model::ObjectKey::new(object.namespace().unwrap_or_default(), object.name_any());
+            requests.extend([api::egress_service::read(&object).request(&key)]);
+        }
+    }
     // The annotations are evidence even if the settings cannot be read.
     let is_annotated = requests
         .values()

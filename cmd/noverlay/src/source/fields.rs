@@ -150,7 +150,8 @@ const fn of(kind: Kind) -> &'static Fields {
         | Kind::RouteAdvertisements
         | Kind::ClusterUserDefinedNetwork
         | Kind::UserDefinedNetwork
-        | Kind::EgressIp => &CUSTOM,
+        | Kind::EgressIp
+        | Kind::EgressService => &CUSTOM,
         Kind::FrrNodeState => &FRR_NODE_STATE,
         Kind::BgpSessionState => &SESSION,
         Kind::FrrConfiguration => &FRR_CONFIGURATION,
@@ -162,7 +163,8 @@ const fn of(kind: Kind) -> &'static Fields {
         | Kind::ClusterNetworkPolicy
         | Kind::AdminNetworkPolicy
         | Kind::BaselineAdminNetworkPolicy
-        | Kind::EgressFirewall => &NETWORK_POLICY,
+        | Kind::EgressFirewall
+        | Kind::EgressQos => &NETWORK_POLICY,
         Kind::Service => &SERVICE,
         Kind::EndpointSlice => &ENDPOINT_SLICE,
         Kind::Lease | Kind::LeaderLease => &LEASE,

@@ -129,6 +129,8 @@ impl Kind {
                 "BaselineAdminNetworkPolicy",
             ),
             Self::EgressFirewall => (OVN, "EgressFirewall"),
+            Self::EgressQos => (OVN, "EgressQoS"),
+            Self::EgressService => (OVN, "EgressService"),
         }
     }
 

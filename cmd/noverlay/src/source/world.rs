@@ -42,8 +42,14 @@ pub(super) async fn read(store: &Store, openshift: bool) -> anyhow::Result<offli
             "warning: the CRD of {name} is not installed; the plan assumes that you install it"
         ));
     }
-    // An earlier release's role lacks this kind, and its cluster-manager ignores it.
-    add(store, Kind::UserDefinedNetwork, &mut out).await?;
+    // An earlier release's role lacks these kinds, and its cluster-manager ignores them.
+    for kind in [
+        Kind::UserDefinedNetwork,
+        Kind::EgressQos,
+        Kind::EgressService,
+    ] {
+        add(store, kind, &mut out).await?;
+    }
     for kind in Kind::ADMIN
         .map(|(kind, _)| kind)
         .into_iter()

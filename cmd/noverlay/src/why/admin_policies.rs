@@ -20,6 +20,9 @@ pub(super) fn load(snapshot: &Snapshot, client_node: Option<&str>, planner: &mut
     for (key, policy) in &snapshot.admin_policies {
         planner.set_admin_policy(key, Some(policy.clone()));
     }
+    for (key, names) in &snapshot.dns_names {
+        planner.set_dns_names(key, names.clone());
+    }
     let nodes = snapshot.nodes.iter();
     planner.set_nodes(
         nodes

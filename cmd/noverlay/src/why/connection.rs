@@ -39,6 +39,7 @@ pub(super) fn explain(
     [source, destination]: [&Endpoint; 2],
     namespace: &str,
     port: Port,
+    lookup: super::dns_names::Lookup,
 ) -> anyhow::Result<Answer> {
     ensure!(
         source.place != Place::Service,
@@ -63,7 +64,7 @@ pub(super) fn explain(
         None => Frontend::at(snapshot, destination, port),
     };
     let diagnosis = &Diagnosis::of(snapshot);
-    let policies = Policies::new(snapshot, diagnosis, source);
+    let policies = Policies::new(snapshot, diagnosis, source, lookup);
     let tracer = Tracer {
         snapshot,
         diagnosis,

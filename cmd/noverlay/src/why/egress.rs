@@ -1,11 +1,34 @@
-//! The step `snat` for a pod that an EgressIP selects.
+//! The step `snat` for a pod that an EgressIP or EgressService selects, and the note about its EgressQoS.
 
 use kube::ResourceExt;
 use model::Cause;
-use model::egress::{Exit, Pod};
+use model::egress::{Exit, Pod, is_service, title};
 
 use super::answer::{Step, StepName};
+use super::endpoint::{Endpoint, key_of};
 use super::walk::{Context, End};
+use crate::snapshot::Snapshot;
+
+pub(super) fn dscp_note(
+    snapshot: &Snapshot,
+    source: &Endpoint,
+    destination: &Endpoint,
+) -> Option<String> {
+    let key = source
+        .pod
+        .as_ref()
+        .filter(|_| source.node() != destination.node())?;
+    let object = snapshot.egress_qos.get(&key.namespace)?;
+    let pod = snapshot.pods.iter().find(|pod| key_of(*pod) == *key)?;
+    let (to, (index, dscp)) = destination
+        .addresses
+        .iter()
+        .find_map(|to| Some((to, object.decide(pod.labels(), *to)?)))?;
+    Some(format!(
+        "EgressQoS {}/default (egress[{index}]) sets DSCP {dscp} on routed packets to {to}.",
+        key.namespace
+    ))
+}
 
 impl Context<'_> {
     /// `None` if no EgressIP applies. Replies to inbound connections never use one.
@@ -24,7 +47,8 @@ impl Context<'_> {
         let Some((name, exit)) = pod.exit(requests, *self.families.first()?) else {
             let mut all = requests.iter();
             let (name, _) = all.find(|(_, request)| {
-                request.selects_namespace(&pod.namespace_labels)
+                request.is_external()
+                    && request.selects_namespace(&pod.namespace_labels)
                     && request.pods.matches(&pod.labels)
             })?;
             return Some(step.unknown(format!(
@@ -40,17 +64,34 @@ impl Context<'_> {
                 .unwrap_or("it has no assigned address of this IP family");
             return Some(step.failed(
                 Cause::EgressIpNotAssigned.name(),
-                format!("EgressIP {name} selects the pod, whose traffic is dropped: {problem}"),
+                format!(
+                    "{} selects the pod, whose traffic is dropped: {problem}",
+                    title(name)
+                ),
             ));
         };
+        if let Some(problem) = requests
+            .get(name)?
+            .assignment
+            .problem
+            .as_ref()
+            .filter(|_| is_service(name))
+        {
+            return Some(step.failed(
+                Cause::EgressServiceNotServed.name(),
+                format!("{} selects the pod, but {problem}", title(name)),
+            ));
+        }
         Some(self.egress_node(end, name, exit))
     }
 
     fn egress_node(&self, end: &End<'_>, name: &str, exit: Exit<'_>) -> Step {
         let step = StepName::Snat;
         let evidence = format!(
-            "EgressIP {name} selects the pod, so its traffic leaves from {} as {}",
-            exit.node, exit.address
+            "{} selects the pod, so its traffic leaves from {} as {}",
+            title(name),
+            exit.node,
+            exit.address
         );
         let faults = self.snapshot.egress_faults.get(name);
         match faults.and_then(|all| all.get(&exit.address)) {

@@ -28,6 +28,7 @@ pub(super) fn explain(
     }
     let mut notes: Vec<String> = ends.iter().filter_map(|end| end.note.clone()).collect();
     notes.dedup();
+    notes.extend(super::egress::dscp_note(snapshot, source, destination));
     if ends.iter().any(|end| end.place == Place::External) && snapshot.egress_ips.is_none() {
         notes.push(external_note(snapshot).to_owned());
     }

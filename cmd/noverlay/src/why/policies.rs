@@ -14,6 +14,7 @@ use plan_policy::{Connection, Decision, Direction, Planner, Protocol};
 
 use super::admin_policies;
 use super::answer::listed;
+use super::dns_names::Lookup;
 use super::doubts;
 use super::endpoint::{self, Endpoint};
 use super::fabric;
@@ -32,6 +33,7 @@ pub(super) struct Policies<'a> {
     /// The results of [`Self::over_budget`], by node and namespace.
     budgets: RefCell<BTreeMap<[String; 2], Option<String>>>,
     fabric: Option<plan_policy::fabric::Fabric>,
+    lookup: Lookup,
 }
 
 const fn protocol(port: Port) -> Protocol {
@@ -47,6 +49,7 @@ impl<'a> Policies<'a> {
         snapshot: &'a Snapshot,
         diagnosis: &'a Diagnosis<'a>,
         client: &Endpoint,
+        lookup: Lookup,
     ) -> Self {
         let mut planner = Planner::default();
         for namespace in &snapshot.namespaces {
@@ -80,6 +83,7 @@ impl<'a> Policies<'a> {
             planner: planner.into(),
             budgets: RefCell::default(),
             fabric: fabric::load(snapshot),
+            lookup,
         }
     }
 
@@ -126,7 +130,7 @@ impl<'a> Policies<'a> {
             return check.unless(outdated);
         }
         let is_hairpin = end.addresses.iter().any(|own| Prefix::host(*own) == peer);
-        let admin = self.planner.borrow().decide_admin(&connection);
+        let admin = self.lookup.decide(&self.planner.borrow(), &connection);
         let check = match admin.filter(|admin| !is_hairpin || admin.denies_hairpin()) {
             Some(admin) => admin_policies::describe(self.snapshot, &admin, words(direction)),
             None if is_hairpin => {
@@ -137,6 +141,7 @@ impl<'a> Policies<'a> {
                 .unless(self.over_budget(node, &decision)),
         };
         let is_allowed = check.verdict == Verdict::Allowed;
+        let check = check.unless(self.dns_doubt(node, &connection, &decision));
         let mut check = check.unless(self.doubt(node, is_allowed));
         if is_allowed
             && outdated.is_some()
@@ -148,6 +153,25 @@ impl<'a> Policies<'a> {
             check.policies.push(key.to_string());
         }
         check
+    }
+
+    fn dns_doubt(
+        &self,
+        node: &str,
+        connection: &Connection<'_>,
+        decision: &Decision,
+    ) -> Option<String> {
+        let fault = self
+            .diagnosis
+            .evidence
+            .node(node)
+            .and_then(|node| node.failed(api::reports::DNS_LOOKUPS_OBSERVED));
+        self.lookup.doubt(
+            &self.planner.borrow(),
+            connection,
+            decision.allows(),
+            fault.map(|condition| condition.message.as_str()),
+        )
     }
 
     /// Why the node may have rejected the policies that allow a connection.

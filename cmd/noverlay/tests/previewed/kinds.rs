@@ -131,9 +131,23 @@ fn ignored_addresses_and_kinds_are_named() {
         &["overlaps 10.240.0.0/16"],
     );
     shows(
-        &object("k8s.ovn.org/v1", "EgressService", &json!({})),
+        &object("k8s.ovn.org/v1", "ClusterNetworkConnect", &json!({})),
         0,
         &["has no effect"],
+    );
+    shows(
+        &object("k8s.ovn.org/v1", "EgressService", &json!({"network": "7"})),
+        1,
+        &["spec.network"],
+    );
+    shows(
+        &object(
+            "k8s.ovn.org/v1",
+            "EgressQoS",
+            &json!({"egress": [{"dscp": 1, "podSelector": {"matchExpressions": [{"key": "a", "operator": "Near"}]}}]}),
+        ),
+        1,
+        &["spec.egress[0].podSelector"],
     );
 }
 

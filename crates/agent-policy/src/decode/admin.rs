@@ -13,6 +13,7 @@ use std::sync::Arc;
 use kube::ResourceExt;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
 use model::ObjectKey;
+use plan_policy::dns::{Pattern, RuleNames, Wildcard};
 use plan_policy::logging::Logging;
 use plan_policy::{Action, AdminPolicy, AdminRule, Peers, PodPeer, Rule, Scope, Selector, Tier};
 
@@ -25,6 +26,8 @@ const MAX_RUNS: usize = 1000;
 const MAX_ENTRIES: usize = 200_000;
 /// Each can put the addresses of all nodes into an ACL.
 const MAX_NODE_SELECTORS: usize = 100;
+/// Each has up to four address sets.
+const MAX_NAMES: usize = 1000;
 const MAX_PROBLEMS: usize = 10;
 
 /// The kinds of administrator policies.
@@ -88,22 +91,32 @@ impl Kind {
 pub(crate) struct Watched {
     pub(crate) policy: Arc<AdminPolicy>,
     pub(crate) logging: Logging,
+    pub(crate) names: RuleNames,
 }
 
 pub(crate) fn watched(kind: Kind, object: &DynamicObject) -> Watched {
+    let (policy, names) = decode_with_names(kind, object);
     Watched {
-        policy: Arc::new(decode(kind, object)),
+        policy: Arc::new(policy),
+        names,
         logging: super::logging::valid(&kind.resource().kind, object),
     }
 }
 
-/// The policy as it is enforced.
+/// The policy as it is enforced if the addresses of its DNS names are unknown.
 #[must_use]
 pub fn decode(kind: Kind, object: &DynamicObject) -> AdminPolicy {
+    decode_with_names(kind, object).0
+}
+
+/// The policy, and the DNS names of its rules.
+#[must_use]
+pub fn decode_with_names(kind: Kind, object: &DynamicObject) -> (AdminPolicy, RuleNames) {
     let spec = Field::spec(&object.data);
     let mut decoder = Decoder {
         kind,
         problems: Vec::new(),
+        names: RuleNames::new(),
     };
     let (tier, priority) = decoder.position(&spec);
     let subject = match kind {
@@ -123,14 +136,18 @@ pub fn decode(kind: Kind, object: &DynamicObject) -> AdminPolicy {
             Action::Deny | Action::Pass => rule.action = Action::Deny,
         }
     }
-    AdminPolicy {
+    decoder
+        .names
+        .retain(|_, names| !is_uncertain && !names.is_empty());
+    let policy = AdminPolicy {
         tier,
         priority,
         subject,
         ingress,
         egress,
         problems: decoder.problems,
-    }
+    };
+    (policy, decoder.names)
 }
 
 fn all_pods(scope: Scope) -> PodPeer {
@@ -157,6 +174,7 @@ fn closed(action: Action) -> AdminRule {
 struct Decoder {
     kind: Kind,
     problems: Vec<String>,
+    names: RuleNames,
 }
 
 impl Decoder {
@@ -211,10 +229,11 @@ impl Decoder {
 
     fn rules(&mut self, list: &Field<'_>, peers: &str) -> Vec<AdminRule> {
         let mut rules: Vec<AdminRule> = Vec::new();
-        let (mut runs, mut entries, mut nodes) = (0, 0, 0);
+        let (mut runs, mut entries, mut nodes, mut domains) = (0, 0, 0, 0);
         let result = list.items().and_then(|items| {
             for item in items {
-                let rule = self.rule(&item, peers);
+                let (rule, names) = self.rule(&item, peers);
+                domains += names.len();
                 runs += usize::from(rules.last().is_none_or(|last| last.action != rule.action));
                 entries += rule.traffic.entries();
                 nodes += rule.nodes.len();
@@ -222,6 +241,8 @@ impl Decoder {
                 item.within(runs, MAX_RUNS, "changes of action")?;
                 item.within(entries, MAX_ENTRIES, "peers and ports")?;
                 item.within(nodes, MAX_NODE_SELECTORS, "node selectors")?;
+                item.within(domains, MAX_NAMES, "DNS names")?;
+                self.names.insert(rules.len(), names);
                 rules.push(rule);
             }
             Ok(())
@@ -235,12 +256,12 @@ impl Decoder {
         rules
     }
 
-    fn rule(&mut self, rule: &Field<'_>, peers: &str) -> AdminRule {
+    fn rule(&mut self, rule: &Field<'_>, peers: &str) -> (AdminRule, Vec<Pattern>) {
         const DENIES: &str = "the rule denies all peers";
         let (action_field, ports_field) = self.kind.rule_fields();
         let action = rule.get(action_field).one_of(self.kind.actions());
         let Some(action) = self.check(action, DENIES) else {
-            return closed(Action::Deny);
+            return (closed(Action::Deny), Vec::new());
         };
         let port = match self.kind {
             Kind::Cluster => ports::cluster,
@@ -260,32 +281,48 @@ impl Decoder {
             if self.kind == Kind::Firewall {
                 fallback.traffic.ports.clone_from(&ports);
             }
-            let (peers, nodes) = self.peers(&rule.get(peers), peers == "to")?;
-            let peers = Some(peers);
-            Ok(AdminRule {
-                action,
-                traffic: Rule { peers, ports },
-                nodes,
-            })
+            let (peers, nodes, names) = self.peers(&rule.get(peers), peers == "to", action)?;
+            let peers = (names.is_empty() || action == Action::Accept).then_some(peers);
+            Ok((
+                AdminRule {
+                    action,
+                    traffic: Rule { peers, ports },
+                    nodes,
+                },
+                names,
+            ))
         });
         let effect = match action {
             Action::Accept => "the rule allows nothing",
             Action::Deny | Action::Pass => DENIES,
         };
-        self.check(decoded, effect).unwrap_or(fallback)
+        self.check(decoded, effect)
+            .unwrap_or((fallback, Vec::new()))
     }
 
     /// The second list has the node selectors.
-    fn peers(&self, field: &Field<'_>, is_egress: bool) -> Decoded<(Peers, Vec<Selector>)> {
+    fn peers(
+        &self,
+        field: &Field<'_>,
+        is_egress: bool,
+        action: Action,
+    ) -> Decoded<(Peers, Vec<Selector>, Vec<Pattern>)> {
         let (items, supported): (_, &[&str]) = match (self.kind, is_egress) {
-            (Kind::Firewall, _) => (vec![field.clone()], &["cidrSelector", "nodeSelector"]),
+            (Kind::Firewall, _) => (
+                vec![field.clone()],
+                &["cidrSelector", "nodeSelector", "dnsName"],
+            ),
+            (_, true) if action == Action::Accept => (
+                field.some_items()?,
+                &["namespaces", "pods", "nodes", "networks", "domainNames"],
+            ),
             (_, true) => (
                 field.some_items()?,
                 &["namespaces", "pods", "nodes", "networks"],
             ),
             (_, false) => (field.some_items()?, &["namespaces", "pods"]),
         };
-        let (mut peers, mut nodes) = (Peers::default(), Vec::new());
+        let (mut peers, mut nodes, mut names) = (Peers::default(), Vec::new(), Vec::new());
         for item in items {
             let (name, peer) = item.choice(supported)?;
             match name {
@@ -304,10 +341,16 @@ impl Decoder {
                         peers.blocks.push(network.prefix()?);
                     }
                 }
+                "domainNames" => {
+                    for domain in peer.some_items()? {
+                        names.push(domain.dns_name(Wildcard::AnyLabels)?);
+                    }
+                }
+                "dnsName" => names.push(peer.dns_name(Wildcard::OneLabel)?),
                 "cidrSelector" => peers.blocks.push(peer.prefix()?),
                 _ => nodes.push(peer.selector()?),
             }
         }
-        Ok((peers, nodes))
+        Ok((peers, nodes, names))
     }
 }

@@ -77,18 +77,20 @@ impl AdminInputs {
             .filter(|(_, source)| source.cache.ready())
         {
             for key in source.take_changed() {
-                let (policy, logging) = source
+                let (policy, rest) = source
                     .cache
                     .get(&key)
-                    .map(|entry| (entry.value.policy, entry.value.logging))
+                    .map(|entry| (entry.value.policy, (entry.value.logging, entry.value.names)))
                     .unzip();
                 let key = kind.key(&key);
                 for problem in policy.iter().flat_map(|policy| &policy.problems) {
                     tracing::warn!("{key}: {problem}");
                 }
                 planner.set_admin_policy(&key, policy);
+                let (logging, names) = rest.unwrap_or_default();
+                planner.set_dns_names(&key, names);
                 if key.namespace.is_empty() {
-                    planner.set_logging(&key.name, logging.unwrap_or_default());
+                    planner.set_logging(&key.name, logging);
                 }
             }
         }

@@ -12,10 +12,11 @@ use ovsdb::{
 use plan_policy::logging::Logs;
 use plan_policy::{Acl, AddressSet, Direction, Planner};
 
-use super::meter::LOG_METER;
+use super::meter;
 use super::{ACL, ADDRESS_SET, Ids, PORT_GROUP, has_tiers};
 
 const OWNER: (&str, &str) = (COMPONENT, "policy");
+pub(crate) const DNS_OWNER: (&str, &str) = (COMPONENT, "dns");
 
 /// The `external_ids` key for a set's description.
 pub(super) const PEERS: &str = "noverlay.io/peers";
@@ -23,7 +24,7 @@ pub(super) const POLICY: &str = "noverlay.io/policy";
 
 /// The addresses to compare in an existing set.
 #[derive(Clone, Copy)]
-pub(super) enum Extent<'a> {
+pub(crate) enum Extent<'a> {
     All,
     /// These, or all if the set's size shows that others differ too.
     Expected(&'a BTreeSet<IpAddr>),
@@ -32,7 +33,7 @@ pub(super) enum Extent<'a> {
 
 type Actual<'a> = Option<(Uuid, &'a Record)>;
 
-pub(super) fn address_set(
+pub(crate) fn address_set(
     transaction: Transaction,
     name: &str,
     desired: Option<&AddressSet>,
@@ -42,7 +43,12 @@ pub(super) fn address_set(
     let Some(desired) = desired else {
         return Ok(delete(transaction, ADDRESS_SET, actual));
     };
-    let ids = Ids::from([OWNER, (PEERS, &desired.description)]);
+    let owner = if name.starts_with(plan_policy::dns::SET_PREFIX) {
+        DNS_OWNER
+    } else {
+        OWNER
+    };
+    let ids = Ids::from([owner, (PEERS, &desired.description)]);
     let desired = &desired.addresses;
     let Some((uuid, row)) = actual else {
         let row = named_row(name, ids).with("addresses", Datum::set(desired.iter().map(atom)));
@@ -161,7 +167,14 @@ pub(crate) fn write_group(
     for acl in desired {
         // Only this key is compared, so an agent from before policy logs also replaces a logged row.
         let log = logs.and_then(|logs| logs.get(acl));
-        let summary = log.map(|log| format!("{} {}", log.name, log.severity));
+        let summary = log.map(|log| {
+            format!(
+                "{} {} {}",
+                log.name,
+                log.severity,
+                meter::name(log.is_shared)
+            )
+        });
         let own_ids = Ids::from_iter(
             owner
                 .into_iter()
@@ -177,7 +190,7 @@ pub(crate) fn write_group(
                     .with("log", true)
                     .with("name", &log.name)
                     .with("severity", log.severity)
-                    .with("meter", LOG_METER);
+                    .with("meter", meter::name(log.is_shared));
             }
             let uuid = ovsdb::random_uuid();
             transaction = transaction.insert(ACL, uuid, row);

@@ -23,7 +23,9 @@ pub(super) fn namespaces(
         let mut used = group.acls.iter().flat_map(|acl| sets_of(&acl.matches));
         !groups.by_name.contains_key(*name)
             || planner.has_unresolved_port(&group.policy)
-            || used.any(|set| !sets.by_name.contains_key(set))
+            || used.any(|set| {
+                !sets.by_name.contains_key(set) && !set.starts_with(plan_policy::dns::SET_PREFIX)
+            })
     });
     let mut held = BTreeSet::from_iter(waiting.map(|(_, group)| group.policy.namespace.as_str()));
     let planned = planner

@@ -1,10 +1,12 @@
-//! The meter that limits the policy logs. It is fair, so OVN gives each ACL its own copy.
+//! The meters that limit the policy logs. The main one is fair, so OVN gives each ACL its own copy.
 
 use ovsdb::{AccessError, Condition, Datum, MonitorTable, Replica, Row, Transaction};
 
 pub(crate) const TABLE: &str = "Meter";
 /// The meter's name. OVN appends two underscores and the ACL's UUID for each copy.
 pub const LOG_METER: &str = "noverlay_np_log";
+/// The meter for the excess rules of all namespaces.
+pub const SHARED_LOG_METER: &str = "noverlay_np_log_shared";
 /// Records per second and ACL.
 pub(crate) const DEFAULT_RATE: u32 = 20;
 
@@ -12,15 +14,37 @@ pub(super) fn monitor() -> MonitorTable {
     MonitorTable::new(TABLE, &["name", "external_ids"])
 }
 
-/// Creates the meter, or replaces it if it was created with another rate.
+pub(super) fn name(is_shared: bool) -> &'static str {
+    if is_shared {
+        SHARED_LOG_METER
+    } else {
+        LOG_METER
+    }
+}
+
 pub(crate) fn ensure(
-    mut transaction: Transaction,
+    transaction: Transaction,
     replica: &Replica,
     rate: u32,
 ) -> Result<Transaction, AccessError> {
+    ensure_one(
+        ensure_one(transaction, replica, rate, false)?,
+        replica,
+        rate.saturating_mul(10),
+        true,
+    )
+}
+
+/// Creates the meter, or replaces it if it was created with another rate.
+fn ensure_one(
+    mut transaction: Transaction,
+    replica: &Replica,
+    rate: u32,
+    is_shared: bool,
+) -> Result<Transaction, AccessError> {
     let ids = Datum::map([("noverlay.io/rate", rate.to_string())]);
     for (uuid, row) in replica.table(TABLE)? {
-        if row.get::<&str>("name")? == LOG_METER {
+        if row.get::<&str>("name")? == name(is_shared) {
             if row.datum("external_ids") == Some(&ids) {
                 return Ok(transaction);
             }
@@ -33,9 +57,9 @@ pub(crate) fn ensure(
         .with("rate", rate)
         .with("burst_size", rate);
     let meter = Row::new()
-        .with("name", LOG_METER)
+        .with("name", name(is_shared))
         .with("unit", "pktps")
-        .with("fair", true)
+        .with("fair", !is_shared)
         .with("bands", band)
         .with("external_ids", ids);
     Ok(transaction

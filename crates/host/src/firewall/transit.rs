@@ -17,9 +17,10 @@ const HOOKS: [&str; 3] = ["prerouting", "forward", "postrouting"];
 /// Whether an nftables table with this name belongs to the pod network.
 #[must_use]
 pub fn is_own_table(name: &str) -> bool {
-    const SUFFIXES: [&str; 7] = [
+    const SUFFIXES: [&str; 8] = [
         "",
         "-boot",
+        "-dns",
         "-egress",
         "-fast-path",
         "-host-clients",

@@ -49,7 +49,18 @@ impl Owner {
     /// # Errors
     /// If nft or the kernel rejects it. Earlier tables stay.
     pub async fn create(&mut self, table: &str, items: &[String]) -> Result<(), NftError> {
-        let mut line = format!("table {table} {{ flags owner; {}; }}", items.join("; "));
+        self.change(
+            table,
+            format!("table {table} {{ flags owner; {}; }}", items.join("; ")),
+        )
+        .await
+    }
+
+    /// Runs one line of commands for a table, as one transaction.
+    ///
+    /// # Errors
+    /// If nft or the kernel rejects it.
+    pub async fn change(&mut self, table: &str, mut line: String) -> Result<(), NftError> {
         // See `confined`.
         if is_before_1_1().await? {
             line += &format!("; list table {table}");
@@ -81,6 +92,12 @@ impl Owner {
     /// Whether nft still runs, so that the tables exist.
     pub fn is_alive(&mut self) -> bool {
         matches!(self.child.try_wait(), Ok(None))
+    }
+
+    /// Waits until nft has exited. It can be canceled.
+    pub async fn exited(&mut self) {
+        // Not `Child::wait`, which would close its input.
+        drop(tokio::io::copy_buf(&mut self.output, &mut tokio::io::sink()).await);
     }
 
     /// Deletes the tables, and waits until they are gone.

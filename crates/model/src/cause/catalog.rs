@@ -293,8 +293,16 @@ catalog! {
         "Repair the egress node as the message says, or label a healthy node with k8s.ovn.org/egress-assignable.";
     EgressIpHeldTwice = "EgressIpHeldTwice", Node, Snat, PodNetwork, "an-egressip-does-not-work",
         "Restore the former egress node's agents and their access to the API server, or shut that node down.";
+    EgressServiceNotServed = "EgressServiceNotServed", Node, Snat, PodNetwork, "an-egressip-does-not-work",
+        "Correct the EgressService, its Service or its node, as the message says.";
+    EgressQosInvalid = "EgressQosInvalid", NewPods, Network, PodNetwork, "a-service-or-networkpolicy-does-not-work",
+        "Correct the field that the message names.";
     HostClientRulesMissing = "HostClientRulesMissing", NewPods, Network, PodNetwork, "the-kubelet-cannot-probe-a-pod",
         "Install nft on the host, and start any pod of a user-defined network on the node.";
+    DnsLookupsNotObserved = "DnsLookupsNotObserved", NewPods, Network, PodNetwork, "networkpolicies-are-not-programmed",
+        "Correct what the message names. Until then, wildcard names allow nothing, and a Deny rule with a name denies every address.";
+    DnsLookupsFailing = "DnsLookupsFailing", NewPods, Network, PodNetwork, "networkpolicies-are-not-programmed",
+        "Check that the nodes reach TCP port 53 of the resolvers, and that these can resolve the name.";
     UnknownClientsDenied = "UnknownClientsDenied", NewPods, Network, PodNetwork, NODE_DOWN,
         "Restore the node-agent. It admits the new pods when it has read their labels.";
     PodAddressesExhausted = "PodAddressesExhausted", NewPods, Network, PodNetwork, "pod-addresses-are-exhausted",

@@ -1,6 +1,7 @@
 //! Tests the assignment over several passes.
 
 mod observed;
+mod services;
 
 use model::egress::{ASSIGNABLE, Pod};
 use model::node::Fact;

@@ -130,8 +130,7 @@ impl Planner {
     /// The administrator's rule that decides a connection, or `None` if [`Self::decide`] has the answer. It needs no plan.
     #[must_use]
     pub fn decide_admin(&self, connection: &Connection<'_>) -> Option<AdminDecision> {
-        let is_isolated = !self.decide(connection)?.isolating.is_empty();
-        decision::decide_admin(&self.index, &self.ranking, connection, is_isolated)
+        self.decide_with_names(connection, &|_, _| false)
     }
 
     /// The policy and index of an ingress rule that drops the connection while the server's node does not know the client pod.
@@ -177,6 +176,7 @@ impl Planner {
                 index: &mut self.index,
                 used: &mut applied.sets,
                 logger: Logger::new(key, self.ranking.logging_of(key)),
+                targets: BTreeMap::new(),
             };
             let group = PortGroup {
                 policy: key.clone(),
@@ -185,6 +185,9 @@ impl Planner {
                 acls: renderer.admin_acls(policy, subjects),
             };
             applied.logs.append(&mut renderer.logger.logs);
+            if !renderer.targets.is_empty() {
+                applied.dns.push(renderer.into_dns_group().into());
+            }
             self.groups.insert(name.clone(), group);
             applied.groups.push(name);
         }

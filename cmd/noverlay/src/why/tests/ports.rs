@@ -421,10 +421,17 @@ fn a_firewall_with_a_dns_name_denies_only_external_addresses() {
     );
     expect(
         &cluster,
-        ["app/p1", "198.51.100.1"],
+        ["app/p1", "A.example.=198.51.100.1"],
         80,
         Broken,
-        "spec.egress[0].to.dnsName",
+        "denied by app/EgressFirewall:default",
+    );
+    expect(
+        &cluster,
+        ["app/p1", "198.51.100.1"],
+        80,
+        crate::diagnosis::State::Unknown,
+        "as NAME=198.51.100.1",
     );
     expect(
         &cluster,

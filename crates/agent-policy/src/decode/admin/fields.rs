@@ -3,6 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use model::Prefix;
 use plan_policy::Selector;
+use plan_policy::dns::{Pattern, Wildcard};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -109,6 +110,11 @@ impl<'a> Field<'a> {
         let number = u16::deserialize(self.value).ok();
         let number = number.filter(|number| (least..=most).contains(number));
         number.ok_or_else(|| self.is_not(&format!("between {least} and {most}")))
+    }
+
+    pub(super) fn dns_name(&self, wildcard: Wildcard) -> Decoded<Pattern> {
+        Pattern::parse(self.text()?, wildcard)
+            .ok_or_else(|| self.is_not("a DNS name such as www.example.com or *.example.com"))
     }
 
     pub(super) fn prefix(&self) -> Decoded<Prefix> {

@@ -35,7 +35,7 @@ fn an_invalid_rule_fails_closed_and_leaves_the_others_unchanged() {
     let valid = json!({"action": "Accept", "to": [{"namespaces": {}}]});
     #[rustfmt::skip]
     let cases = [
-        ("to", json!([{"domainNames": ["a.example"]}]), r#"to[0].domainNames: ["a.example"] is not supported"#),
+        ("to", json!([{"domainNames": ["a.*"]}]), "to[0].domainNames"),
         ("to", json!([{"nodes": {}}, {}]), "to[1]: {} is not exactly one of namespaces, pods"),
         ("to", json!([]), "to: [] is not a list with at least one item"),
         ("to", json!([{"networks": ["10.0.0.0/33"]}]), r#"to[0].networks[0]: "10.0.0.0/33" is not a CIDR"#),

@@ -1,0 +1,51 @@
+//! Learns the addresses of the DNS names in policies.
+//!
+//! ```text
+//!   resolver --> pod's veth (hooks) --> relay --> addresses --> sets --> OVN
+//!                        ^                | resends the answer once OVN has its addresses
+//!                        +----------------+
+//! ```
+//!
+//! Invariant: answers reach pods directly unless the relay runs. Without DNS names, there is no packet socket, watch or nftables rule.
+
+mod addresses;
+mod answer;
+mod capture;
+mod frame;
+mod hooks;
+mod lookups;
+mod reassembly;
+mod relay;
+mod resolvers;
+mod sets;
+mod state;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use agent_core::Context;
+use ovsdb::Client;
+
+pub(crate) use self::state::State;
+
+/// Never ends. `policies` is the policy loop's Northbound session.
+pub(crate) async fn run(context: Context, policies: Client, state: Arc<State>) {
+    let learn = async {
+        drop(
+            state
+                .groups
+                .subscribe()
+                .wait_for(|groups| groups.as_ref().is_some_and(|all| !all.is_empty()))
+                .await,
+        );
+        tokio::join!(
+            resolvers::run(&context, &state),
+            capture::run(&context, &state),
+            lookups::run(&context, &state)
+        );
+    };
+    capture::report(&context, &state, None);
+    lookups::report(&context, &state);
+    tokio::join!(sets::run(&context, &policies, &state), learn);
+}

@@ -1,0 +1,72 @@
+"""A DNS server that never repeats an address, and a server for those addresses.
+
+resolver.py ADDRESS...
+
+The first label can ask for more: `many` returns 150 addresses, and `fixed` always the same one.
+"""
+
+import asyncio
+import socket
+import struct
+import sys
+from contextlib import suppress
+from ipaddress import ip_network
+from itertools import count
+
+RANGES = ("198.18.0.0/16", "2001:db8:53::/64")
+# Offsets in those ranges.
+FIXED, UNRESOLVED, FIRST = 1, 2, 300
+ECHO_PORT = 8053
+A, CNAME, AAAA = 1, 5, 28
+OFFSETS = count(FIRST, 2)
+
+
+def respond(query: bytes) -> bytes:
+    end = query.index(0, 12) + 5
+    label, kind = query[13 : 13 + query[12]], query[end - 3]
+    offsets = [next(OFFSETS) for _ in range(150 if label == b"many" else 1)]
+
+    def record(owner: int, kind: int, data: bytes) -> bytes:
+        return struct.pack("!HHHIH", 0xC000 | owner, kind, 1, 1, len(data)) + data
+
+    records = [record(12, CNAME, b"\4edge\7example\0")]
+    for offset in [FIXED] if label == b"fixed" else offsets:
+        records.append(record(end + 12, kind, ip_network(RANGES[kind == AAAA])[offset].packed))
+    header = struct.pack("!5H", 0x8180, 1, len(records), 0, 0)
+    return b"".join([query[:2], header, query[12:end], *records])
+
+
+def datagram(server: socket.socket) -> None:
+    with suppress(OSError):
+        query, client = server.recvfrom(512)
+        server.sendto(respond(query), client)
+
+
+async def stream(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    with suppress(OSError, EOFError):
+        response = respond(await reader.readexactly(int.from_bytes(await reader.readexactly(2))))
+        writer.write(len(response).to_bytes(2))
+        writer.write(response)
+    writer.close()
+
+
+async def echo(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    with suppress(OSError):
+        while line := await reader.readline():
+            writer.write(b"echo server".ljust(len(line) - 1) + b"\n")
+    writer.close()
+
+
+async def main(addresses: list[str]) -> None:
+    for address in addresses:
+        server = socket.socket(
+            socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM
+        )
+        server.bind((address, 53))
+        asyncio.get_running_loop().add_reader(server, datagram, server)
+    await asyncio.start_server(stream, addresses, 53)
+    await (await asyncio.start_server(echo, port=ECHO_PORT)).serve_forever()
+
+
+if __name__ == "__main__":
+    asyncio.run(main(sys.argv[1:]))
