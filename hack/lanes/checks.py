@@ -187,6 +187,9 @@ class Checker:
         items = self.current(cases.cover(small, keys, self.random))
         items = [item for item in items if item.verdict == DROP or item.reason == "EgressIP"]
         if only_if_right:
+            # The release's policies omit management addresses. TCP to them may fail for lack of a
+            # reply, until the server's node is upgraded.
+            items = [x for x in items if not x.case.entry.startswith("management")]
             # The release lets a pod reach itself through any frontend that its switch translates.
             items = self._right([x for x in items if x.server != x.case.client])
         requests = self._requests(items, run := secrets.token_hex(4))
