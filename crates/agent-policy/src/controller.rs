@@ -269,6 +269,9 @@ impl Controller {
             }
         }
         self.tracker.written();
+        self.dns.set_written(|key| {
+            self.tracker.holds(&key.namespace) || self.planner.is_unfinished(key)
+        });
         self.failure = None;
         self.backoff.reset();
         Ok(())

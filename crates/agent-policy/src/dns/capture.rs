@@ -136,15 +136,21 @@ async fn follow(
     switch: &Client,
     relay: &Relay,
 ) -> Result<(), Error> {
-    let (mut groups, mut resolvers, mut status) = (
+    let (mut groups, mut guarded, mut status) = (
         state.groups.subscribe(),
-        state.resolvers.subscribe(),
+        state.guarded.subscribe(),
         switch.watch(),
     );
     let mut hooks = Hooks::create().await?;
     while groups.borrow().as_ref().is_some_and(|all| !all.is_empty()) {
-        let addresses = resolvers.borrow().clone();
-        if let Some((addresses, ports)) = addresses.zip(ports(state, switch)) {
+        let ready =
+            ports(state, switch)
+                .zip(guarded.borrow().as_ref())
+                .map(|(mut ports, guarded)| {
+                    ports.retain(|_, port| guarded.ports.contains(port));
+                    (guarded.resolvers.clone(), ports)
+                });
+        if let Some((addresses, ports)) = ready {
             addresses.first().ok_or(Error::NoResolver)?;
             let devices = devices(&ports)?;
             hooks.set_resolvers(&addresses).await?;
@@ -169,7 +175,7 @@ async fn follow(
         }
         tokio::select! {
             _ = groups.changed() => {}
-            _ = resolvers.changed() => {}
+            _ = guarded.changed() => {}
             Ok(()) = status.changed() => {}
             () = hooks.lost() => break,
         }

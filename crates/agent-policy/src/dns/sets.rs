@@ -16,7 +16,7 @@ use tokio::time::{Instant, MissedTickBehavior, sleep, timeout};
 
 use super::addresses::{Addresses, MAX_ADDRESSES};
 use super::relay::MAX_HOLD;
-use super::state::{State, publish};
+use super::state::{Guarded, State, publish};
 use crate::north::diff::{self, Extent};
 use crate::north::{ACL, ADDRESS_SET, GLOBAL};
 
@@ -34,14 +34,16 @@ pub(super) async fn run(context: &Context, policies: &Client, state: &State) {
     ]);
     drop(state.groups.subscribe().wait_for(Option::is_some).await);
     let (mut addresses, mut resolvers) = (state.addresses.subscribe(), state.resolvers.subscribe());
+    let mut written = state.written.subscribe();
     let (mut sweep, mut warned) = (tokio::time::interval(SWEEP), WarnOnce::default());
     sweep.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let is_sweep = tokio::select! {
-            _ = addresses.changed() => false,
-            _ = resolvers.changed() => false,
-            _ = sweep.tick() => true,
-        };
+                    _ = addresses.changed() => false,
+                    _ = resolvers.changed() => false,
+                    _ = written.changed() => false,
+        _ = sweep.tick() => true,
+                };
         if state.addresses.borrow().is_full() {
             evict(state).await;
         }
@@ -145,6 +147,11 @@ async fn write(
             .await,
     );
     let (resolvers, mut planned, mut revision) = (state.resolvers.borrow().clone(), None, 0);
+    let guarded = resolvers.clone().map(|resolvers| Guarded {
+        ports: state.written.borrow().clone(),
+        resolvers,
+    });
+    let is_unconfirmed = guarded != *state.guarded.borrow();
     state.addresses.send_if_modified(|all| {
         planned = north.with_replica(|replica| plan(replica, all, resolvers.as_ref(), is_sweep));
         revision = all.revision;
@@ -153,16 +160,17 @@ async fn write(
     let transaction = planned
         .ok_or("the Northbound database is not connected")?
         .map_err(|error| Chain(&error).to_string())?;
-    if !transaction.is_empty() {
+    if is_unconfirmed || !transaction.is_empty() {
         let transaction = sequence::increment(transaction).comment("noverlay: DNS names");
         transact("north", north, &transaction, &context.transactions)
             .await
             .map_err(|error| Chain(&error).to_string())?;
     }
-    if *state.installed.borrow() < revision {
+    if is_unconfirmed || *state.installed.borrow() < revision {
         let installed = timeout(MAX_HOLD, sequence::installed(north)).await;
         installed.map_err(|_| format!("OVN has not installed them within {MAX_HOLD:?}"))?;
         publish(&state.installed, revision);
+        publish(&state.guarded, guarded);
     }
     Ok(())
 }

@@ -14,6 +14,13 @@ use super::answer::Answer;
 
 const FIRST_LOOKUP: std::time::Duration = std::time::Duration::from_secs(10);
 
+/// OVN drops forged answers from these resolvers to these ports.
+#[derive(Debug, PartialEq)]
+pub(super) struct Guarded {
+    pub(super) ports: BTreeSet<String>,
+    pub(super) resolvers: BTreeSet<IpAddr>,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct State {
     /// The resolvers' Services and further addresses.
@@ -22,6 +29,10 @@ pub(crate) struct State {
     pub(super) groups: Sender<Option<Vec<Arc<Group>>>>,
     /// `None` until their Services are listed.
     pub(super) resolvers: Sender<Option<BTreeSet<IpAddr>>>,
+    /// The ports of `groups` whose ACLs are in the Northbound database.
+    pub(super) written: Sender<BTreeSet<String>>,
+    /// Only these get hooks.
+    pub(super) guarded: Sender<Option<Guarded>>,
     /// It notifies if there is something to write.
     pub(super) addresses: Sender<Addresses>,
     /// The revision of `addresses` that OVN has installed.
@@ -45,6 +56,27 @@ impl State {
                 .send_modify(|addresses| addresses.set_targets(&groups));
             self.groups.send_replace(Some(groups));
         }
+    }
+
+    /// Call it after each write of the policies. A postponed policy keeps its rows, and therefore its ports.
+    pub(crate) fn set_written(&self, is_postponed: impl Fn(&ObjectKey) -> bool) {
+        let mut ports = BTreeSet::new();
+        for group in self.groups.borrow().iter().flatten() {
+            let waits = group
+                .targets
+                .values()
+                .take(1)
+                .any(|target| is_postponed(&target.policy));
+            let before = self.written.borrow();
+            ports.extend(
+                group
+                    .ports
+                    .iter()
+                    .filter(|port| !waits || before.contains(*port))
+                    .cloned(),
+            );
+        }
+        publish(&self.written, ports);
     }
 
     /// Adds an answer to the groups for which it `counts`.

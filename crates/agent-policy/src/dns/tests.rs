@@ -296,3 +296,24 @@ fn a_damaged_frame_is_still_delivered() {
         assert_eq!(queue.release(u64::MAX, now).len(), 1);
     }
 }
+
+#[test]
+fn a_port_waits_for_its_acls_and_keeps_them_while_its_policy_is_postponed() {
+    let state = state("Allow", "default");
+    for (is_postponed, is_written) in [(true, false), (false, true), (true, true)] {
+        state.set_written(|_| is_postponed);
+        assert_eq!(state.written.borrow().contains("web"), is_written);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_former_resolver_adds_no_address() {
+    let state = state("Allow", "default");
+    state.resolvers.send_replace(Some([ip(9)].into()));
+    assert!(passes(
+        &mut Queue::default(),
+        &state,
+        udp(&response("x.a.example", 1..3))
+    ));
+    assert!(learned(&state, Age::Any).is_empty());
+}
