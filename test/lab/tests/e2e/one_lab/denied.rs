@@ -152,7 +152,10 @@ fn idle_rules(lab: &Standing, account: &str, node: &str, daemon: &str) -> Vec<St
             let resource = rule["resources"][0].as_str().unwrap();
             // Only a rollback in adopt mode needs this rule. `beside::a_drained_node_*` denies it.
             let is_for_rollback = (account, resource) == ("node-agent", "frrnodestates");
-            if resource == FINALIZERS || is_for_rollback {
+            // Nothing is relayed below 150 nodes. `fleet::node_changes_are_relayed` uses these rules.
+            let is_for_relay =
+                rule["resourceNames"][0] == "node-changes" && account == "cluster-manager";
+            if resource == FINALIZERS || is_for_rollback || is_for_relay {
                 continue;
             }
             lab.daemon("end", node, daemon);
