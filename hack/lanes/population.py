@@ -61,7 +61,8 @@ def crd(kind: str) -> Object:
     schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
     version = {"name": VERSIONS[kind].partition("/")[2], "served": True, "storage": True}
     versions = [version | {"subresources": {"status": {}}, "schema": schema}]
-    names = {"kind": kind, "plural": plural}
+    short = "".join(filter(str.isupper, kind)).lower()
+    names = {"kind": kind, "plural": plural, "shortNames": [short]}
     spec = {"group": POLICY, "scope": "Cluster", "names": names, "versions": versions}
     result = document("CustomResourceDefinition", f"{plural}.{POLICY}", spec=spec)
     result["metadata"]["annotations"] = {"api-approved.kubernetes.io": "unapproved"}

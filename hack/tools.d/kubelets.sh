@@ -13,7 +13,7 @@ kubernetes_programs=(kubelet kube-scheduler kube-controller-manager)
 # Libraries of runc, and what the portmap plugin calls.
 kubelet_packages=(libseccomp2 iptables)
 # What the tests run inside their pods.
-conformance_packages=(bind9-dnsutils curl netcat-openbsd wget)
+conformance_packages=(bind9-dnsutils curl iproute2 iputils-ping netcat-openbsd tcpdump wget)
 
 kubelets_dir=$cache/tools/kubelets-$kubernetes_minor-$(cat "$here"/tools.d/{kubernetes,kubelets/coredns}/go.sum | sha256sum | cut -c1-8)
 # Images are made again when this file changes.
@@ -55,12 +55,19 @@ install_coredns() {
     fi
 }
 
-install_test_programs() {
-    # Without inlining and debug information the compiler is much faster, and the tests mostly wait.
-    local dir=$kubelets_dir/conformance quick='-gcflags=all=-l -dwarf=false'
+# Without inlining and debug information the compiler is much faster, and the tests mostly wait.
+quick='-gcflags=all=-l -dwarf=false'
+
+install_agnhost() {
+    local dir=$kubelets_dir/conformance
     mkdir -p "$dir"
-    prepare_go e2e.test
+    prepare_go agnhost
     build agnhost kubernetes k8s.io/kubernetes/test/images/agnhost "$(version_flags)" build "$quick"
+}
+
+install_test_programs() {
+    local dir=$kubelets_dir/conformance
+    prepare_go e2e.test
     build ginkgo kubernetes github.com/onsi/ginkgo/v2/ginkgo "" build "$quick"
     build e2e.test kubernetes k8s.io/kubernetes/test/e2e "$(version_flags)" test -c -vet=off "$quick"
 }
@@ -127,7 +134,10 @@ make_test_images() {
     add_program "$root" /bin/bash /bin/bash
     add_program "$root" /bin/nc.openbsd /usr/bin/nc
     for program in dig nslookup curl getent wget; do add_program "$root" "/usr/bin/$program" "/usr/bin/$program"; done
+    for program in ip ping tcpdump timeout; do add_program "$root" "$(command -v "$program")" "/usr/bin/$program"; done
+    echo tcpdump:x:100:65534::/:/bin/false >>"$root/etc/passwd"
     add_program "$root" "$dir/agnhost" /agnhost
+    ln -s /agnhost "$root/usr/bin/agnhost"
     add_program "$root" "$kubelets_dir/bin/coredns" /coredns
     mkdir "$root/uploads"
     echo 'hosts: files dns' >"$root/etc/nsswitch.conf"
@@ -151,9 +161,14 @@ kubelet_tools() {
     once "$kubelets_dir/images/$images_stamp" -- make_lab_images
 }
 
-conformance_tools() {
+test_images() {
     kubelet_tools
     ensure_packages "${conformance_packages[@]}"
-    once "$kubelets_dir"/conformance/{agnhost,ginkgo,e2e.test} -- install_test_programs
+    once "$kubelets_dir/conformance/agnhost" -- install_agnhost
     once "$kubelets_dir/conformance/$images_stamp" -- make_test_images
+}
+
+conformance_tools() {
+    test_images
+    once "$kubelets_dir"/conformance/{ginkgo,e2e.test} -- install_test_programs
 }

@@ -76,6 +76,9 @@ enum Cmd {
         /// Generate addresses, names and AS numbers from this seed instead of using the defaults.
         #[arg(long)]
         seed: Option<u64>,
+        /// The nodes' IPv4 subnet, /24 or larger.
+        #[arg(long, value_name = "CIDR", conflicts_with_all = ["racks", "dual_homed"])]
+        underlay: Option<ipnet::Ipv4Net>,
         /// Skip the checks: wait until the lab is healthy and print its status.
         #[arg(long)]
         no_prove: bool,
@@ -357,6 +360,7 @@ pub(crate) fn run() -> Result<bool> {
         Cmd::Up {
             nodes,
             seed,
+            underlay,
             no_prove,
             without,
             profile,
@@ -377,7 +381,7 @@ pub(crate) fn run() -> Result<bool> {
                 Some(seed) => Values::drawn(seed, families),
                 None => Values::demonstration(families),
             };
-            let values = Values { layout, ..values };
+            let values = Values { layout, ..values }.with_underlay(underlay)?;
             let mut outward = outward;
             outward.adopt |= ovn_kubernetes.is_some();
             outward.pod_network |= outward.kubelets || outward.settings.is_some();

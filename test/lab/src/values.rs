@@ -147,6 +147,20 @@ impl Values {
         }
     }
 
+    /// Replaces the nodes' IPv4 subnet.
+    pub(crate) fn with_underlay(mut self, subnet: Option<ipnet::Ipv4Net>) -> Result<Self> {
+        match (subnet, self.underlays.first_mut()) {
+            (None, _) => {}
+            (Some(subnet), Some(IpNet::V4(own))) if subnet.prefix_len() <= 24 => {
+                *own = subnet.trunc()
+            }
+            (Some(subnet), _) => {
+                anyhow::bail!("--underlay {subnet}: allowed is /24 or larger, in a lab with IPv4")
+            }
+        }
+        Ok(self)
+    }
+
     /// The families that the lab has, IPv4 first.
     pub(crate) fn families(&self) -> Vec<Family> {
         let underlays = self.underlays.iter();

@@ -39,6 +39,7 @@ pub(super) fn kubelet(lab: &Lab, cgroup: &str) -> Result<Value> {
         "clusterDomain": "cluster.local",
         // The machine's name servers are not reachable.
         "resolvConf": "",
+        "staticPodPath": "/etc/kubernetes/manifests",
         "cgroupRoot": cgroup,
         "volumePluginDir": "/var/lib/kubelet/volume-plugins",
         "makeIPTablesUtilChains": false,

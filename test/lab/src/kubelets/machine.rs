@@ -27,7 +27,8 @@ const BOOT_LIMIT: Duration = Duration::from_secs(30);
 /// Directories that start with the machine's contents, and take the node's changes.
 const COPIED: [&str; 2] = ["/etc", "/opt"];
 /// Directories that start empty.
-const EMPTY: [&str; 5] = [
+const EMPTY: [&str; 6] = [
+    "/etc/kubernetes/manifests",
     "/etc/cni/net.d",
     "/opt/cni/bin",
     "/var/lib",

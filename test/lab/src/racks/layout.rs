@@ -82,7 +82,7 @@ pub(crate) fn subnet(core: IpNet, rack: u32) -> IpNet {
     match core {
         IpNet::V4(core) => {
             let first = core.network().to_bits() + (rack << 8);
-            Ipv4Net::new_assert(Ipv4Addr::from_bits(first), 24).into()
+            Ipv4Net::new_assert(Ipv4Addr::from_bits(first), core.prefix_len()).into()
         }
         IpNet::V6(core) => {
             let first = core.network().to_bits() + (u128::from(rack) << 64);
