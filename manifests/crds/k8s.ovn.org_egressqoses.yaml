@@ -167,7 +167,7 @@ spec:
         title: EgressQoS
         type: object
         x-kubernetes-validations:
-        - message: metadata.name must be default
+        - messageExpression: "'metadata.name: Invalid value: \"' + self.metadata.name + '\": must be default'"
           rule: self.metadata.name == 'default'
     served: true
     storage: true

@@ -85,6 +85,8 @@ pub(crate) struct ClusterReconciler {
     holding: user_networks::Holding,
     /// ClusterUserDefinedNetworks that series are told of.
     networks_told: BTreeSet<String>,
+    /// The UIDs of the hand-written primary attachments that have their event.
+    unmanaged_attachments: BTreeSet<String>,
     /// What objects were told of features that have no effect.
     unsupported: BTreeMap<(Feature, ObjectKey), String>,
     /// Kinds that are counted as empty.
@@ -123,6 +125,7 @@ impl ClusterReconciler {
             refused_before: BTreeMap::new(),
             holding: user_networks::Holding::default(),
             networks_told: BTreeSet::new(),
+            unmanaged_attachments: BTreeSet::new(),
             unsupported: BTreeMap::new(),
             missing: BTreeSet::new(),
             problems: problems::Problems::default(),

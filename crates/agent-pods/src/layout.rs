@@ -42,7 +42,7 @@ pub(crate) fn roles(
     }
     if is_labelled {
         return Err(Failure::try_again(format!(
-            "namespace {namespace} has the label {PRIMARY_LABEL}, but no primary user-defined network yet; see `kubectl describe userdefinednetworks -n {namespace}`"
+            "namespace {namespace} has the label {PRIMARY_LABEL}, but no primary user-defined network yet; see `kubectl describe userdefinednetworks,net-attach-def -n {namespace}`"
         )));
     }
     Ok(vec![(default, Role::Primary)])

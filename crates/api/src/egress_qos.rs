@@ -17,7 +17,9 @@ const MAX_PROBLEMS: usize = 10;
     singular = "egressqos",
     namespaced,
     status = "EgressQoSStatus",
-    validation = kube::core::Rule::new("self.metadata.name == 'default'").message("metadata.name must be default"),
+    validation = kube::core::Rule::new("self.metadata.name == 'default'").message(kube::core::Message::Expression(
+        r#"'metadata.name: Invalid value: "' + self.metadata.name + '": must be default'"#.to_owned()
+    )),
     printcolumn = r#"{"name":"Status","type":"string","jsonPath":".status.status"}"#
 )]
 #[non_exhaustive]

@@ -274,6 +274,29 @@ impl<'a> Maker<'a> {
 /// Reason of `NetworkCreated` where an object cannot be had.
 pub const SYNC_ERROR: &str = "NetworkAttachmentDefinitionSyncError";
 
+/// The same reason on a UserDefinedNetwork.
+pub const TENANT_SYNC_ERROR: &str = "SyncError";
+
+/// The one of those two reasons that this network's kind uses.
+#[must_use]
+pub fn sync_error(network: &str) -> &'static str {
+    if tenant::kind_of(network) == tenant::KIND {
+        TENANT_SYNC_ERROR
+    } else {
+        SYNC_ERROR
+    }
+}
+
+/// The hand-written attachments that define a primary network, which nothing builds.
+pub fn unmanaged_primaries(world: &World) -> impl Iterator<Item = &ObjectKey> {
+    world.attachments.iter().filter_map(|(key, attachment)| {
+        let (network, is_primary) = attachment.network.as_ref()?;
+        let is_managed =
+            attachment.owner.is_some() || attachment.annotations.contains_key(NETWORK_ID);
+        (*is_primary && !network.is_default() && !is_managed).then_some(key)
+    })
+}
+
 fn created(status: bool, reason: &str, message: String) -> Condition {
     Condition {
         kind: "NetworkCreated",
@@ -306,6 +329,11 @@ impl Plan {
     }
 
     fn failed(&mut self, cudn: &str, reason: &str, mut why: String) {
+        let reason = if reason == SYNC_ERROR {
+            sync_error(cudn)
+        } else {
+            reason
+        };
         if tenant::kind_of(cudn) == tenant::KIND {
             why = why.replace("spec.network", "spec");
         }

@@ -121,3 +121,33 @@ metadata:
 spec:
   policyName: noverlay-egress-selector
   validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: noverlay-network-label
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: ["*"]
+      operations: [UPDATE]
+      resources: [namespaces, namespaces/status]
+  validations:
+  - expression: >-
+      ('k8s.ovn.org/primary-user-defined-network' in object.metadata.?labels.orValue({}))
+      == ('k8s.ovn.org/primary-user-defined-network' in oldObject.metadata.?labels.orValue({}))
+    message: >-
+      set the label k8s.ovn.org/primary-user-defined-network only when you create a namespace; running pods keep their network,
+      and new pods start only if the namespace has both the label and a primary network, or neither
+    reason: Forbidden
+---
+# It only warns, because scripts may label a namespace after they create it.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: noverlay-network-label
+spec:
+  policyName: noverlay-network-label
+  validationActions: [Warn]

@@ -76,6 +76,7 @@ impl ClusterReconciler {
         let (written, in_use) = self.write_attachments(&plan.0, &plan.1).await;
         let mut action = done.and(written).action();
         self.forget_networks(world.cudns.keys().cloned().collect());
+        self.report_unmanaged(world);
         let mut problems = Vec::new();
         for (name, condition) in plan.0.created {
             let mut wanted = vec![self.with_refusals(&name, condition, &in_use)];

@@ -97,10 +97,7 @@ fn a_tenant_gets_no_range_of_the_cluster_and_cannot_grant_itself_routing() {
 fn tenants_leave_ids_to_the_administrator() {
     let mut cluster = Cluster::new();
     assert_eq!(cluster.apply("a/net", &["10.9.0.0/16"]), [""; 0]);
-    assert_eq!(
-        cluster.apply("a/another", &["10.8.0.0/16"]),
-        ["NetworkAttachmentDefinitionSyncError"]
-    );
+    assert_eq!(cluster.apply("a/another", &["10.8.0.0/16"]), ["SyncError"]);
     assert_eq!(
         cluster.apply("b/net", &["10.9.0.0/16"]),
         ["TooManyNetworks"]

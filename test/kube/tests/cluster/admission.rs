@@ -464,6 +464,7 @@ fn what_rbac_cannot_keep_apart_admission_does() {
     agents_renew_only_their_own_leases(&api);
     pods::agents_annotate_only_their_own_pods(&api);
     pods::egress_ips_need_a_valid_selector(&api);
+    pods::the_network_label_warns_if_it_changes(&api);
     tenants_neither_advertise_nor_write_frrs_language(&api);
     the_manager_does_its_work(&api);
     control_characters::need_the_verb_raw(&api);

@@ -11,7 +11,7 @@ use kube_edge::WriteError;
 use model::Problem;
 use model::intent::{Condition, Event};
 use model::user_network::tenant;
-use plan_cluster::attachments::SYNC_ERROR;
+use plan_cluster::attachments::{SYNC_ERROR, TENANT_SYNC_ERROR, sync_error, unmanaged_primaries};
 use plan_cluster::transition;
 use plan_cluster::transport::BESIDE;
 use plan_cluster::{network_support, tenants};
@@ -47,14 +47,35 @@ impl ClusterReconciler {
             .collect();
         wrong.extend(in_use.get(name).into_iter().flatten().cloned());
         if !wrong.is_empty() {
-            if !condition.status && condition.reason == SYNC_ERROR {
+            if !condition.status && condition.reason == sync_error(name) {
                 wrong.push(condition.message);
             }
             condition.status = false;
-            SYNC_ERROR.clone_into(&mut condition.reason);
+            sync_error(name).clone_into(&mut condition.reason);
             condition.message = wrong.join("; ");
         }
         condition.fitted()
+    }
+
+    /// Publishes one event for each hand-written attachment of a primary network.
+    pub(super) fn report_unmanaged(&mut self, world: &plan_cluster::World) {
+        let reported = std::mem::take(&mut self.unmanaged_attachments);
+        for key in unmanaged_primaries(world) {
+            let Some(entry) = self.caches.attachments.get(key) else {
+                continue;
+            };
+            if !reported.contains(&entry.uid) {
+                let event = Event {
+                    warning: true,
+                    reason: "NetworkNotSupported",
+                    message: "spec.config has role primary, which needs a UserDefinedNetwork or ClusterUserDefinedNetwork; delete this object and create one of those".to_owned(),
+                };
+                self.clients
+                    .events
+                    .publish::<api::nad::NetworkAttachmentDefinition>(key, &entry.uid, &event);
+            }
+            self.unmanaged_attachments.insert(entry.uid);
+        }
     }
 
     /// Nothing is told any more of networks that are gone.
@@ -164,7 +185,8 @@ fn is_problem(condition: &Condition) -> bool {
 
 /// Reasons of events are from a closed set.
 fn event_reason(reason: &str) -> &'static str {
-    const KNOWN: [&str; 12] = [
+    const KNOWN: [&str; 13] = [
+        TENANT_SYNC_ERROR,
         transition::CHANGING,
         SYNC_ERROR,
         "NoOverlayAnnotationInvalid",

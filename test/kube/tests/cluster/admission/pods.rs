@@ -90,6 +90,27 @@ fn claims_only_its_own_layer2_ports(api: &ApiServer, agent: &Account<'_>) {
     agent.may_not(&["delete", "--wait=false", "layer2port/n2"], "", reason);
 }
 
+pub(super) fn the_network_label_warns_if_it_changes(api: &ApiServer) {
+    const LABEL: &str = "k8s.ovn.org/primary-user-defined-network";
+    let label = |change: &str| {
+        api.try_kubectl_with(
+            &[
+                "label",
+                "--warnings-as-errors",
+                "namespace",
+                "kube-public",
+                change,
+            ],
+            "",
+        )
+    };
+    label("other=value").unwrap();
+    // The removal warns only if the addition took effect.
+    for change in [format!("{LABEL}="), format!("{LABEL}-")] {
+        assert!(label(&change).unwrap_err().contains("only when you create"));
+    }
+}
+
 pub(super) fn egress_ips_need_a_valid_selector(api: &ApiServer) {
     let create = |requirement: &str| {
         let object = format!(

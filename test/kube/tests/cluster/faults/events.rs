@@ -252,3 +252,24 @@ pub(super) fn without(api: &ApiServer, resource: &str) -> String {
         .unwrap();
     format!(r#"[{{"op":"remove","path":"/rules/{at}"}}]"#)
 }
+
+#[test]
+fn a_hand_written_primary_attachment_gets_an_event() {
+    let Some(tools) = tools() else { return };
+    let api = ApiServer::start(tools);
+    for role in ["secondary", "primary"] {
+        let config = serde_json::json!({"cniVersion": "1.0.0", "type": "ovn-k8s-cni-overlay", "name": role, "role": role,
+            "topology": "layer3", "subnets": "10.61.0.0/16/24", "netAttachDefName": format!("default/{role}")});
+        api.apply(&format!("apiVersion: k8s.cni.cncf.io/v1\nkind: NetworkAttachmentDefinition\nmetadata: {{name: {role}}}\nspec: {{config: '{config}'}}"));
+    }
+    let _daemon = Daemon::managed(&api, "a");
+    until("the event", 20, || {
+        let names = api.output(&[
+            "get",
+            "events",
+            "--field-selector=reason=NetworkNotSupported",
+            "-ojsonpath={..involvedObject.name}",
+        ]);
+        (names.trim() == "primary").then_some(()).ok_or(names)
+    });
+}
