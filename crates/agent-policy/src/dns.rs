@@ -12,6 +12,7 @@ mod addresses;
 mod answer;
 mod capture;
 mod frame;
+mod guard;
 mod hooks;
 mod lookups;
 mod reassembly;

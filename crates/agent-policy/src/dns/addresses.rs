@@ -102,12 +102,11 @@ impl Addresses {
 
     pub(super) fn learn<'a>(
         &mut self,
-        groups: impl Iterator<Item = &'a Arc<Group>>,
+        targets: impl Iterator<Item = (&'a String, &'a Target)>,
         answer: &Answer,
         now: Instant,
     ) -> Needed {
         let mut needed = Needed::default();
-        let targets = groups.flat_map(|group| &group.targets);
         for (id, target) in targets
             .filter(|(_, target)| answer.names.iter().any(|name| target.pattern.matches(name)))
         {

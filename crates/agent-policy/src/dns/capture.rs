@@ -136,21 +136,15 @@ async fn follow(
     switch: &Client,
     relay: &Relay,
 ) -> Result<(), Error> {
-    let (mut groups, mut guarded, mut status) = (
+    let (mut groups, mut resolvers, mut status) = (
         state.groups.subscribe(),
-        state.guarded.subscribe(),
+        state.resolvers.subscribe(),
         switch.watch(),
     );
     let mut hooks = Hooks::create().await?;
     while groups.borrow().as_ref().is_some_and(|all| !all.is_empty()) {
-        let ready =
-            ports(state, switch)
-                .zip(guarded.borrow().as_ref())
-                .map(|(mut ports, guarded)| {
-                    ports.retain(|_, port| guarded.ports.contains(port));
-                    (guarded.resolvers.clone(), ports)
-                });
-        if let Some((addresses, ports)) = ready {
+        let addresses = resolvers.borrow().clone();
+        if let Some((addresses, ports)) = addresses.zip(ports(state, switch)) {
             addresses.first().ok_or(Error::NoResolver)?;
             let devices = devices(&ports)?;
             hooks.set_resolvers(&addresses).await?;
@@ -175,7 +169,7 @@ async fn follow(
         }
         tokio::select! {
             _ = groups.changed() => {}
-            _ = guarded.changed() => {}
+            _ = resolvers.changed() => {}
             Ok(()) = status.changed() => {}
             () = hooks.lost() => break,
         }

@@ -115,7 +115,7 @@ async fn refresh(state: Arc<State>, turns: Arc<Semaphore>, id: String, name: Str
         let needed = answers
             .map(|answer| {
                 state
-                    .learn(answer, Instant::now(), |group| {
+                    .learn(answer, Instant::now(), |group, _| {
                         group.targets.contains_key(&id)
                     })
                     .all

@@ -64,20 +64,15 @@ impl Queue {
                 .iter()
                 .rfind(|held| stream.is_some() && held.stream == stream)
                 .map_or(revision, |held| held.revision);
-            // The hook of a former resolver outlasts the ACL against its forged answers.
-            let is_resolver = state
-                .resolvers
-                .borrow()
-                .as_ref()
-                .is_none_or(|all| all.contains(&received.source));
+            let is_guarded = state.guarded.borrow().covers(port, received.source);
             for answer in received
                 .messages
                 .iter()
-                .filter(|_| is_resolver)
                 .filter_map(|message| Answer::parse(message))
             {
-                revision = revision.and(state.learn(&answer, now, |group| {
-                    group.ports.contains(port)
+                revision = revision.and(state.learn(&answer, now, |group, target| {
+                    (is_guarded || target.denies)
+                        && group.ports.contains(port)
                         && !group
                             .untrusted
                             .iter()

@@ -16,13 +16,13 @@ use tokio::time::{Instant, MissedTickBehavior, sleep, timeout};
 
 use super::addresses::{Addresses, MAX_ADDRESSES};
 use super::relay::MAX_HOLD;
-use super::state::{Guarded, State, publish};
+use super::state::{State, publish};
 use crate::north::diff::{self, Extent};
 use crate::north::{ACL, ADDRESS_SET, GLOBAL};
 
 /// The interval for expiring addresses, and for comparing all sets.
 const SWEEP: Duration = Duration::from_secs(10);
-const RETRY: Duration = Duration::from_millis(500);
+pub(super) const RETRY: Duration = Duration::from_millis(500);
 
 type Rows<'a> = BTreeMap<&'a str, (Uuid, &'a Record)>;
 
@@ -33,17 +33,25 @@ pub(super) async fn run(context: &Context, policies: &Client, state: &State) {
         MonitorTable::new(ADDRESS_SET, &["name", "addresses", "external_ids"]).or(is_own),
     ]);
     drop(state.groups.subscribe().wait_for(Option::is_some).await);
+    tokio::join!(
+        super::guard::run(context, north, state),
+        follow(context, north, policies, state)
+    );
+}
+
+async fn follow(context: &Context, north: &Client, policies: &Client, state: &State) {
+    let mut status = north.watch();
     let (mut addresses, mut resolvers) = (state.addresses.subscribe(), state.resolvers.subscribe());
-    let mut written = state.written.subscribe();
     let (mut sweep, mut warned) = (tokio::time::interval(SWEEP), WarnOnce::default());
     sweep.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let is_sweep = tokio::select! {
-                    _ = addresses.changed() => false,
-                    _ = resolvers.changed() => false,
-                    _ = written.changed() => false,
-        _ = sweep.tick() => true,
-                };
+            _ = addresses.changed() => false,
+            _ = resolvers.changed() => false,
+            _ = sweep.tick() => true,
+            // The write waits for the next session, whose database may be new.
+            true = async { status.wait_for(|now| !now.connection.is_synced()).await.is_ok() } => true,
+        };
         if state.addresses.borrow().is_full() {
             evict(state).await;
         }
@@ -147,11 +155,6 @@ async fn write(
             .await,
     );
     let (resolvers, mut planned, mut revision) = (state.resolvers.borrow().clone(), None, 0);
-    let guarded = resolvers.clone().map(|resolvers| Guarded {
-        ports: state.written.borrow().clone(),
-        resolvers,
-    });
-    let is_unconfirmed = guarded != *state.guarded.borrow();
     state.addresses.send_if_modified(|all| {
         planned = north.with_replica(|replica| plan(replica, all, resolvers.as_ref(), is_sweep));
         revision = all.revision;
@@ -160,25 +163,28 @@ async fn write(
     let transaction = planned
         .ok_or("the Northbound database is not connected")?
         .map_err(|error| Chain(&error).to_string())?;
-    if is_unconfirmed || !transaction.is_empty() {
+    if !transaction.is_empty() {
         let transaction = sequence::increment(transaction).comment("noverlay: DNS names");
         transact("north", north, &transaction, &context.transactions)
             .await
             .map_err(|error| Chain(&error).to_string())?;
     }
-    if is_unconfirmed || *state.installed.borrow() < revision {
+    if *state.installed.borrow() < revision {
         let installed = timeout(MAX_HOLD, sequence::installed(north)).await;
         installed.map_err(|_| format!("OVN has not installed them within {MAX_HOLD:?}"))?;
         publish(&state.installed, revision);
-        publish(&state.guarded, guarded);
     }
     Ok(())
 }
 
-fn stored(rows: &Rows<'_>, id: &str, age: Age) -> Vec<IpAddr> {
+pub(super) fn stored_resolvers(replica: &Replica) -> BTreeSet<IpAddr> {
+    BTreeSet::from_iter(stored(&rows(replica), resolver_set))
+}
+
+fn stored(rows: &Rows<'_>, name: impl Fn(Family) -> String) -> Vec<IpAddr> {
     let own = Family::ALL
         .into_iter()
-        .filter_map(|family| rows.get(set_name(id, age, family).as_str()));
+        .filter_map(|family| rows.get(name(family).as_str()));
     let texts = own.flat_map(|(_, row)| row.get::<Vec<&str>>("addresses").unwrap_or_default());
     texts.filter_map(|text| text.parse().ok()).collect()
 }
@@ -210,7 +216,10 @@ fn plan(
         let Some(name) = all.names.get_mut(&id) else {
             continue;
         };
-        name.restore(|age| stored(&rows, &id, age), now);
+        name.restore(
+            |age| stored(&rows, |family| set_name(&id, age, family)),
+            now,
+        );
         for age in [Age::Current]
             .into_iter()
             .chain((!name.target.denies).then_some(Age::Any))

@@ -5,21 +5,15 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 use model::ObjectKey;
-use plan_policy::dns::Group;
+use plan_policy::dns::{Group, Target};
 use tokio::sync::watch::Sender;
 use tokio::time::Instant;
 
 use super::addresses::{Addresses, Needed};
 use super::answer::Answer;
+use super::guard::Guarded;
 
 const FIRST_LOOKUP: std::time::Duration = std::time::Duration::from_secs(10);
-
-/// OVN drops forged answers from these resolvers to these ports.
-#[derive(Debug, PartialEq)]
-pub(super) struct Guarded {
-    pub(super) ports: BTreeSet<String>,
-    pub(super) resolvers: BTreeSet<IpAddr>,
-}
 
 #[derive(Debug, Default)]
 pub(crate) struct State {
@@ -31,8 +25,7 @@ pub(crate) struct State {
     pub(super) resolvers: Sender<Option<BTreeSet<IpAddr>>>,
     /// The ports of `groups` whose ACLs are in the Northbound database.
     pub(super) written: Sender<BTreeSet<String>>,
-    /// Only these get hooks.
-    pub(super) guarded: Sender<Option<Guarded>>,
+    pub(super) guarded: Sender<Guarded>,
     /// It notifies if there is something to write.
     pub(super) addresses: Sender<Addresses>,
     /// The revision of `addresses` that OVN has installed.
@@ -79,17 +72,22 @@ impl State {
         publish(&self.written, ports);
     }
 
-    /// Adds an answer to the groups for which it `counts`.
+    /// Adds an answer to the targets for which it `counts`.
     pub(super) fn learn(
         &self,
         answer: &Answer,
         now: Instant,
-        counts: impl Fn(&Group) -> bool,
+        counts: impl Fn(&Group, &Target) -> bool,
     ) -> Needed {
         let (groups, mut needed) = (self.groups.borrow(), Needed::default());
         self.addresses.send_if_modified(|all| {
             needed = all.learn(
-                groups.iter().flatten().filter(|group| counts(group)),
+                groups.iter().flatten().flat_map(|group| {
+                    group
+                        .targets
+                        .iter()
+                        .filter(|(_, target)| counts(group, target))
+                }),
                 answer,
                 now,
             );
@@ -106,11 +104,23 @@ impl State {
             .any(|group| group.ports.contains(port))
     }
 
+    fn is_guarded(&self, port: &str) -> bool {
+        let resolvers = self.resolvers.borrow().clone();
+        resolvers.is_some_and(|all| {
+            all.into_iter()
+                .all(|address| self.guarded.borrow().covers(port, address))
+        })
+    }
+
     /// Waits until the lookups of a new port count, and its denied names have their addresses.
     pub(crate) async fn observes(&self, port: &str, device: &str) {
         let (mut settled, mut groups) = (self.settled.subscribe(), self.groups.subscribe());
-        while self.has_names(port) && !settled.borrow().contains(device) {
+        let (mut guarded, mut resolvers) = (self.guarded.subscribe(), self.resolvers.subscribe());
+        while self.has_names(port) && !(self.is_guarded(port) && settled.borrow().contains(device))
+        {
             tokio::select! {
+                _ = guarded.changed() => {}
+                _ = resolvers.changed() => {}
                 _ = settled.changed() => {}
                 _ = groups.changed() => {}
             }

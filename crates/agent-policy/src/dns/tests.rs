@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use super::State;
 use super::addresses::{GRACE, LONGEST, MAX_ADDRESSES};
 use super::answer::Answer;
+use super::guard::Guarded;
 use super::relay::{MAX_HOLD, Queue};
 use crate::decode::admin::{Kind, decode_with_names};
 
@@ -54,6 +55,10 @@ fn state(action: &str, network: &str) -> State {
     }
     let state = State::default();
     state.set_groups(planner.dns_groups());
+    state.guarded.send_replace(Guarded {
+        ports: ["web".to_owned()].into(),
+        resolvers: [[10_u8; 4].into(), [10_u8; 16].into()].into(),
+    });
     state
 }
 
@@ -248,7 +253,7 @@ fn an_expired_address_stays_only_for_allowed_connections() {
         state.learn(
             &Answer::parse(&response("x.a.example", 1..2)).unwrap(),
             now,
-            |_| true,
+            |_, _| true,
         );
         for (after, expected) in [(GRACE / 2, [1, 1]), (GRACE, [0, kept])] {
             state
@@ -269,7 +274,7 @@ fn a_full_name_keeps_its_connected_and_current_addresses() {
         state.learn(
             &Answer::parse(&response("x.a.example", range)).unwrap(),
             at,
-            |_| true,
+            |_, _| true,
         )
     };
     learn(2..u32::try_from(MAX_ADDRESSES).unwrap() + 2, now);
@@ -307,13 +312,18 @@ fn a_port_waits_for_its_acls_and_keeps_them_while_its_policy_is_postponed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_former_resolver_adds_no_address() {
-    let state = state("Allow", "default");
-    state.resolvers.send_replace(Some([ip(9)].into()));
-    assert!(passes(
-        &mut Queue::default(),
-        &state,
-        udp(&response("x.a.example", 1..3))
-    ));
-    assert!(learned(&state, Age::Any).is_empty());
+async fn an_answer_that_may_be_forged_only_denies() {
+    let gaps: [fn(&mut Guarded); 2] = [|all| all.ports.clear(), |all| all.resolvers.clear()];
+    for (action, count) in [("Allow", 0), ("Deny", 2)] {
+        for gap in gaps {
+            let state = state(action, "default");
+            state.guarded.send_modify(gap);
+            passes(
+                &mut Queue::default(),
+                &state,
+                udp(&response("x.a.example", 1..3)),
+            );
+            assert_eq!(learned(&state, Age::Any).len(), count);
+        }
+    }
 }

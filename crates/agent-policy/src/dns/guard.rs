@@ -1,0 +1,77 @@
+//! Follows for which ports and resolvers OVN drops forged answers. Only their answers can allow an address.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use agent_core::{Context, sequence, transact::transact};
+use ovsdb::{Client, Transaction};
+
+use super::sets::{RETRY, stored_resolvers};
+use super::state::{State, publish};
+
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Guarded {
+    pub(super) ports: BTreeSet<String>,
+    pub(super) resolvers: BTreeSet<IpAddr>,
+}
+
+impl Guarded {
+    pub(super) fn covers(&self, port: &str, resolver: IpAddr) -> bool {
+        self.ports.contains(port) && self.resolvers.contains(&resolver)
+    }
+
+    fn common(&self, other: &Self) -> Self {
+        Self {
+            ports: &self.ports & &other.ports,
+            resolvers: &self.resolvers & &other.resolvers,
+        }
+    }
+}
+
+/// Removals apply at once, and additions after ovn-controller has installed them.
+pub(super) async fn run(context: &Context, north: &Client, state: &State) {
+    let (mut written, mut status) = (state.written.subscribe(), north.watch());
+    let stored = || {
+        let resolvers = north.with_replica(stored_resolvers)?;
+        Some(Guarded {
+            ports: state.written.borrow().clone(),
+            resolvers,
+        })
+    };
+    let mut pending = None;
+    loop {
+        let now = stored();
+        if let Some(now) = &now {
+            let kept = now.common(&state.guarded.borrow());
+            publish(&state.guarded, kept);
+        }
+        if pending.is_none() {
+            let grown = now.filter(|now| *now != *state.guarded.borrow());
+            pending = grown.map(|wanted| Box::pin(confirm(context, north, wanted)));
+        }
+        tokio::select! {
+            _ = written.changed() => {}
+            Ok(()) = status.changed() => {}
+            Some(confirmed) = async { Some(pending.as_mut()?.await) } => {
+                pending = None;
+                if let Some((confirmed, now)) = confirmed.zip(stored()) {
+                    publish(&state.guarded, confirmed.common(&now));
+                }
+            }
+        }
+    }
+}
+
+/// It has no time limit, because each new attempt would add work for a slow OVN.
+async fn confirm(context: &Context, north: &Client, wanted: Guarded) -> Option<Guarded> {
+    let transaction = sequence::increment(Transaction::new("OVN_Northbound"));
+    if transact("north", north, &transaction, &context.transactions)
+        .await
+        .is_err()
+    {
+        tokio::time::sleep(RETRY).await;
+        return None;
+    }
+    sequence::installed(north).await;
+    Some(wanted)
+}
