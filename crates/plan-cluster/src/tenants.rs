@@ -38,8 +38,9 @@ pub fn limit(masquerade_subnets: &[Prefix]) -> usize {
     half.map_or(MAX_NETWORKS, |half| half.min(MAX_NETWORKS))
 }
 
-/// Rewrites the UserDefinedNetworks of the world to what they are allowed.
+/// Rewrites the user-defined networks of the world to what they are allowed.
 pub fn admit(world: &mut World, limit: usize) {
+    suitable::refuse_added_subnets(world);
     let mut tenants = Vec::from_iter(
         world
             .cudns

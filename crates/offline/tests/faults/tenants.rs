@@ -142,3 +142,17 @@ fn only_granted_subnets_are_advertised() {
     );
     assert!(cluster.mentions(NAD, "10.9.0.0/16") && !cluster.mentions(FRR, "10.9.1.0/24"));
 }
+
+#[test]
+fn a_cluster_network_cannot_grow_into_the_nodes_subnet() {
+    let mut cluster = Cluster::new();
+    for (subnets, problems) in [
+        (&["10.9.0.0/16"][..], 0),
+        (&["10.9.0.0/16", "172.30.0.0/16", "10.8.0.0/16"], 1),
+    ] {
+        let spec = json!({"namespaceSelector": {"matchLabels": {"tenant": "a"}}, "network": spec(subnets)});
+        cluster.0.add(json!({"apiVersion": "k8s.ovn.org/v1", "kind": "ClusterUserDefinedNetwork", "metadata": {"name": "wide"}, "spec": spec})).unwrap();
+        assert_eq!(cluster.settle("wide").len(), problems);
+    }
+    assert!(cluster.mentions(NAD, "10.8.0.0") && !cluster.mentions(NAD, "172.30."));
+}
