@@ -48,6 +48,10 @@ def main(containers: Containers, words: list[str]) -> None:
         case ["exec", name, "systemctl", "start", "kubelet.service"]:
             # No supported command stops it.
             run(*containers.enter(name), "pgrep", "-x", "kubelet")
+        case ["exec", name, "curl", *options] if name in containers.nodes():
+            # Only the test image has it.
+            chroot = ["chroot", str(containers.root), "curl"]
+            os.execvp("nsenter", [*containers.enter(name), *chroot, *options])
         case ["exec", "-i", name, *command] | ["exec", name, *command]:
             os.execvp("nsenter", [*containers.enter(name), *command])
         case ["ps", "-a", "-f", selector, *_]:
