@@ -50,7 +50,7 @@ def main(containers: Containers, words: list[str]) -> None:
             run(*containers.enter(name), "pgrep", "-x", "kubelet")
         case ["exec", name, "curl", *options] if name in containers.nodes():
             # Only the test image has it.
-            chroot = ["chroot", str(containers.root), "curl"]
+            chroot = ["chroot", str(containers.root), "env", "LD_LIBRARY_PATH=/usr/lib", "curl"]
             os.execvp("nsenter", [*containers.enter(name), *chroot, *options])
         case ["exec", "-i", name, *command] | ["exec", name, *command]:
             os.execvp("nsenter", [*containers.enter(name), *command])

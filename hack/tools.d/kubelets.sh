@@ -126,7 +126,7 @@ make_lab_images() {
 
 # The names and tags are those that e2e.test asks for when hack/conformance maps its repositories to lab/.
 make_test_images() {
-    local dir=$kubelets_dir/conformance root=$work/tests program
+    local dir=$kubelets_dir/conformance root=$work/tests program library
     busybox_root "$root"
     # Debian's busybox shell prefers its own commands to those in the PATH, and the tests need the real nc and wget.
     rm "$root/bin/sh" "$root/bin/nc" "$root/bin/wget"
@@ -135,6 +135,14 @@ make_test_images() {
     add_program "$root" /bin/nc.openbsd /usr/bin/nc
     for program in dig nslookup curl getent wget; do add_program "$root" "/usr/bin/$program" "/usr/bin/$program"; done
     for program in ip ping tcpdump timeout; do add_program "$root" "$(command -v "$program")" "/usr/bin/$program"; done
+    # OVN-Kubernetes' tests depend on the messages and option syntax of a recent curl.
+    if from_conda --with-dependencies 'curl>=8.14'; then
+        install -m 755 "$work/conda/bin/curl" "$root/usr/bin/curl"
+        for library in $(ldd "$work/conda/bin/curl" | grep -o '/[^ ]*'); do
+            [[ $library == "$work"/* ]] || { install -D -m 755 "$library" "$root$library"; continue; }
+            install -D -m 755 "$library" "$root/usr/lib/${library##*/}"
+        done
+    fi
     echo tcpdump:x:100:65534::/:/bin/false >>"$root/etc/passwd"
     add_program "$root" "$dir/agnhost" /agnhost
     ln -s /agnhost "$root/usr/bin/agnhost"
