@@ -8,11 +8,12 @@ import sys
 import tarfile
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from lanes.policies import ADMIN, BASELINE
 from lanes.population import crd, document
+from machinelab import host
 
 from .containers import PRIMARY, ROUTER, Containers, Object, run
 
@@ -172,6 +173,10 @@ class Surroundings:
             if self.record["outward"]["routing"] == "unmanaged":
                 self._start_router()
             yield
+            # Tests recreate routing objects, and end without waiting for the routes. The caller
+            # reports a lab that stays unhealthy.
+            with suppress(host.Failure):
+                host.until("the routes", lambda: host.run(*self.program, "status"), 30)
         finally:
             watch.kill()
             watch.wait()
