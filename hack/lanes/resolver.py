@@ -17,6 +17,7 @@ RANGES = ("198.18.0.0/16", "2001:db8:53::/64")
 # Offsets in those ranges.
 FIXED, UNRESOLVED, FIRST = 1, 2, 300
 ECHO_PORT = 8053
+IPV6_MTU = 24
 A, CNAME, AAAA = 1, 5, 28
 OFFSETS = count(FIRST, 2)
 
@@ -62,6 +63,9 @@ async def main(addresses: list[str]) -> None:
         server = socket.socket(
             socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM
         )
+        # As DNS servers do. Path MTU discovery would cost the first large answer through a tunnel.
+        if ":" in address:
+            server.setsockopt(socket.IPPROTO_IPV6, IPV6_MTU, 1280)
         server.bind((address, 53))
         asyncio.get_running_loop().add_reader(server, datagram, server)
     await asyncio.start_server(stream, addresses, 53)
