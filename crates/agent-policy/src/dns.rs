@@ -32,6 +32,7 @@ pub(crate) use self::state::State;
 
 /// Never ends. `policies` is the policy loop's Northbound session.
 pub(crate) async fn run(context: Context, policies: Client, state: Arc<State>) {
+    let north = sets::connect(&context);
     let learn = async {
         drop(
             state
@@ -42,11 +43,12 @@ pub(crate) async fn run(context: Context, policies: Client, state: Arc<State>) {
         );
         tokio::join!(
             resolvers::run(&context, &state),
+            guard::run(&context, &north, &state),
             capture::run(&context, &state),
             lookups::run(&context, &state)
         );
     };
     capture::report(&context, &state, None);
     lookups::report(&context, &state);
-    tokio::join!(sets::run(&context, &policies, &state), learn);
+    tokio::join!(sets::run(&context, &north, &policies, &state), learn);
 }

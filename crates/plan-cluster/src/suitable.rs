@@ -3,12 +3,9 @@
 //! Invariant: another network of users is no reason: two of one subnet live in two VRFs. Not here: networks that share a VRF
 //! (`advertise::select`), what follows (`attachments`, `transport`).
 
-use std::collections::BTreeMap;
-
 use model::Prefix;
 use model::user_network::{UserNetwork, UserTransport};
 
-use crate::user_networks::Owners;
 use crate::world::World;
 
 /// Bytes that Geneve adds to a packet, as OpenShift's design document counts them.
@@ -29,51 +26,6 @@ pub(crate) fn subnets(world: &World, network: &UserNetwork) -> Option<String> {
         ))
     });
     used.or_else(|| joins(world, network))
-}
-
-/// Refuses the unusable subnets that were added to a running ClusterUserDefinedNetwork, so that no node routes them.
-pub(crate) fn refuse_added_subnets(world: &mut World) {
-    let owners = Owners::of(world);
-    let mut running = BTreeMap::<_, Vec<_>>::new();
-    for attachment in world.attachments.values() {
-        if let Some((cudn, described)) = owners
-            .of_object(attachment)
-            .zip(attachment.described.as_ref())
-            && cudn.namespace().is_none()
-        {
-            running
-                .entry(cudn.name.clone())
-                .or_default()
-                .extend(described.subnets.iter().copied());
-        }
-    }
-    for (name, in_force) in running {
-        let Some(Ok(mut network)) = world.cudns.get(&name).map(|cudn| cudn.network.clone()) else {
-            continue;
-        };
-        for subnet in std::mem::take(&mut network.subnets) {
-            let refusal = || {
-                subnets(
-                    world,
-                    &UserNetwork {
-                        subnets: vec![subnet],
-                        ..network.clone()
-                    },
-                )
-            };
-            match (!in_force.contains(&subnet)).then(refusal).flatten() {
-                Some(why) => network.refused.push(why),
-                None => network.subnets.push(subnet),
-            }
-        }
-        if let Some(cudn) = world
-            .cudns
-            .get_mut(&name)
-            .filter(|_| !network.subnets.is_empty())
-        {
-            cudn.network = Ok(network);
-        }
-    }
 }
 
 /// What of the cluster lies in the subnets of the default network, naming the key; `None` where nothing does.

@@ -40,7 +40,7 @@ pub fn limit(masquerade_subnets: &[Prefix]) -> usize {
 
 /// Rewrites the user-defined networks of the world to what they are allowed.
 pub fn admit(world: &mut World, limit: usize) {
-    suitable::refuse_added_subnets(world);
+    refuse_added_cluster_subnets(world);
     let mut tenants = Vec::from_iter(
         world
             .cudns
@@ -94,6 +94,51 @@ fn running(world: &World) -> BTreeMap<String, Attachment> {
         Some((udn.name.clone(), attachment.clone()))
     });
     owned.collect()
+}
+
+/// Refuses the unusable subnets that were added to a running ClusterUserDefinedNetwork, so that no node routes them.
+fn refuse_added_cluster_subnets(world: &mut World) {
+    let owners = Owners::of(world);
+    let mut running = BTreeMap::<_, Vec<_>>::new();
+    for attachment in world.attachments.values() {
+        if let Some((cudn, described)) = owners
+            .of_object(attachment)
+            .zip(attachment.described.as_ref())
+            && cudn.namespace().is_none()
+        {
+            running
+                .entry(cudn.name.clone())
+                .or_default()
+                .extend(described.subnets.iter().copied());
+        }
+    }
+    for (name, in_force) in running {
+        let Some(Ok(mut network)) = world.cudns.get(&name).map(|cudn| cudn.network.clone()) else {
+            continue;
+        };
+        for subnet in std::mem::take(&mut network.subnets) {
+            let refusal = || {
+                suitable::subnets(
+                    world,
+                    &UserNetwork {
+                        subnets: vec![subnet],
+                        ..network.clone()
+                    },
+                )
+            };
+            match (!in_force.contains(&subnet)).then(refusal).flatten() {
+                Some(why) => network.refused.push(why),
+                None => network.subnets.push(subnet),
+            }
+        }
+        if let Some(cudn) = world
+            .cudns
+            .get_mut(&name)
+            .filter(|_| !network.subnets.is_empty())
+        {
+            cudn.network = Ok(network);
+        }
+    }
 }
 
 fn refuse_added_subnets(

@@ -1,32 +1,10 @@
 //! Follows for which ports and resolvers OVN drops forged answers. Only their answers can allow an address.
 
-use std::collections::BTreeSet;
-use std::net::IpAddr;
-
 use agent_core::{Context, sequence, transact::transact};
 use ovsdb::{Client, Transaction};
 
 use super::sets::{RETRY, stored_resolvers};
-use super::state::{State, publish};
-
-#[derive(Debug, Default, PartialEq)]
-pub(super) struct Guarded {
-    pub(super) ports: BTreeSet<String>,
-    pub(super) resolvers: BTreeSet<IpAddr>,
-}
-
-impl Guarded {
-    pub(super) fn covers(&self, port: &str, resolver: IpAddr) -> bool {
-        self.ports.contains(port) && self.resolvers.contains(&resolver)
-    }
-
-    fn common(&self, other: &Self) -> Self {
-        Self {
-            ports: &self.ports & &other.ports,
-            resolvers: &self.resolvers & &other.resolvers,
-        }
-    }
-}
+use super::state::{Guarded, State, publish};
 
 /// Removals apply at once, and additions after ovn-controller has installed them.
 pub(super) async fn run(context: &Context, north: &Client, state: &State) {

@@ -26,20 +26,16 @@ pub(super) const RETRY: Duration = Duration::from_millis(500);
 
 type Rows<'a> = BTreeMap<&'a str, (Uuid, &'a Record)>;
 
-pub(super) async fn run(context: &Context, policies: &Client, state: &State) {
+pub(super) fn connect(context: &Context) -> Client {
     let is_own = Condition::includes("external_ids", Datum::map([diff::DNS_OWNER]));
-    let north = &context.connect_north(vec![
+    context.connect_north(vec![
         MonitorTable::new(GLOBAL, &["nb_cfg", "hv_cfg"]),
         MonitorTable::new(ADDRESS_SET, &["name", "addresses", "external_ids"]).or(is_own),
-    ]);
-    drop(state.groups.subscribe().wait_for(Option::is_some).await);
-    tokio::join!(
-        super::guard::run(context, north, state),
-        follow(context, north, policies, state)
-    );
+    ])
 }
 
-async fn follow(context: &Context, north: &Client, policies: &Client, state: &State) {
+pub(super) async fn run(context: &Context, north: &Client, policies: &Client, state: &State) {
+    drop(state.groups.subscribe().wait_for(Option::is_some).await);
     let mut status = north.watch();
     let (mut addresses, mut resolvers) = (state.addresses.subscribe(), state.resolvers.subscribe());
     let (mut sweep, mut warned) = (tokio::time::interval(SWEEP), WarnOnce::default());

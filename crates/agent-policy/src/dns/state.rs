@@ -11,9 +11,28 @@ use tokio::time::Instant;
 
 use super::addresses::{Addresses, Needed};
 use super::answer::Answer;
-use super::guard::Guarded;
 
 const FIRST_LOOKUP: std::time::Duration = std::time::Duration::from_secs(10);
+
+/// OVN drops forged answers from these resolvers to these ports.
+#[derive(Debug, Default, PartialEq)]
+pub(super) struct Guarded {
+    pub(super) ports: BTreeSet<String>,
+    pub(super) resolvers: BTreeSet<IpAddr>,
+}
+
+impl Guarded {
+    pub(super) fn covers(&self, port: &str, resolver: IpAddr) -> bool {
+        self.ports.contains(port) && self.resolvers.contains(&resolver)
+    }
+
+    pub(super) fn common(&self, other: &Self) -> Self {
+        Self {
+            ports: &self.ports & &other.ports,
+            resolvers: &self.resolvers & &other.resolvers,
+        }
+    }
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct State {

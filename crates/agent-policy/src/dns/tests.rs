@@ -15,8 +15,8 @@ use tokio::time::Instant;
 use super::State;
 use super::addresses::{GRACE, LONGEST, MAX_ADDRESSES};
 use super::answer::Answer;
-use super::guard::Guarded;
 use super::relay::{MAX_HOLD, Queue};
+use super::state::Guarded;
 use crate::decode::admin::{Kind, decode_with_names};
 
 const TTL: u32 = 5;
