@@ -6,11 +6,13 @@
 mod direct_macs;
 mod discovered;
 mod host_routes;
+mod inputs;
 mod machine;
 mod no_uplink;
 mod node_addresses;
+mod node_view;
 mod nodes;
-mod not_yet;
+mod problems;
 mod remotes;
 mod routed_links;
 mod service_cidrs;
@@ -24,7 +26,6 @@ use std::sync::Arc;
 
 use model::address::{Family, InterfaceAddr, Prefix};
 use model::discovery::{Contradiction, Parameters};
-use model::gateway::{BgpDefault, GatewayMode};
 use model::kernel::LinkFact;
 use model::names::{NetworkName, NodeName};
 use model::network::Network;
@@ -33,85 +34,17 @@ use model::ovs::BridgeFact;
 use model::problem::Problem;
 use model::route::ForeignRoute;
 
-use crate::claims::Claims;
 use crate::mtu::HostMtus;
 use crate::snapshot::{
     GatewayView, Machine, NetworkShare, NodeView, PodBypass, RemoteNode, Share, Snapshot, Standing,
 };
 
-use node_addresses::{annotated, network_of, pods_addresses};
-
+pub use crate::not_yet::NotYet;
+pub use inputs::{Facts, NodeConfig, ServiceAddresses};
 pub use node_addresses::{HOSTS_WITHIN, POD_ADDRESS};
-pub use not_yet::NotYet;
 pub use remotes::NOT_ITS_OWN;
 pub use share::SUBNET_TAKEN;
 pub use undeclared::Undeclared;
-
-/// What the configuration says of the node.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NodeConfig {
-    /// The node.
-    pub node: NodeName,
-    /// Source: `[gateway] interface`.
-    pub bridge: String,
-    /// Source: `[gateway] next-hop`.
-    pub next_hops: Vec<IpAddr>,
-    /// Source: `[gateway] mode`.
-    pub mode: GatewayMode,
-    /// First and last port. Source: `[gateway] ephemeral-port-range`.
-    pub ephemeral_port_range: (u16, u16),
-    /// Source: `[gateway] bgp-default`.
-    pub bgp_default: BgpDefault,
-    /// Source: `[gateway] v4-masquerade-subnet`, `v6-masquerade-subnet`.
-    pub masquerade_subnets: Vec<Prefix>,
-    /// Source: `[ovnkubernetesfeature] advertised-udn-isolation-mode`.
-    pub strict_isolation: bool,
-    /// Source: `[kubernetes] service-cidrs`.
-    pub service_cidrs: Vec<Prefix>,
-    /// Source: `[clustermanager] v4-transit-subnet`, `v6-transit-subnet`.
-    pub transit_subnets: Vec<Prefix>,
-    /// OVN-Kubernetes builds the networks. Source: `[ovn] topology = adopt`.
-    pub beside: bool,
-}
-
-/// Addresses of Services by `namespace/name`.
-pub type ServiceAddresses = BTreeMap<String, BTreeSet<IpAddr>>;
-
-/// What was last read of each source; what could not be read is absent.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Facts {
-    /// The networks that are declared.
-    pub networks: Vec<Network>,
-    /// What is not known of others.
-    pub undeclared: Undeclared,
-    /// All Nodes; `None` until they have been listed.
-    pub nodes: Option<Vec<Arc<Node>>>,
-    /// Addresses of the API server; `None` until they have been listed. Source: EndpointSlices of Service `default/kubernetes`.
-    pub api_servers: Option<BTreeSet<IpAddr>>,
-    /// Addresses of the Services that networks of users may use; `None` until they have been listed, or cannot be.
-    pub services: Option<ServiceAddresses>,
-    /// Annotation `noverlay.io/release-withdrawals` of the own Node.
-    pub release: Option<String>,
-    /// The kernel's links, or why they could not be read.
-    pub links: Result<Vec<LinkFact>, String>,
-    /// `external_ids:system-id` of the conf database.
-    pub chassis: Option<String>,
-    /// `external_ids:ovn-bridge-mappings` of the conf database, by bridge.
-    pub physical_networks: BTreeMap<String, String>,
-    /// Where tunnels of overlays end on this node, or what ovn-controller lacks for them; `None` while the conf database cannot
-    /// be read.
-    pub encap_ips: Option<Result<BTreeSet<IpAddr>, String>>,
-    /// The external bridge's ports.
-    pub ports: Option<BridgeFact>,
-    /// Whether the Northbound schema has `NAT.match`; `None` while there is none.
-    pub nat_has_match: Option<bool>,
-    /// VRF devices that the kernel refused to make, and why.
-    pub refused_vrfs: BTreeMap<String, String>,
-    /// Management ports by their names, and whose they are; `None` while the conf database cannot be read.
-    pub management_ports: Option<BTreeMap<String, NetworkName>>,
-    /// The networks that rows of OVN_Northbound stand for; `None` while that cannot be read.
-    pub row_owners: Option<BTreeSet<NetworkName>>,
-}
 
 /// What was known of the node before; one for the life of a process.
 #[derive(Debug)]
@@ -269,27 +202,6 @@ impl Memory {
         snapshot
     }
 
-    /// The problems that belong to no single network.
-    fn node_problems(&self, snapshot: &Snapshot) -> Vec<Problem> {
-        let mut problems = self.unreachable_services(snapshot);
-        problems.extend(self.mismatches());
-        problems.extend(self.skipped_routes());
-        problems
-    }
-
-    /// Addresses of pods that Nodes say are their own: some count all the same, and others are not believed.
-    fn note_addresses_of_pods(&self, snapshot: &mut Snapshot, networks: &[Network]) {
-        let nodes = self.nodes.iter().flatten();
-        let found = nodes.flat_map(|node| pods_addresses(node, networks, snapshot));
-        for (counts, problem) in found.collect::<Vec<_>>() {
-            if counts {
-                snapshot.problems.push(problem);
-            } else {
-                snapshot.ignored.push(problem);
-            }
-        }
-    }
-
     /// A network that is declared no more is forgotten: its name may come back as another one.
     fn retain(&mut self, networks: &BTreeMap<NetworkName, Share>) {
         self.subnets.retain(|name, _| networks.contains_key(name));
@@ -345,77 +257,6 @@ impl Memory {
         let unread = "the local Open vSwitch database cannot be read yet";
         let noted = self.encap_ips.as_ref().ok_or(unread)?;
         noted.as_ref().map_err(String::as_str)
-    }
-
-    fn node_view(
-        &self,
-        machine: &Machine,
-        networks: &[Network],
-        has_users: bool,
-    ) -> Option<NodeView> {
-        let families: BTreeSet<Family> = networks.iter().flat_map(Network::families).collect();
-        // Between pods nothing is translated, also where one of them is an API server, or a Node's annotation names it.
-        let is_usable = |ip: &IpAddr| {
-            families.contains(&Family::of(*ip)) && network_of(*ip, networks).is_none()
-        };
-        let api_servers = self.api_servers.iter().flatten().copied();
-        let host_addresses: BTreeSet<IpAddr> = machine.host_cidrs.iter().map(|a| a.ip).collect();
-        let nodes = || self.nodes.iter().flatten();
-        let internal = nodes().flat_map(|node| node.internal_ips.iter().copied());
-        let sure = internal.chain(host_addresses.iter().copied());
-        let sure = sure.filter(|ip| families.contains(&Family::of(*ip)));
-        let annotated = nodes().flat_map(|node| annotated(node)).filter(is_usable);
-        let node_addresses = sure.chain(annotated).collect();
-        // One that was an overlay may still be built as one.
-        let built = self.shares.values().map(|share| &share.network);
-        let has_overlay = (networks.iter().chain(built)).any(Network::has_tunnels);
-        let services = has_users.then(|| self.usable_services(networks, is_usable));
-        let services = services.or_else(|| self.load_balancers_only());
-        let remotes = has_overlay.then(|| self.remotes.clone());
-        let (first, last) = self.config.ephemeral_port_range;
-        let service_cidrs = self.service_cidrs(networks);
-        Some(NodeView {
-            name: self.config.node.clone(),
-            id: self.id?,
-            gateway: machine.gateway.clone()?,
-            ephemeral_port_range: format!("{first}-{last}"),
-            host_addresses,
-            host_paths: self.host_paths(networks, &service_cidrs),
-            node_addresses,
-            api_servers: api_servers.filter(is_usable).collect(),
-            nat_has_match: self.nat_has_match,
-            mode: self.config.mode,
-            masquerade_subnets: self.config.masquerade_subnets.clone(),
-            strict_isolation: self.config.strict_isolation,
-            pod_bypass: self.pod_bypass,
-            service_cidrs,
-            services,
-            transit_subnets: self.config.transit_subnets.clone(),
-            remotes: remotes.unwrap_or_default(),
-            contradictions: self.contradictions.clone(),
-        })
-    }
-
-    /// What other Nodes say and is not believed, each once.
-    fn ignored(&self, snapshot: &Snapshot) -> Vec<Problem> {
-        let claims = snapshot.machine.claims.values();
-        let claimed = claims.flat_map(|claims: &Claims| claims.problems.iter().cloned());
-        let mut found: BTreeSet<Problem> = claimed.collect();
-        found.extend(self.unreadable.iter().cloned());
-        for (name, view) in snapshot.here() {
-            if view.has_tunnels() {
-                found.extend(self.refused.iter().cloned());
-                found.extend(self.doubted.get(name).into_iter().flatten().cloned());
-                found.extend(view.unreachable());
-            }
-            // With a configured one no host's matters.
-            if view.share.network.mtu.is_none() {
-                let nodes = self.nodes.as_deref().unwrap_or_default();
-                let ruling = view.share.mtu;
-                found.extend(self.mtus.problems(&self.config.node, nodes, ruling));
-            }
-        }
-        found.into_iter().collect()
     }
 }
 

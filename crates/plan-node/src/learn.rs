@@ -6,16 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::Scope;
 use model::address::Prefix;
-use model::gateway::GatewayMode;
 use model::names::NetworkName;
 use model::nb::Columns;
 use model::network::{Network, Topology};
+use model::path::PodPath;
 use model::route::TableId;
 use model::subnets::{Owners, Subnets};
+use probes::Target;
 
-use crate::adopt::selection::Selection;
 use crate::build::bridge::bypass;
 pub use crate::build::fallbacks::{fallbacks, topology_prefixes, without_fallbacks};
+use crate::datapath::{Carrier, Exit};
 use crate::snapshot::{Machine, PodBypass, Snapshot};
 use crate::vrf;
 
@@ -81,9 +82,9 @@ fn inputs(
     fallbacks: Option<BTreeMap<Prefix, Vec<Columns>>>,
 ) -> Option<Inputs> {
     let advertised = network.advertised.default_vrf || network.advertised.own_vrf;
-    let no_overlay = network.transport.no_overlay().is_some();
+    let no_overlay = Carrier::of(network).is_routed();
     // In local gateway mode nothing of a layer-2 network asks the gateway router for a way.
-    let unasked = network.topology == Topology::Layer2 && machine.mode == GatewayMode::Local;
+    let unasked = network.topology == Topology::Layer2 && Exit::of(machine.mode).is_host();
     let learns = (no_overlay || advertised) && !unasked;
     let claims = machine.claims.get(&network.name)?;
     let links = machine.links.as_deref()?;
@@ -94,7 +95,7 @@ fn inputs(
     // The gateway router has no port on a VRF-lite link.
     let is_vrf_lite = network.advertised.own_vrf
         && !network.advertised.default_vrf
-        && machine.mode == GatewayMode::Local
+        && Exit::of(machine.mode).is_host()
         && vrf::links_in(network, links).next().is_some();
     let is_host_routed = is_vrf_lite || machine.gateway.as_ref().is_some_and(|g| !g.has_uplink());
     Some(Inputs {
@@ -125,7 +126,30 @@ fn inputs(
         release: machine.release.clone(),
         sets: None,
         selection: Selection::default(),
-        is_local_gateway: machine.mode == GatewayMode::Local,
+        is_local_gateway: Exit::of(machine.mode).is_host(),
         is_host_routed,
     })
+}
+
+/// What the import needs to know about the sets, besides their subnets.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Selection {
+    /// The names of the direct path's sets. All others are the host path's.
+    pub direct_sets: BTreeSet<String>,
+    /// Targets without a verdict: a set keeps such a subnet, but does not gain it. A restart therefore changes nothing.
+    pub unverified: BTreeSet<Target>,
+    /// Ready peers' subnets that no set may hold, although they may have a route.
+    pub rejected: BTreeSet<Prefix>,
+}
+
+impl Selection {
+    /// The path that an address set steers to.
+    #[must_use]
+    pub fn path_of(&self, set: &str) -> PodPath {
+        if self.direct_sets.contains(set) {
+            PodPath::Direct
+        } else {
+            PodPath::Host
+        }
+    }
 }

@@ -13,10 +13,11 @@ use std::sync::Arc;
 
 use model::address::Family;
 use model::names::{NetworkName, NodeName};
-use model::network::{Topology, Transport};
+use model::network::Topology;
 use model::node::Node;
 
 use crate::claims::MTU;
+use crate::datapath::Carrier;
 use crate::snapshot::{NetworkView, Snapshot};
 
 /// Where a way leads.
@@ -127,8 +128,9 @@ fn ways(snapshot: &Snapshot, view: &NetworkView<'_>, node: &Node) -> Vec<(IpAddr
     if !has_pods {
         return Vec::new();
     }
-    let ways: Vec<(IpAddr, IpAddr, u32)> = match network.transport {
-        Transport::NoOverlay(_) => {
+    let ways: Vec<(IpAddr, IpAddr, u32)> = match Carrier::of(network) {
+        Carrier::OwnVrf => Vec::new(),
+        Carrier::Underlay => {
             // A network that is routed in a VRF of its own alone takes that VRF's links, which are none of the node's addresses.
             let in_main = network.name.is_default() || network.advertised.default_vrf;
             let families = network.families().into_iter().filter(|_| in_main);
@@ -141,7 +143,7 @@ fn ways(snapshot: &Snapshot, view: &NetworkView<'_>, node: &Node) -> Vec<(IpAddr
             };
             families.filter_map(way).collect()
         }
-        Transport::Geneve => {
+        Carrier::Geneve => {
             let remote = view.node.remotes.get(&node.name);
             let ends = remote.into_iter().flat_map(|remote| &remote.encap_ips);
             let way = |to: &IpAddr| {

@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::address::{Mac, Prefix};
-use model::gateway::GatewayMode;
 use model::names::{NetworkName, NodeName, management_device};
 use model::path::{PathPreference, PodPath};
 use probes::Target;
 
 use crate::adopt::signs::Forwarding;
+use crate::datapath::Exit;
 use crate::snapshot::{NetworkView, Snapshot, mac_of};
 
 /// The networks to probe.
@@ -188,14 +188,13 @@ fn remote_subnets(snapshot: &Snapshot, view: NetworkView<'_>) -> BTreeMap<Prefix
 
 /// Build mode has one path, which the gateway mode selects.
 pub(crate) fn build_mode(snapshot: &Snapshot) -> Probing {
-    let path = match snapshot.machine.mode {
-        GatewayMode::Shared => PodPath::Direct,
-        GatewayMode::Local => PodPath::Host,
-    };
+    let path = Exit::of(snapshot.machine.mode).pod_path();
     let probes = |(name, view): (&NetworkName, NetworkView<'_>)| {
         let own = &view.share.host_subnets;
         let is_built = !own.is_empty() && (name.is_default() || view.share.vrf.is_some());
-        view.no_overlay().filter(|_| is_built)?;
+        if !is_built || !view.datapath().carrier.is_routed() {
+            return None;
+        }
         snapshot.machine.claims.get(name)?;
         let peers = remote_subnets(snapshot, view).into_iter();
         let peers = peers.map(|(subnet, node)| ((subnet, path), node)).collect();

@@ -19,12 +19,12 @@ use model::node::NodeSubnets;
 use model::ovs::{BridgeFact, patch_port};
 use model::problem::Problem;
 
-use model::route::TableId;
 pub use problems::{NO_TRANSIT_ADDRESS, SUBNET_TOO_WIDE};
 
 use crate::claims::Claims;
-use crate::facts::NotYet;
 use crate::host_paths::HostPaths;
+use crate::not_yet::NotYet;
+pub use crate::vrf::Vrf;
 
 /// The node with all its networks, at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -371,15 +371,6 @@ impl NodeView {
     pub fn always_translated(&self) -> BTreeSet<IpAddr> {
         &self.node_addresses | &self.api_servers
     }
-}
-
-/// The VRF device of a network of users.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Vrf {
-    /// Its name ([`NetworkName::vrf_device`]).
-    pub device: String,
-    /// Its routing table.
-    pub table: TableId,
 }
 
 /// A network's share of a node.

@@ -11,7 +11,14 @@ use model::kernel::LinkFact;
 use model::names::{NetworkName, management_device};
 use model::route::{MAIN_TABLE, TableId};
 
-use crate::snapshot::Vrf;
+/// The VRF device of a network of users.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Vrf {
+    /// Its name ([`NetworkName::vrf_device`]).
+    pub device: String,
+    /// Its routing table.
+    pub table: TableId,
+}
 
 /// From the management port's index to the table of the VRF (OVN-Kubernetes: `routing-table-id-start`).
 const FIRST_TABLE: TableId = 1000;

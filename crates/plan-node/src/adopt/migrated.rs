@@ -23,7 +23,7 @@ pub type PodRoutes = BTreeMap<String, BTreeSet<Prefix>>;
 /// The address set of destinations that stay on the tunnel although their subnet is steered.
 #[must_use]
 pub fn set(network: &NetworkName, family: Family) -> RowKey {
-    let network = super::north::identifier(network);
+    let network = crate::steering::identifier(network);
     let name = format!("noverlay_migrated_{network}_{}", family.version());
     RowKey::root(Table::AddressSet, name)
 }

@@ -5,8 +5,8 @@
 
 use model::Prefix;
 
+use crate::adopt::reply::Reply;
 use crate::adopt::running_config::RunningConfig;
-use crate::adopt::withdrawal::Reply;
 
 /// The result of the last read.
 #[derive(Debug, Clone, PartialEq, Eq)]

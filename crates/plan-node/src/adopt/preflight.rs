@@ -11,7 +11,7 @@ use model::nb::Occupied;
 use model::nft::Ruleset;
 
 use crate::adopt::prerequisites::{self, IN_USE};
-use crate::adopt::{host, status};
+use crate::adopt::{host, host_obstacles};
 use crate::{NetworkView, Unbuilt};
 
 /// The nftables rules that the host must accept for a network.
@@ -66,7 +66,9 @@ pub(super) fn refusal(
 fn of_host(findings: &Findings, subnets: &[Prefix]) -> Option<Unbuilt> {
     let refusal = |reason, message| Some(Unbuilt { reason, message });
     let in_use = match &findings.foreign_rules {
-        Ok((preferences, is_table_taken)) => status::rules_in_use(preferences, *is_table_taken),
+        Ok((preferences, is_table_taken)) => {
+            host_obstacles::rules_in_use(preferences, *is_table_taken)
+        }
         Err(error) => return Some(unreadable("ip rules", error)),
     };
     match (in_use, &findings.dropping, &findings.nftables) {
@@ -85,8 +87,9 @@ fn of_host(findings: &Findings, subnets: &[Prefix]) -> Option<Unbuilt> {
         ),
         (None, Ok(chains), Ok(())) => {
             let mut chains = chains.iter();
-            let message = chains
-                .find_map(|(chain, lacking)| status::drops_forwarded(chain, lacking, subnets))?;
+            let message = chains.find_map(|(chain, lacking)| {
+                host_obstacles::drops_forwarded(chain, lacking, subnets)
+            })?;
             refusal("HostDoesNotForward", message)
         }
     }

@@ -16,6 +16,7 @@ use probes::{Target, Verdict, Verdicts};
 use super::steps::Step;
 use super::{direct, north};
 use crate::learn::Inputs;
+pub use crate::learn::Selection;
 use crate::probing::{NetworkProbes, Routing};
 use crate::snapshot::{NetworkView, Snapshot};
 
@@ -28,29 +29,6 @@ pub struct Probes {
     pub verdicts: BTreeMap<NetworkName, Arc<Verdicts>>,
     /// Has no effect: the host's own traffic always uses the tunnel.
     pub inherited: BTreeSet<Prefix>,
-}
-
-/// What the import needs to know about the sets, besides their subnets.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Selection {
-    /// The names of the direct path's sets. All others are the host path's.
-    pub direct_sets: BTreeSet<String>,
-    /// Targets without a verdict: a set keeps such a subnet, but does not gain it. A restart therefore changes nothing.
-    pub unverified: BTreeSet<Target>,
-    /// Ready peers' subnets that no set may hold, although they may have a route.
-    pub rejected: BTreeSet<Prefix>,
-}
-
-impl Selection {
-    /// The path that an address set steers to.
-    #[must_use]
-    pub fn path_of(&self, set: &str) -> PodPath {
-        if self.direct_sets.contains(set) {
-            PodPath::Direct
-        } else {
-            PodPath::Host
-        }
-    }
 }
 
 /// The paths of one network.

@@ -3,17 +3,19 @@
 //! Invariant: nothing of a network is touched before its leftovers were read; equal inputs give equal outputs.
 //! Not here: the decisions for one network (`round`), the order of steps (`steps`), and the content of the plan (`plan`).
 
+mod round;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::NetworkName;
 use model::nb::{ByGateway, Owner};
 
+use self::round::Round;
 use crate::adopt::conflicts::KnownFeatures;
 use crate::adopt::network_state::NetworkState;
 use crate::adopt::publish::{self, Ready};
 use crate::adopt::requests::{RequestId, Requests};
-use crate::adopt::round::Round;
 use crate::adopt::steps::{Seen, Step};
 use crate::adopt::uninstall::Uninstall;
 use crate::adopt::{Observed, Steps, Translations, check, status};

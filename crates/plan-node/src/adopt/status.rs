@@ -2,13 +2,13 @@
 //! In: a network's intent and step, and what was seen. Out: text for administrators.
 //! Invariant: a network that is as declared has no message. Not here: conflicts (`signs`, `prerequisites`), and decisions.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use model::steering::TABLE;
-use model::{NetworkName, Prefix};
+use model::NetworkName;
 
 use crate::Unbuilt;
 use crate::adopt::Observed;
+pub use crate::adopt::host_obstacles::{drops_forwarded, rules_in_use};
 use crate::adopt::intent::Intent;
 use crate::adopt::steps::{Part, Seen, Step};
 
@@ -96,37 +96,6 @@ pub(super) fn progress(
         (_, false) => return Some(format!("{ROLLING_BACK}, at step {step:?}")),
     };
     Some(format!("{USES_GENEVE}: {waits}"))
-}
-
-/// Why noverlay's ip rules and routes cannot be written, if third-party rules use `preferences` or third-party routes use its table.
-#[must_use]
-pub fn rules_in_use(preferences: &BTreeSet<u32>, is_table_taken: bool) -> Option<String> {
-    if is_table_taken {
-        return Some(format!(
-            "routing table {TABLE} contains routes with a protocol other than {}; find out what uses the table and remove them",
-            model::steering::PROTOCOL
-        ));
-    }
-    let taken: Vec<String> = preferences.iter().map(ToString::to_string).collect();
-    (!taken.is_empty()).then(|| {
-        format!(
-            "third-party ip rules use preference {}; move them out of the range 2898 to 2901",
-            taken.join(", ")
-        )
-    })
-}
-
-/// What a third-party chain drops of a network with the subnets `own`. `lacking` lists the subnets that the chain does not accept.
-#[must_use]
-pub fn drops_forwarded(chain: &str, lacking: &[Prefix], own: &[Prefix]) -> Option<String> {
-    let of_it = lacking.iter().filter(|subnet| own.contains(subnet));
-    let of_it: Vec<String> = of_it.map(ToString::to_string).collect();
-    (!of_it.is_empty()).then(|| {
-        format!(
-            "nftables chain {chain} drops forwarded traffic; add rules that accept all traffic to and from {}",
-            of_it.join(", ")
-        )
-    })
 }
 
 fn is_whole(seen: Seen) -> bool {

@@ -10,7 +10,8 @@ use model::{NetworkName, Prefix};
 
 use crate::NetworkView;
 use crate::adopt::node_state::Report;
-use crate::adopt::requests::{ByNetwork, RequestId, answer};
+pub use crate::adopt::reply::Reply;
+use crate::adopt::tagged::{ByNetwork, RequestId, answer};
 use crate::adopt::timers::WITHDRAWAL;
 
 /// The subnets to ask bgpd about.
@@ -29,23 +30,6 @@ impl Request {
             subnets: view.share.host_subnets.clone(),
         }
     }
-}
-
-/// What bgpd says about a subnet.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Reply {
-    /// It originates the subnet.
-    Advertised,
-    /// It does not.
-    NotAdvertised,
-    /// It runs, but does not answer, answers in an unknown format, or has not read its configuration.
-    Silent,
-    /// It does not run.
-    NotRunning,
-    /// Its socket is missing or not accessible, so it may run elsewhere, as in the pod of frr-k8s.
-    NoSocket,
-    /// It has not been asked yet, or the FRRNodeState cannot tell.
-    Unknown,
 }
 
 /// The latest replies.

@@ -27,6 +27,7 @@ use model::gateway::GatewayMode;
 use model::names::NetworkName;
 use model::ovs::{Flow, PortFact, patch_port};
 
+use crate::datapath::Exit;
 use crate::snapshot::{NetworkView, Snapshot};
 
 pub use ingress::{
@@ -216,7 +217,7 @@ fn input(snapshot: &Snapshot, ports: &[PortFact], uplink: u32) -> Option<BridgeI
                 masquerade: view.gateway_masquerade(),
                 management: view.management_masquerade(),
                 advertised: advertised(view),
-                no_overlay: view.no_overlay().is_some(),
+                no_overlay: view.datapath().carrier.is_routed(),
             })
         })
         .collect();
@@ -357,5 +358,10 @@ fn words(family: Family) -> (&'static str, &'static str, &'static str) {
     }
 }
 
+impl BridgeInput {
+    const fn exit(&self) -> Exit {
+        Exit::of(self.mode)
+    }
+}
 #[cfg(test)]
 mod tests;

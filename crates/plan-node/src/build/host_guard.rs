@@ -66,7 +66,7 @@ pub(super) fn entries(view: NetworkView<'_>) -> Entries {
     };
     let exempt = |selector| rule(HOST_GUARD_EXEMPT, selector, vrf.table);
     // Reverse path filters also use these routes, so they cannot cover subnets behind other links.
-    let guarded = if view.is_overlay() {
+    let guarded = if !view.datapath().carrier.is_routed() {
         with_sinks(view, view.share.network.prefixes())
     } else {
         with_sinks(view, view.share.host_subnets.iter().copied())

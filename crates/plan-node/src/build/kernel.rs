@@ -19,7 +19,6 @@ pub mod services;
 use std::net::IpAddr;
 
 use model::address::{Family, InterfaceAddr, Prefix};
-use model::gateway::GatewayMode;
 use model::kernel::{
     Entries, KernelEntry, KernelKey, LAST_METRIC, MAIN_METRIC, POD_RULE_PREFERENCE, POD_RULE_TABLE,
     RouteTarget, RuleSelector, VRF_RULE_PREFERENCE, route_metric,
@@ -30,6 +29,7 @@ use model::ovs::{INTEGRATION_BRIDGE, InternalPort};
 use model::path::PodPath;
 use model::route::{MAIN_TABLE, TableId};
 
+use crate::datapath::Exit;
 use crate::snapshot::{NetworkView, Snapshot, Vrf, mac_of, of_family};
 
 /// Packet mark of a network of users (OVN-Kubernetes: 4096 + id).
@@ -53,14 +53,16 @@ pub fn plan(view: NetworkView<'_>) -> Entries {
     match (&view.share.vrf, view.name().is_default()) {
         (_, true) => {
             entries.port(None, &addresses, true);
-            match view.node.mode {
-                GatewayMode::Local if !view.is_overlay() => {
+            match view.datapath().exit {
+                Exit::Host if view.datapath().carrier.is_routed() => {
                     entries.unreachable(view, MAIN_TABLE);
                 }
-                GatewayMode::Shared if !view.is_overlay() && view.node.has_load_balancers() => {
+                Exit::GatewayRouter
+                    if view.datapath().carrier.is_routed() && view.node.has_load_balancers() =>
+                {
                     entries.fallback_to_pods(view);
                 }
-                GatewayMode::Shared | GatewayMode::Local => entries.way_to_pods(view),
+                Exit::GatewayRouter | Exit::Host => entries.way_to_pods(view),
             }
             if view.node.has_load_balancers() {
                 entries.local_pods(view);
@@ -247,9 +249,7 @@ impl Builder {
         let entry = KernelEntry::Vrf { table, up: true };
         let device = vrf.device.clone();
         self.entries.insert(KernelKey::Vrf { device }, entry);
-        let by_kernel = view.node.mode == GatewayMode::Local
-            && view.no_overlay().is_some()
-            && view.share.network.topology == Topology::Layer3;
+        let by_kernel = view.datapath().exit.is_host() && view.datapath().carrier.is_routed();
         // What the kernel itself routes between nodes must not find remote pods on the port.
         self.port(Some(vrf), addresses, !by_kernel);
         if by_kernel {

@@ -20,10 +20,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use model::address::{Family, Prefix};
-use model::gateway::GatewayMode;
 use model::nft::{AddressSet, Chain, Hook, Ruleset};
 
 pub(crate) use super::nft_syntax::nft_family;
+use crate::datapath::Exit;
 use crate::snapshot::{NetworkView, NodeView, Reserved, Snapshot, of_family};
 
 const MASQUERADE: &str = "ovn-kube-local-gw-masq";
@@ -43,7 +43,7 @@ pub fn plan(snapshot: &Snapshot) -> Ruleset {
         return ruleset;
     }
     // With Services, shared gateway mode also forwards pod traffic: to the networks on other interfaces.
-    if node.mode == GatewayMode::Local || node.has_load_balancers() {
+    if Exit::of(node.mode).is_host() || node.has_load_balancers() {
         ruleset.extend(masquerade(node, &views));
         for view in views.iter().filter(|view| view.name().is_default()) {
             ruleset.extend(pod_subnets(*view));
@@ -72,7 +72,7 @@ fn masquerade(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
     rules.extend(from_ovn(node, views));
     rules.push(format!("jump {POD_SUBNETS}"));
     let mut chains = BTreeMap::from([(POD_SUBNETS.to_owned(), Chain::default())]);
-    if node.mode == GatewayMode::Local && users().next().is_some() {
+    if Exit::of(node.mode).is_host() && users().next().is_some() {
         rules.push(format!("jump {USER_NETWORKS}"));
         let families: BTreeSet<Family> = users().flat_map(|v| v.share.network.families()).collect();
         let subnets = node.masquerade_subnets.iter();

@@ -3,6 +3,7 @@
 //! that no translating rule is ever without its exemption set.
 //! Not here: pods' ports, imported routes.
 
+mod address_sets;
 pub mod global;
 mod host_routes;
 pub mod isolation;

@@ -3,12 +3,12 @@
 //! The pods' own ports still track it, for Services and policies.
 
 use model::address::Prefix;
-use model::gateway::GatewayMode;
 use model::nb::{self, RowKey, Rows, Table, Value, priority};
 use model::nft::{Chain, Hook, Ruleset};
 
 use super::nft_syntax::nft_family;
 use super::north::rows_builder::{RowsBuilder, text};
+use crate::datapath::Bypass;
 use crate::prefixes::except;
 use crate::snapshot::{NetworkView, PodBypass};
 
@@ -27,15 +27,8 @@ impl crate::Plan {
 }
 
 /// The node's subnets, if nothing on the host translates their traffic with remote pods.
-///
-/// A third-party Service proxy might. Without outbound SNAT, a remote pod can reach a host port with its own address.
 fn subnets(view: NetworkView<'_>) -> impl Iterator<Item = Prefix> {
-    let is_exempt = view.node.pod_bypass == PodBypass::On
-        && view.node.mode == GatewayMode::Local
-        && view.node.has_load_balancers()
-        && view.name().is_default()
-        && view.no_overlay().is_some()
-        && view.outbound_snat();
+    let is_exempt = view.datapath().bypass == Some(Bypass::Untracked);
     let subnets = view.share.host_subnets.iter().copied();
     subnets.filter(move |_| is_exempt)
 }

@@ -3,13 +3,13 @@
 use std::net::IpAddr;
 
 use model::address::{Family, InterfaceAddr, Prefix};
-use model::gateway::GatewayMode;
 use model::names::{NetworkName, RouterName};
 use model::nb;
 use model::network::{MissingRoute, NoOverlay, Transport};
 use model::path::PodPath;
 
 use super::{NetworkView, PodBypass, SPLIT, nth_of_each, of_family};
+use crate::datapath::{Bypass, Carrier, Datapath, Exit};
 
 impl NetworkView<'_> {
     /// The network's name.
@@ -86,16 +86,38 @@ impl NetworkView<'_> {
         self.join_of(self.node.id)
     }
 
-    /// Whether the network has a bypass router. A Geneve network gets it before its first probes of the underlay.
-    ///
-    /// User-defined networks have none: every ARP reply is copied to all patch ports, and Open vSwitch limits that work.
-    pub(crate) fn has_bypass(&self) -> bool {
-        self.node.pod_bypass == PodBypass::On
-            && self.node.mode == GatewayMode::Shared
+    pub(crate) fn datapath(&self) -> Datapath {
+        let (exit, carrier) = (Exit::of(self.node.mode), Carrier::of(&self.share.network));
+        // User-defined networks have none: every ARP reply is copied to all patch ports, and Open vSwitch limits that work.
+        // A third-party Service proxy might translate pod-to-pod traffic.
+        let may_bypass = self.node.pod_bypass == PodBypass::On
             && self.node.has_load_balancers()
-            && self.name().is_default()
-            && self.gateway_port().is_some()
-            && (!self.is_overlay() || self.share.network.tunneling.step.is_some())
+            && self.name().is_default();
+        let bypass = may_bypass.then(|| self.bypass(exit, carrier)).flatten();
+        Datapath {
+            exit,
+            carrier,
+            bypass,
+        }
+    }
+
+    fn bypass(&self, exit: Exit, carrier: Carrier) -> Option<Bypass> {
+        match exit {
+            Exit::GatewayRouter => {
+                // A Geneve network gets the router before its first probes of the underlay.
+                let is_needed = carrier.is_routed() || self.share.network.tunneling.step.is_some();
+                (is_needed && self.gateway_port().is_some()).then_some(Bypass::Router)
+            }
+            // Without outbound SNAT, a remote pod can reach a host port with its own address.
+            Exit::Host => {
+                (carrier.is_routed() && self.outbound_snat()).then_some(Bypass::Untracked)
+            }
+        }
+    }
+
+    /// Whether the network has a bypass router.
+    pub(crate) fn has_bypass(&self) -> bool {
+        self.datapath().bypass == Some(Bypass::Router)
     }
 
     /// The join addresses of the router that leads to remote pods. No node has the ID 0.
@@ -118,10 +140,7 @@ impl NetworkView<'_> {
     /// Build mode: the path through the underlay, which the gateway mode selects.
     #[must_use]
     pub fn pod_path(&self) -> PodPath {
-        match self.node.mode {
-            GatewayMode::Shared => PodPath::Direct,
-            GatewayMode::Local => PodPath::Host,
-        }
+        Exit::of(self.node.mode).pod_path()
     }
 
     /// The remote subnets that are reached through a tunnel.
@@ -206,13 +225,11 @@ impl NetworkView<'_> {
 
     /// Whether node port traffic for remote pods leaves through the management port. With VRF-lite, only the VRF's links lead to them.
     pub(crate) fn balances_through_vrf(&self) -> bool {
-        let advertised = self.share.network.advertised;
-        let is_vrf_lite =
-            advertised.own_vrf && !advertised.default_vrf && !self.name().is_default();
-        is_vrf_lite
-            && !self.is_overlay()
-            && self.node.mode == GatewayMode::Local
-            && self.node.has_load_balancers()
+        let Datapath { exit, carrier, .. } = self.datapath();
+        match carrier {
+            Carrier::Geneve | Carrier::Underlay => false,
+            Carrier::OwnVrf => exit.is_host() && self.node.has_load_balancers(),
+        }
     }
 
     /// Whether traffic that leaves the network bears the node's address. Source: `[no-overlay] outbound-snat`.

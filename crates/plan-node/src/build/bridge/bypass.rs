@@ -1,7 +1,6 @@
 //! Flows between the uplink and the bypass router. Without them, the gateway router receives pod-to-pod traffic.
 
 use model::bypass::patch_port;
-use model::gateway::GatewayMode;
 use model::ovs::Flow;
 
 use super::{BridgeInput, output, words};
@@ -29,7 +28,7 @@ pub(super) fn overwritten(snapshot: &Snapshot, input: &BridgeInput) -> Vec<Flow>
         .node
         .as_ref()
         .is_some_and(NodeView::has_load_balancers);
-    if has_services && input.mode == GatewayMode::Shared {
+    if has_services && !input.exit().is_host() {
         inbound(input, None)
     } else {
         Vec::new()

@@ -11,7 +11,6 @@
 //! ```
 
 use model::address::Family;
-use model::gateway::GatewayMode;
 use model::ovs::Flow;
 
 use super::{BridgeInput, BridgeNetwork, ServiceInput, ZONE, commit, mark, output, words};
@@ -49,7 +48,7 @@ pub fn select_network(network_id: u16) -> String {
 pub(super) fn flows(input: &BridgeInput) -> Vec<Flow> {
     let mut flows = Vec::new();
     for services in input.services.iter().filter(|s| s.load_balancers) {
-        if input.mode == GatewayMode::Shared {
+        if !input.exit().is_host() {
             flows.extend(inbound(input, Family::of(services.node)));
             flows.extend(fragments(input, Family::of(services.node)));
         }

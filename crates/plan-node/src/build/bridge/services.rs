@@ -19,7 +19,6 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use model::address::{Family, Prefix};
-use model::gateway::GatewayMode;
 use model::ovs::Flow;
 
 use super::ingress::{FROM_HOST, FRONTEND_TABLE};
@@ -226,7 +225,7 @@ impl Maker<'_> {
 
     /// Open vSwitch hides the ports of fragments, and a port decides whether a connection keeps its source address.
     fn reassemble_forwarded(&self, to: &str, forwarded: &str) -> Vec<Flow> {
-        if self.input.mode != GatewayMode::Shared {
+        if self.input.exit().is_host() {
             return Vec::new();
         }
         let (ip, ..) = self.words();
@@ -329,7 +328,7 @@ impl Maker<'_> {
             let commit = self.commit(HOST_ZONE, "", 4);
             flows.push(Flow::new(0, 500, to_host, commit));
         }
-        if self.input.mode == GatewayMode::Local {
+        if self.input.exit().is_host() {
             // Who forwards is the kernel, also for what a load balancer sent here.
             let (protocols, errors): (_, &[&str]) = match self.family() {
                 Family::V4 => (["tcp", "udp", "sctp"], &["icmp,icmp_type=3"]),
@@ -350,7 +349,7 @@ impl Maker<'_> {
 
     fn default_network(&self, network: &BridgeNetwork, flows: &mut Vec<Flow>) {
         let (ip, source, destination) = self.words();
-        if self.services.load_balancers && self.input.mode == GatewayMode::Shared {
+        if self.services.load_balancers && !self.input.exit().is_host() {
             // Replies to the clients whose addresses were kept.
             flows.extend(self.services.ranges.iter().map(|range| {
                 let reply = format!("{ip},in_port={},{source}={range}", network.patch);
@@ -400,7 +399,7 @@ impl Maker<'_> {
             marked,
             format!("{unmark}{}", to_patch(self.input, network)),
         ));
-        if self.input.mode == GatewayMode::Local && network.no_overlay {
+        if self.input.exit().is_host() && network.no_overlay {
             self.by_kernel(network, flows);
         }
     }

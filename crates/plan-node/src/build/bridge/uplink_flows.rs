@@ -3,13 +3,13 @@
 use std::net::IpAddr;
 
 use model::address::{Family, Prefix};
-use model::gateway::GatewayMode;
 use model::node::addresses::MANAGEMENT;
 use model::ovs::Flow;
 
 use super::{
     BridgeInput, BridgeNetwork, ZONE, commit, ingress, mark, output, services, translate, words,
 };
+use crate::datapath::Exit;
 
 /// `ct_mark` of the host's connections (OVN-Kubernetes: 2).
 const HOST_MARK: u32 = 2;
@@ -175,13 +175,13 @@ fn patch(input: &BridgeInput, network: &BridgeNetwork) -> Vec<Flow> {
 fn pods(input: &BridgeInput, network: &BridgeNetwork, subnet: Prefix) -> [Flow; 2] {
     let BridgeInput { uplink, mac, .. } = input;
     let (ip, source, destination) = words(subnet.family());
-    let (inward, to, from) = match input.mode {
-        GatewayMode::Shared => (
+    let (inward, to, from) = match input.exit() {
+        Exit::GatewayRouter => (
             format!("{ip},in_port={uplink},dl_dst={mac},{destination}={subnet}"),
             output(network.patch),
             network.patch.to_string(),
         ),
-        GatewayMode::Local => (
+        Exit::Host => (
             format!("{ip},in_port={uplink},{destination}={subnet}"),
             "LOCAL".to_owned(),
             "LOCAL".to_owned(),
@@ -204,7 +204,7 @@ fn pods(input: &BridgeInput, network: &BridgeNetwork, subnet: Prefix) -> [Flow; 
 /// Ephemeral ports are left out, because the host's own connections from that address leave through OVN.
 fn management(input: &BridgeInput, network: &BridgeNetwork, subnet: Prefix) -> Vec<Flow> {
     let BridgeInput { uplink, mac, .. } = input;
-    let is_affected = input.mode == GatewayMode::Shared
+    let is_affected = !input.exit().is_host()
         && network.network_id == 0
         && input.services.iter().any(|own| own.load_balancers);
     let Some(address) = subnet.nth(MANAGEMENT).filter(|_| is_affected) else {

@@ -15,9 +15,9 @@ use std::collections::BTreeSet;
 use model::address::Family;
 use model::nb::{self, OWNER_TYPE, RowKey, Rows, Table, Value};
 
+use super::address_sets::{CONTROLLER, ID, NAME};
 use super::rows_builder::{RowsBuilder, text};
 use super::shared;
-use super::snat::{CONTROLLER, ID, NAME};
 use crate::snapshot::NetworkView;
 
 /// Above those of NetworkPolicies (1000, 1001), below whatever an admin puts first (OVN-Kubernetes: 1050).

@@ -11,15 +11,14 @@
 //! Forms: OVN-Kubernetes `go-controller/pkg/ovn/gateway.go`, `udn_enabled_svc`.
 
 use model::address::{Family, Mac, Prefix};
-use model::gateway::GatewayMode;
 use model::hash;
 use model::nb::{
     self, ALLOWED_SERVICES_CONTROLLER, ALLOWED_SERVICES_TYPE, OWNER_TYPE, RowKey, Rows, Table,
     Value, allowed_services_id,
 };
 
+use super::address_sets::{CONTROLLER, ID, NAME, put_set};
 use super::rows_builder::{RowsBuilder, text, texts};
-use super::snat::{CONTROLLER, ID, NAME, put_set};
 use crate::snapshot::{NetworkView, NodeView, Reserved, of_family};
 
 /// `external_ids` of the route to one of the Services: which.
@@ -60,10 +59,10 @@ pub fn plan(view: NetworkView<'_>) -> Rows {
             way_back(view, family, &mut rows_builder);
         }
         let has_load_balancers = view.node.has_load_balancers();
-        if has_load_balancers && view.node.mode == GatewayMode::Local && view.name().is_default() {
+        if has_load_balancers && view.datapath().exit.is_host() && view.name().is_default() {
             host_through_gateway_router(view, &mut rows_builder);
         }
-        if view.node.mode == GatewayMode::Shared && !view.name().is_default() {
+        if !view.datapath().exit.is_host() && !view.name().is_default() {
             ways_there(view, &mut rows_builder);
         }
         if view.balances_through_vrf() {

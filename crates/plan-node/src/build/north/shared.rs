@@ -12,9 +12,9 @@ use model::nb::{
     NODE_IPS_TYPE, OWNER_TYPE, Owner, RowKey, Rows, Table, advertised_subnets_id, node_ips_id,
 };
 
+use super::address_sets::{CONTROLLER, ID, NAME, of, put_set};
 use super::rows_builder::RowsBuilder;
 use super::services;
-use super::snat::{CONTROLLER, ID, NAME, of, put_set};
 use crate::snapshot::{NetworkView, NodeView};
 
 /// Key of the set of a family's addresses that are always translated: all nodes' and the API server's.

@@ -21,18 +21,13 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use model::address::{Family, Prefix};
-use model::gateway::GatewayMode;
-use model::hash;
 use model::names::{NetworkName, RouterName};
 use model::nb::{self, OWNER_TYPE, RowKey, Rows, Table, Value};
 
+use super::address_sets::{CONTROLLER, ID, NAME, of, put_set};
 use super::rows_builder::{RowsBuilder, text, texts};
 use super::{services, shared};
 use crate::snapshot::{NetworkView, of_family};
-
-pub(super) const CONTROLLER: &str = "k8s.ovn.org/owner-controller";
-pub(super) const NAME: &str = "k8s.ovn.org/name";
-pub(super) const ID: &str = "k8s.ovn.org/id";
 
 /// Primary id of the set of destinations that are never translated (OVN-Kubernetes, `no-overlay-snat-exemption`).
 #[must_use]
@@ -50,8 +45,8 @@ pub fn plan(view: NetworkView<'_>) -> Rows {
     let mut rows_builder = RowsBuilder::of(view);
     for family in view.share.network.families() {
         // In local gateway mode the kernel translates the default network's pods.
-        let in_ovn = view.node.mode == GatewayMode::Shared || !view.name().is_default();
-        let exempts = view.no_overlay().is_some() && view.outbound_snat() && in_ovn;
+        let in_ovn = !view.datapath().exit.is_host() || !view.name().is_default();
+        let exempts = view.datapath().carrier.is_routed() && view.outbound_snat() && in_ovn;
         let exempts = exempts || is_hidden(view);
         let exemption = exempts.then(|| put_exemption(view, family, &mut rows_builder));
         let on_gateway = exemption.as_ref().filter(|_| !is_hidden(view));
@@ -119,7 +114,7 @@ fn gateway_rows(
             continue;
         }
         let mut row = Row::new(external, subnet.to_string());
-        match exemption.filter(|_| view.node.mode == GatewayMode::Shared) {
+        match exemption.filter(|_| !view.datapath().exit.is_host()) {
             Some(set) => {
                 row.exempted = Some(set.clone());
                 row.ids = cluster_subnet_ids(view, subnet);
@@ -149,7 +144,7 @@ fn cluster_rows(
         }
         let mut row = Row::new(external, subnet.to_string());
         row.port = Some(view.switch_router_port());
-        let exempts = view.node.mode == GatewayMode::Local || is_hidden(view);
+        let exempts = view.datapath().exit.is_host() || is_hidden(view);
         match exemption.filter(|_| exempts) {
             // What a Service of the network sends back to one of its pods is not translated either.
             Some(set) => row.exempted = Some(set.clone()),
@@ -192,25 +187,6 @@ fn put_exemption(view: NetworkView<'_>, family: Family, rows_builder: &mut RowsB
         (ID, id.clone()),
     ];
     put_set(&id, addresses, ids, rows_builder)
-}
-
-pub(super) fn put_set(
-    id: &str,
-    addresses: BTreeSet<String>,
-    ids: Vec<(&str, String)>,
-    rows_builder: &mut RowsBuilder,
-) -> RowKey {
-    let name = hash::row_name(id);
-    let key = RowKey::root(Table::AddressSet, name.as_str());
-    rows_builder.put(
-        key.clone(),
-        [
-            ("name", text(name)),
-            ("addresses", texts(addresses)),
-            ("external_ids", Value::entries(ids)),
-        ],
-    );
-    key
 }
 
 /// What differs from one SNAT row to another.
@@ -307,10 +283,4 @@ fn cluster_subnet_ids(view: NetworkView<'_>, subnet: Prefix) -> Vec<(&'static st
         ("network", view.name().to_string()),
         (ID, id),
     ]
-}
-
-pub(super) fn of(addresses: &BTreeSet<IpAddr>, family: Family) -> impl Iterator<Item = &IpAddr> {
-    addresses
-        .iter()
-        .filter(move |ip| Family::of(**ip) == family)
 }

@@ -18,7 +18,6 @@ mod transit;
 use std::net::IpAddr;
 
 use model::address::{InterfaceAddr, Mac, Prefix};
-use model::gateway::GatewayMode;
 use model::names::{NodeName, RouterName};
 use model::nb::{self, RowKey, Rows, Table, Value};
 use model::ovs;
@@ -54,7 +53,7 @@ fn limit_ingress_mtu(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
         Some(_) => nb::rtotr(&router),
         None => nb::rtoj(&router),
     };
-    let is_needed = view.share.is_below_link_mtu && view.node.mode == GatewayMode::Shared;
+    let is_needed = view.share.is_below_link_mtu && !view.datapath().exit.is_host();
     // 0 turns the check off. A plan cannot remove a key.
     let mtu = if is_needed { view.share.mtu } else { 0 };
     let key = RowKey::child(Table::RouterPort, router.as_str(), port);
@@ -113,7 +112,7 @@ const COMMIT_ALL: (&str, &str) = ("ct-commit-all", "true");
 
 /// Whether it needs that: answers to translated packets come back by the other way.
 fn commits_all(view: NetworkView<'_>) -> bool {
-    view.node.mode == GatewayMode::Local && !view.name().is_default()
+    view.datapath().exit.is_host() && !view.name().is_default()
 }
 
 fn put_switch(

@@ -13,7 +13,6 @@
 use std::net::IpAddr;
 
 use model::address::{Family, InterfaceAddr};
-use model::gateway::GatewayMode;
 use model::names::{NodeName, RouterName};
 use model::nb::{self, RowKey, Table, Value};
 use model::network::Layer2;
@@ -22,6 +21,7 @@ use super::{
     CLUSTER_ROUTER, COMMIT_ALL, Route, commits_all, gateway_chassis, management_port, put_switch,
     role, route, tunnel_key,
 };
+use crate::datapath::Exit;
 use crate::north::rows_builder::{RowsBuilder, text, texts};
 use crate::snapshot::{NetworkView, mac_of, of_family};
 
@@ -202,9 +202,9 @@ fn remote_gateways(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
 fn routes(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
     let (router, gateway) = (view.cluster_router(), view.gateway_router());
     let link = view.transit_link(view.node.id);
-    let out = match view.node.mode {
-        GatewayMode::Shared => link.gateway,
-        GatewayMode::Local => view.management(),
+    let out = match view.datapath().exit {
+        Exit::GatewayRouter => link.gateway,
+        Exit::Host => view.management(),
     };
     let to_transit = nb::rtotr(&gateway);
     for subnet in view.share.network.prefixes() {

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use model::address::{Family, InterfaceAddr, Prefix};
-use model::gateway::GatewayMode;
 use model::names::RouterName;
 use model::nb::{self, RowKey, Table, Value};
 
+use crate::datapath::Exit;
 use crate::north::rows_builder::{RowsBuilder, text, texts};
 use crate::snapshot::{NetworkView, of_family};
 
@@ -61,9 +61,9 @@ pub(super) fn cluster_routes(view: NetworkView<'_>, rows_builder: &mut RowsBuild
             },
         );
     }
-    let out = match view.node.mode {
-        GatewayMode::Shared => gateways,
-        GatewayMode::Local => view.management(),
+    let out = match view.datapath().exit {
+        Exit::GatewayRouter => gateways,
+        Exit::Host => view.management(),
     };
     for subnet in &view.share.host_subnets {
         if let Some(gateway) = of_family(&out, subnet.family()) {
@@ -153,7 +153,7 @@ pub(super) fn keep_primary_first(
 pub(super) fn gateway_pod_routes(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
     let router = view.gateway_router();
     let inside = view.cluster_join();
-    let subnets: Vec<Prefix> = if view.is_overlay() {
+    let subnets: Vec<Prefix> = if !view.datapath().carrier.is_routed() {
         // The cluster router knows the way to the others.
         view.share.network.prefixes().collect()
     } else {
