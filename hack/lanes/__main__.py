@@ -57,7 +57,9 @@ def site_of(arguments: argparse.Namespace) -> Site:
 
 def run(site: Site, arguments: argparse.Namespace) -> list[str]:
     """Returns the steps that failed."""
-    population = Population(arguments.seed, site.is_kernel, site.is_adopted)
+    is_routed = site.is_kernel and not (site.is_shared or site.is_adopted)
+    has_evpn = is_routed and not arguments.from_release
+    population = Population(arguments.seed, site.is_kernel, site.is_adopted, has_evpn)
     if not arguments.reuse:
         site.up(arguments.from_release)
         populate(site, population, arguments.from_release)
@@ -66,7 +68,7 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
         "password": not (arguments.from_release or site.is_adopted),
         "upgrade": arguments.from_release,
         "policies": site.has_features,
-        "fast-path": site.is_kernel and not (site.is_shared or site.is_adopted),
+        "fast-path": is_routed,
         "dns-names": not site.is_adopted,
         "egress": not site.is_adopted,
         "flows": not site.is_adopted,

@@ -15,6 +15,7 @@ from .oracle import DROP, OPEN, PASS, REFUSE, Prediction, predict
 from .population import Population
 from .probe import LARGE, SMALL, Request
 from .site import Site
+from .world import EVPN
 
 TIMEOUT = 12
 # How long to wait for a packet that must not arrive.
@@ -151,6 +152,7 @@ class Checker:
         features = cases.BASIC | (cases.FROM_OBJECTS if self.site.has_features else set())
         features |= cases.ON_KERNEL if self.site.is_kernel else set()
         features -= cases.BUILD_MODE if self.site.is_adopted else set()
+        features |= {EVPN} if self.population.has_evpn else set()
         covered = {pair for item in items for pair in cases.pairs(item)}
         for first in sorted({first for first, _ in covered}):
             print(f"  {first} with {', '.join(sorted(b for a, b in covered if a == first))}")

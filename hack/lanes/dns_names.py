@@ -99,6 +99,8 @@ def dns_names(check: Checker) -> None:
     site, service = check.site, _prepare(check)
     clients = dict.fromkeys((WALLED, ADMINISTERED), service)
     clients |= {f"{name}.none": REMOTE for name in check.population.namespaces[2:]}
+    # Its VRF has no route to the resolver.
+    clients.pop("evpn.none", None)
     check.status("Healthy")
     for pod, (offset, result) in product(clients, ((UNRESOLVED, IS_DENIED), (FIXED, PASSES))):
         host.until("the rules", partial(_connect, check, pod, _at(offset), result), check.patience)

@@ -9,7 +9,7 @@ from ipaddress import ip_network
 
 from machinelab import host
 
-from . import known, policies
+from . import evpn, known, policies
 from .checks import Checker
 from .dns_names import dns_names
 from .flows import flows
@@ -32,10 +32,12 @@ def populate(site: Site, population: Population, is_released: bool) -> None:
     kinds = (policies.CLUSTER, policies.ADMIN, policies.BASELINE)
     site.apply(map(crd, kinds[:1] if site.is_adopted else kinds))
     site.kubectl("wait --for=condition=Established crds --all --timeout=5m")
+    if population.has_evpn:
+        evpn.connect(site)
     site.apply([*population.networks(), *population.policies(0)])
     # OVN-Kubernetes gives a node only one address of an object.
     site.kubectl(f"label node n2 {'n1' if site.is_adopted else ''} {ASSIGNABLE}=")
-    steered = [name for name in population.namespaces if name != "flat"]
+    steered = [name for name in population.namespaces if name not in ("flat", "evpn")]
     site.apply([egress_ip("lane", site.segment["free"], steered, having("steered"))])
     # In the release, the first ARP request of a pod with an egress limit hangs ovs-vswitchd.
     site.start_probes(list(population.pods(["ingress"]) if is_released else population.pods()))
@@ -80,6 +82,7 @@ def _passwords(site: Site) -> set[bool]:
         for item in site.get("frrconfigurations -A")
         for router in item["spec"]["bgp"]["routers"]
         for neighbor in router.get("neighbors", [])
+        if neighbor["address"] not in site.segment["outside"]
     }
 
 
@@ -212,7 +215,8 @@ def transport(check: Checker) -> None:
             _streams_use(check, path)
             check.site.surroundings.has_fabric |= name == "no-overlay"
             # Geneve has no probes, so `status` cannot know whether packets pass.
-            state = ("Unknown", "AllNetworksUseGeneve") if name == "geneve" else ()
+            is_unprobed = name == "geneve" and not check.population.has_evpn
+            state = ("Unknown", "AllNetworksUseGeneve") if is_unprobed else ()
             check.converges(f"the change to {name}", *state)
 
 

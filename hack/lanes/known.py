@@ -5,10 +5,10 @@ from collections.abc import Callable
 from .oracle import DROP, PASS, Prediction
 from .probe import LARGE
 from .site import Site
-from .world import DEFAULT, LAYER2, NO_OVERLAY, TENANT, World
+from .world import DEFAULT, EVPN, LAYER2, NO_OVERLAY, TENANT, World
 
 Fault = Callable[[World, Prediction], bool]
-TUNNELED = (TENANT, LAYER2)
+TUNNELED = (TENANT, LAYER2, EVPN)
 
 
 def is_fragmented(_: World, item: Prediction) -> bool:

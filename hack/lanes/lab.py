@@ -97,7 +97,7 @@ class Lab(Site):
             subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
 
     def start_probes(self, pods: Sequence[Object]) -> None:
-        Path(self.probes).mkdir()
+        Path(self.probes).mkdir(exist_ok=True)
         # A shared gateway sends a user-defined network's traffic to the default router.
         self.shell("outside", "sysctl -q net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1")
         self._start_probe("outside", "outside", *self.segment["outside"], *REMOTE)

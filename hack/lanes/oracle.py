@@ -6,7 +6,7 @@ from typing import NamedTuple
 from . import policies
 from .policies import NETWORK_POLICY, Side
 from .probe import LARGE, VXLAN
-from .world import DEFAULT, LAYER2, TENANT, End, Frontend, Object, World, contains, selects
+from .world import DEFAULT, EVPN, LAYER2, TENANT, End, Frontend, Object, World, contains, selects
 
 PASS, DROP, REFUSE = "pass", "drop", "refuse"
 # The specifications allow more than one result.
@@ -129,7 +129,8 @@ def _through_service(world: World, case: Case, service: Object) -> Prediction:
         _between(world, result, *endpoint, keeps_source=keeps_source)
     network = world.networks[service["metadata"]["namespace"]]
     is_foreign = world.networks[client.namespace or "default"] != network
-    if is_internal and not client.node:
+    is_confined = world.networks[client.namespace or "default"].kind == EVPN
+    if is_internal and not client.node or is_confined and is_foreign and not is_internal:
         result.verdict = OPEN
     elif is_internal and is_foreign:
         result.verdict, result.reason = DROP, "isolation"
@@ -195,6 +196,7 @@ def _verdict(egress: Side, ingress: Side) -> tuple[str, str]:
     client, server = egress.pod, egress.peer
     if (egress.protocol, egress.port) in FABRIC_PORTS:
         is_speaker = egress.world.labels.get(client.namespace, {}).get(SPEAKER_LABEL) == "true"
+        is_speaker &= not (egress.world.has_evpn and egress.port == VXLAN)
         # Of these ports, the probes answer only on VXLAN's.
         if not (is_speaker and egress.port == VXLAN):
             is_guarded = client.namespace and egress.world.surroundings.has_fabric
@@ -214,7 +216,10 @@ def _leave(world: World, result: Prediction, server: End, role: str) -> None:
     """An allowed connection from a pod to a host or to the external machine."""
     client, family = world.ends[result.case.client], result.case.family
     network, node = world.networks[client.namespace], world.ends[client.node]
-    if server.is_host:
+    if network.kind == EVPN:
+        # Its VRF has no default route.
+        result.verdict, result.reason = OPEN if server.is_host else DROP, "no route in the VRF"
+    elif server.is_host:
         if role.startswith("management") and (network.kind, role) != (
             DEFAULT,
             "management:default",

@@ -114,11 +114,15 @@ def _cluster_names() -> Object:
 class Population:
     has_dns_names = False
 
-    def __init__(self, seed: int, is_kernel: bool, is_adopted: bool) -> None:
+    def __init__(
+        self, seed: int, is_kernel: bool, is_adopted: bool, has_evpn: bool = False
+    ) -> None:
         protocols = ("TCP", "UDP", "SCTP") if is_kernel else ("TCP", "UDP")
         self.seed, self.protocols, self.is_adopted = seed, protocols, is_adopted
         self.namespaces = ["shop", "open"]
         self.namespaces += ["red", "tenant", "flat"] if is_kernel and not is_adopted else []
+        self.has_evpn = has_evpn
+        self.namespaces += ["evpn"] if has_evpn else []
         self.slots = [(protocol, PORTS[0]) for protocol in protocols]
         self.slots += [(protocols[(seed + port) % len(protocols)], port) for port in PORTS[1:]]
         # The firewalls' port needs a protocol that the external machine has.
@@ -131,9 +135,11 @@ class Population:
 
         options = {"outboundSNAT": "Enabled", "routing": "Managed"}
         layer2 = {"role": "Primary", "subnets": ["10.152.0.0/24", "fd52::/64"]}
+        vrf = {"vtep": "fabric", "ipVRF": {"vni": 153}}
         specs = {
             "red": layer3(50) | {"transport": "NoOverlay", "noOverlay": options},
             "tenant": layer3(51),
+            "evpn": layer3(53) | {"transport": "EVPN", "evpn": vrf},
             "flat": {"topology": "Layer2", "layer2": layer2},
         }
         for name in self.namespaces:
@@ -144,7 +150,7 @@ class Population:
                 yield document("UserDefinedNetwork", "tenant/net", spec=specs[name])
             elif name in specs:
                 spec = {"namespaceSelector": named(name), "network": specs[name]}
-                yield document("ClusterUserDefinedNetwork", name, spec=spec)
+                yield document("ClusterUserDefinedNetwork", name, {"fabric": name}, spec=spec)
 
     def pods(self, limits: Sequence[str] = ("ingress", "egress")) -> Iterator[Object]:
         random = Random(self.seed)
@@ -255,7 +261,7 @@ class _Rules:
     def pods(self) -> Object:
         choice = self.random.choice
         selector = having(choice(TRAITS), choice(("Exists", "DoesNotExist")))
-        namespaces = choice(({}, named("shop", "red", "flat"), named("open", "tenant")))
+        namespaces = choice(({}, named("shop", "red", "flat"), named("open", "tenant", "evpn")))
         return {"namespaceSelector": namespaces, "podSelector": selector}
 
     def node(self) -> Object:

@@ -23,6 +23,8 @@ from typing import Any
 
 PORTS = range(8080, 8086)
 VXLAN = 4789
+# With this file in its directory, a probe leaves that port to the kernel.
+KERNEL_VXLAN = "kernel-vxlan"
 SMALL, LARGE = 157, 4000
 KINDS = {
     "TCP": (socket.SOCK_STREAM, 0),
@@ -70,7 +72,8 @@ class Probe:
             for address in self.addresses if protocol == "SCTP" else ("0.0.0.0", "::"):
                 self.listen(address, port, protocol)
         for wildcard, headers in (("0.0.0.0", 28), ("::", 8)) if addresses else ():
-            self.listen(wildcard, VXLAN, "UDP")
+            if not Path(base).with_name(KERNEL_VXLAN).exists():
+                self.listen(wildcard, VXLAN, "UDP")
             self.sniff(wildcard, headers)
         self.watcher = self.spawn(self.repeat())
 

@@ -15,6 +15,7 @@ Object = dict[str, Any]
 # An IPv4 and an IPv6 address.
 Pair = tuple[str, ...]
 DEFAULT = "default network"
+EVPN = "EVPN network"
 NO_OVERLAY, TENANT, LAYER2 = "cluster network", "tenant network", "Layer 2 network"
 
 
@@ -93,6 +94,7 @@ class World:
         namespaces = [item["metadata"] for item in self.objects["Namespace"]]
         self.labels = {item["name"]: item["labels"] for item in namespaces}
         self.networks = {name: self._network(name) for name in self.labels}
+        self.has_evpn = any(network.kind == EVPN for network in self.networks.values())
         self.hosts = [self._host(node) for node in self.objects["Node"]]
         self.pods = [self._pod(pod) for pod in self.objects["Pod"]]
         self.outside = End("outside", surroundings.outside)
@@ -113,6 +115,7 @@ class World:
                 spec = item["spec"]["network"]
                 options = _annotation(item, "noverlay.io/no-overlay") or spec.get("noOverlay", {})
                 kind = LAYER2 if spec["topology"] == "Layer2" else NO_OVERLAY
+                kind = EVPN if "evpn" in spec else kind
                 name = f"cluster_udn_{item['metadata']['name']}"
                 return Network(name, kind, options.get("outboundSNAT") != "Disabled")
         return Network("default", DEFAULT, self.surroundings.has_snat)

@@ -102,9 +102,13 @@ def start_frr(bgpd: str) -> None:
     host.start("frr", "unshare", "--mount", "sh", "-ec", ROUTER_SCRIPT, "router", bgpd)
 
 
-def install_service(node: Machine) -> None:
+def upload_service(node: Machine) -> None:
     for name in ("install.sh", "noverlay-frr.service"):
         node.upload(BOOTSTRAP / name, f"bootstrap/{name}")
+
+
+def install_service(node: Machine) -> None:
+    upload_service(node)
     node.shell(f"install -D /dev/stdin {FILE}", stdin=UPLINK)
     node.shell(f"sed -i 's/$/ --node-ip={node.address}/' /etc/default/kubelet")
     workload.expect(node, None, {f"http,{REMOTE},80": "failed.*unreachable"})

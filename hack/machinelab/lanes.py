@@ -6,6 +6,7 @@ from functools import partial
 from itertools import permutations
 
 from . import (
+    api_address,
     bgp,
     checks,
     egress,
@@ -156,6 +157,7 @@ def unmanaged(machines: Machines) -> None:
 
 SCENARIOS = scenarios.SCENARIOS | {
     "unmanaged": (("networkd-static", "nm-static"), unmanaged),
+    "api-address": (("networkd-static", "networkd-static"), api_address.scenario),
     "firewalls": (("networkd-dhcp", "nm-dhcp"), firewalls.scenario),
     "interference": (("networkd-static", "nm-static"), interference.scenario),
     "layouts": (("networkd-static", "networkd-static"), layouts.scenario),

@@ -327,7 +327,7 @@ rules:
   resources: [clusternetworkpolicies, adminnetworkpolicies, baselineadminnetworkpolicies]
   verbs: [list]
 - apiGroups: [k8s.ovn.org]
-  resources: [egressfirewalls, egressqoses, egressservices]
+  resources: [egressfirewalls, egressqoses, egressservices, vteps]
   verbs: [list]
 # noverlay check --pre and bundle: how OVN-Kubernetes and frr-k8s are configured.
 - apiGroups: [apps]

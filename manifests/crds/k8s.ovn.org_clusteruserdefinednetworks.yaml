@@ -94,7 +94,7 @@ spec:
                 description: The network's configuration.
                 properties:
                   evpn:
-                    description: Options for the EVPN transport. Stored, but not supported by noverlay.
+                    description: Options for the EVPN transport.
                     properties:
                       ipVRF:
                         description: The IP-VRF (Layer 3 VNI).

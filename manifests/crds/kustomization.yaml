@@ -12,4 +12,5 @@ resources:
 - k8s.ovn.org_egressservices.yaml
 - k8s.ovn.org_routeadvertisements.yaml
 - k8s.ovn.org_userdefinednetworks.yaml
+- k8s.ovn.org_vteps.yaml
 - noverlay

@@ -6,6 +6,7 @@
 mod decode;
 mod features;
 pub(crate) mod operator;
+pub(crate) mod vteps;
 mod worlds;
 
 use std::collections::BTreeMap;
@@ -69,6 +70,12 @@ pub(crate) struct UserNetwork {
     pub(crate) generation: i64,
 }
 
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct NodeEntry {
+    pub(crate) node: Node,
+    pub(crate) vteps: model::evpn::NodeVteps,
+}
+
 /// One BGPSessionState.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SessionReport {
@@ -84,7 +91,9 @@ pub(crate) type Egress = (EgressIp, model::egress::Request, model::egress::Fault
 #[derive(Debug, Clone)]
 pub(crate) struct Caches {
     pub(crate) installed: Installed,
-    pub(crate) nodes: Cache<Node>,
+    pub(crate) nodes: Cache<NodeEntry>,
+    /// Only if noverlay attaches the pods.
+    pub(crate) vteps: Option<Cache<vteps::Object>>,
     pub(crate) unavailable: Unavailable,
     pub(crate) advertisements: Cache<Advertisement>,
     pub(crate) frr: Cache<Source>,
@@ -122,13 +131,15 @@ impl Caches {
         let nodes: kube::Api<KubeNode> = kube::Api::all(client.clone());
         let namespaces: kube::Api<KubeNamespace> = kube::Api::all(client.clone());
         let (installed, unavailable) = (Installed::start(client), Unavailable::default());
+        let decode_node = decode::node(unavailable.decoder());
         let of_openshift = settings.openshift.as_ref();
         let beside = settings.ovn.topology == OvnTopology::Adopt;
         Self {
             operator: of_openshift.map(|_| Operator::start(client, &installed, queue)),
             sessions: sessions(client, &installed, settings, queue),
             features: features::watched(client, &installed, queue),
-            nodes: watch(nodes, None, unavailable.decoder(), node_changed),
+            nodes: watch(nodes, None, decode_node, node_changed),
+            vteps: vteps::watch(client, &installed, settings, queue),
             unavailable,
             frr: installed.watch(
                 untyped::<FRRConfiguration>(client.clone(), None),
@@ -174,7 +185,7 @@ impl Caches {
 
     /// Each kind: whether it is listed, and the status with which its listing is refused. A kind that is not installed has no
     /// objects; without EgressIPs nothing but their advertisement is wrong. Nothing can be done without the others.
-    fn kinds(&self) -> [(&'static str, bool, Option<u16>); 11] {
+    fn kinds(&self) -> [(&'static str, bool, Option<u16>); 12] {
         fn optional<T: Clone>(cache: &Cache<T>) -> (bool, Option<u16>) {
             (cache.ready(), cache.refused())
         }
@@ -220,6 +231,7 @@ impl Caches {
             ),
             ("networks.operator.openshift.io", operator.0, operator.1),
             ("configmaps", rendered, None),
+            self.vtep_kind(),
         ]
     }
 

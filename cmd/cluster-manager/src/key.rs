@@ -9,6 +9,8 @@ pub(crate) enum Key {
     Operator,
     /// Node ids and node subnets.
     Networks,
+    /// The addresses, conditions and finalizers of VTEPs.
+    Vteps,
     /// The nodes of EgressIPs.
     EgressIps,
     /// Changes of transport and routing, and the fallback tunnels.
@@ -35,6 +37,7 @@ impl Key {
         match self {
             Self::Operator => "operator",
             Self::Networks => "networks",
+            Self::Vteps => "vteps",
             Self::EgressIps => "egress_ips",
             Self::Transitions => "transitions",
             Self::Fabric => "fabric",

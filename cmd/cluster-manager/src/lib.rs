@@ -187,7 +187,8 @@ fn spawn_pod_network(
             .spawn(daemon, writer.clone(), move |name| {
                 let node = nodes.get(&model::ObjectKey::new("", name.as_str()));
                 !is_migrating
-                    || node.is_none_or(|node| api::reports::host::is_migrated(&node.value.labels))
+                    || node
+                        .is_none_or(|node| api::reports::host::is_migrated(&node.value.node.labels))
             });
     }
 }

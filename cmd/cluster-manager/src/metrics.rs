@@ -12,7 +12,7 @@ use model::NetworkName;
 use model::address::Family;
 use model::intent::Condition;
 use model::network::Topology;
-use model::user_network::{UserNetwork, UserTransport};
+use model::user_network::{ClusterUserDefinedNetwork, UserTransport};
 use plan_cluster::networks::Usage;
 use prometheus::core::Collector;
 use prometheus::process_collector::ProcessCollector;
@@ -76,9 +76,13 @@ impl Networks {
     }
 
     /// What networks of users there are; those that cannot be read are none of these.
-    pub(crate) fn tell_networks<'a>(&self, networks: impl Iterator<Item = &'a UserNetwork>) {
+    pub(crate) fn tell_networks<'a>(
+        &self,
+        networks: impl Iterator<Item = &'a ClusterUserDefinedNetwork>,
+    ) {
         let mut counts: BTreeMap<[&str; 3], i64> = BTreeMap::new();
-        for network in networks {
+        for (cudn, network) in networks.filter_map(|cudn| Some((cudn, cudn.network.as_ref().ok()?)))
+        {
             let role = if network.primary {
                 "Primary"
             } else {
@@ -89,6 +93,7 @@ impl Networks {
                 Topology::Layer3 => "Layer3",
             };
             let transport = match network.transport {
+                _ if cudn.annotations.contains_key(model::evpn::ANNOTATION) => "EVPN",
                 UserTransport::Unset | UserTransport::Geneve => "Geneve",
                 UserTransport::NoOverlay { .. } => "NoOverlay",
             };

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use kube_edge::cache::relay;
 use kube_edge::{Cache, Leadership};
-use model::node::Node;
+
+use crate::caches::NodeEntry;
 
 /// In a smaller cluster, the kubelets update Nodes less often than the relay would send heartbeats.
 const FEWEST_NODES: usize = 150;
 const CHECK: Duration = Duration::from_secs(1);
 
-pub(crate) async fn run(client: kube::Client, nodes: Cache<Node>, leadership: Leadership) {
+pub(crate) async fn run(client: kube::Client, nodes: Cache<NodeEntry>, leadership: Leadership) {
     let is_needed = || leadership.may_write() && nodes.with(BTreeMap::len) >= FEWEST_NODES;
     loop {
         until(is_needed).await;

@@ -44,6 +44,7 @@ mod replacement;
 mod sessions;
 mod transitions;
 mod user_networks;
+mod vteps;
 mod writes;
 
 /// What the passes write to and report by.
@@ -271,10 +272,13 @@ impl ClusterReconciler {
             complete,
             fabric,
             generations,
+            vteps,
         } = snapshots;
+        self.planner.set_vteps(&vteps);
         match key {
             Key::Operator => self.operator().await,
             Key::Networks => self.networks(&world, &complete).await,
+            Key::Vteps => self.write_vteps(&world, &vteps).await,
             Key::EgressIps => self.assign_egress_ips(&world).await,
             Key::Transitions => self.advance_transitions(&world),
             Key::Fabric => self.fabric(&fabric, &complete).await,
@@ -335,6 +339,7 @@ impl Reconciler for ClusterReconciler {
             Key::UserNetworks,
         ];
         let has_egress = self.settings.pod_network.cni || !self.abandoned_egress_ips().is_empty();
+        keys.extend(self.caches.vteps.as_ref().map(|_| Key::Vteps));
         keys.extend(has_egress.then_some(Key::EgressIps));
         keys.extend(advertise::names(&world).into_iter().map(Key::Advertisement));
         keys.extend([Key::Attachment, Key::Features, Key::Leftovers]);

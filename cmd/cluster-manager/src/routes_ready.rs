@@ -78,7 +78,7 @@ impl Handle {
 /// The loop's state.
 pub(crate) struct RoutesReconciler {
     handle: Handle,
-    nodes: Cache<Node>,
+    nodes: Cache<crate::caches::NodeEntry>,
     reports: Cache<reports::Cached>,
     heartbeats: Heartbeats,
     conditions: Conditions,
@@ -163,8 +163,11 @@ impl RoutesReconciler {
                 report: cached.and_then(|cached| cached.report),
             }
         };
-        self.nodes
-            .with(|all| all.iter().map(|(key, e)| member(key, &e.value)).collect())
+        self.nodes.with(|all| {
+            all.iter()
+                .map(|(key, e)| member(key, &e.value.node))
+                .collect()
+        })
     }
 
     /// Writes the updates whose turn it is.

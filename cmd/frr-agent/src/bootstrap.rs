@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -13,7 +14,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use api::frr_state::peers::{self, Peer};
 use frr::config::{NodeConfig, NodeInput};
 use frr_edge::Frr;
-use model::frr::FrrConfiguration;
+use model::frr::{API_SERVER_ADDRESS, FrrConfiguration, Raw};
 use model::selector::{LabelSelector, Labels};
 use model::{NodeName, ObjectKey, Problem};
 use reconcile::WorkQueue;
@@ -23,7 +24,7 @@ use crate::key::Configuration;
 
 const API_VERSION: &str = "frrk8s.metallb.io/v1beta1";
 const MAX_BYTES: usize = 1 << 20;
-const POLL_INTERVAL: Duration = Duration::from_secs(2);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// A valid file.
 pub(crate) struct Bootstrap {
@@ -31,6 +32,7 @@ pub(crate) struct Bootstrap {
     pub(crate) objects: Vec<Arc<FrrConfiguration>>,
     pub(crate) config: NodeConfig,
     pub(crate) peers: BTreeSet<Peer>,
+    pub(crate) api_servers: BTreeSet<SocketAddr>,
 }
 
 /// The file on disk. The reconciler loads it, and a clone watches it.
@@ -70,7 +72,7 @@ impl File {
         }
     }
 
-    async fn has_changed(&self) -> bool {
+    pub(crate) async fn has_changed(&self) -> bool {
         self.record(&read(&self.path).await)
     }
 
@@ -125,14 +127,9 @@ fn parse(file: &input::File, node: &NodeName) -> Result<Bootstrap> {
         peers.extend(peers::decode(&object.value));
     }
     ensure!(!objects.is_empty(), "{} has no FRRConfiguration", file.name);
-    let config = frr::merge(&NodeInput {
-        name: node.clone(),
-        labels: &Labels::new(),
-        hostname: node.to_string(),
-        objects: &objects,
-        passwords: &frr::Passwords::new(),
-    })
-    .map_err(|problems| describe(&problems))?;
+    let api_servers = add_api_servers(&mut objects, node)
+        .with_context(|| format!("{}: annotation {API_SERVER_ADDRESS}", file.name))?;
+    let config = merge(&objects, node)?;
     let refused = frr::lint::refused(&config);
     ensure!(refused.is_empty(), describe(&refused));
     ensure!(
@@ -144,7 +141,48 @@ fn parse(file: &input::File, node: &NodeName) -> Result<Bootstrap> {
         objects,
         config,
         peers,
+        api_servers,
     })
+}
+
+fn merge(objects: &[Arc<FrrConfiguration>], node: &NodeName) -> Result<NodeConfig> {
+    frr::merge(&NodeInput {
+        name: node.clone(),
+        labels: &Labels::new(),
+        hostname: node.to_string(),
+        objects,
+        passwords: &frr::Passwords::new(),
+    })
+    .map_err(|problems| describe(&problems))
+}
+
+/// Returns the API server's addresses, and adds an object that advertises them.
+fn add_api_servers(
+    objects: &mut Vec<Arc<FrrConfiguration>>,
+    node: &NodeName,
+) -> Result<BTreeSet<SocketAddr>> {
+    let values = Vec::from_iter(
+        objects
+            .iter()
+            .filter_map(|object| object.annotations.get(API_SERVER_ADDRESS).cloned()),
+    );
+    let Some(first) = objects.first().filter(|_| !values.is_empty()) else {
+        return Ok(BTreeSet::new());
+    };
+    let addresses = frr::api_server::parse(&values.join(",")).map_err(anyhow::Error::msg)?;
+    let config =
+        frr::api_server::text(&merge(objects, node)?, &addresses).map_err(anyhow::Error::msg)?;
+    objects.push(Arc::new(FrrConfiguration {
+        key: ObjectKey::new(&first.key.namespace, "noverlay-api-server"),
+        routers: Vec::new(),
+        bfd_profiles: Vec::new(),
+        raw: Some(Raw {
+            priority: 10,
+            config,
+        }),
+        ..FrrConfiguration::clone(first)
+    }));
+    Ok(addresses)
 }
 
 fn decode(file: &str, object: &input::Object) -> Result<Arc<FrrConfiguration>> {
@@ -208,6 +246,32 @@ mod tests {
     fn the_example_is_valid() {
         let config = parsed(EXAMPLE.to_owned()).unwrap().config;
         assert!(frr::render(&config).contains("neighbor eth1 interface remote-as external"));
+    }
+
+    #[test]
+    fn the_api_servers_address_is_checked_and_only_redistributed() {
+        let guide = include_str!("../../../docs/api-server-address.md");
+        let file = guide
+            .split("END\n")
+            .nth(1)
+            .unwrap()
+            .replace("${NODE_IP:?}", "192.0.2.11");
+        let valid = parsed(file.clone()).unwrap();
+        assert_eq!(
+            valid.api_servers,
+            ["198.18.1.1:6443".parse().unwrap()].into()
+        );
+        let text = frr::render(&valid.config);
+        assert!(text.contains("redistribute connected") && !text.contains("network 198"));
+        for (old, new, expected) in [
+            ("198.18.1.1", "api.example", "allowed: unicast"),
+            ("198.18.1.1", "2001:db8::1", "no neighbor carries"),
+            ("198.18.1.1", "198.18.1.1,198.18.1.2", "one address per"),
+            ("bfdProfile: router,", "", "needs a bfdProfile"),
+        ] {
+            let error = format!("{:#}", parsed(file.replace(old, new)).err().unwrap());
+            assert!(error.contains(expected), "{error}");
+        }
     }
 
     #[test]

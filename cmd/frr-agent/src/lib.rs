@@ -10,6 +10,7 @@
 //!  sessions (JSON) -> BGPSessionState
 //! ```
 
+mod api_server;
 mod applier;
 mod beside;
 mod bootstrap;
@@ -45,6 +46,7 @@ use telemetry::Readiness;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+pub use crate::api_server::hold_api_server_address;
 use crate::beside::Beside;
 pub use crate::bootstrap::save_bootstrap;
 use crate::caches::{Caches, State, watch_state};

@@ -17,6 +17,9 @@ struct CommandLine {
     /// Replace the saved FRR configuration with that of the bootstrap file, and exit. Fails if an agent is running.
     #[arg(long, requires = "bootstrap_file")]
     bootstrap_only: bool,
+    /// Only keep the bootstrap file's API server address on lo while the local API server is ready.
+    #[arg(long, requires = "bootstrap_file", conflicts_with = "bootstrap_only")]
+    api_server_address_only: bool,
 }
 
 fn run(line: CommandLine) -> anyhow::Result<()> {
@@ -27,6 +30,11 @@ fn run(line: CommandLine) -> anyhow::Result<()> {
         settings::Daemon::FrrAgent,
         |configuration| async move {
             match file {
+                Some(file) if line.api_server_address_only => {
+                    let frr = configuration.now().settings.frr.clone();
+                    let saved = frr.config_file.with_file_name("api-server-address");
+                    frr_agent::hold_api_server_address(file, &saved, &node).await
+                }
                 Some(file) if exits => {
                     let paths = configuration.now().settings.frr.clone();
                     frr_agent::save_bootstrap(

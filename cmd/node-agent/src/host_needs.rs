@@ -17,6 +17,7 @@ pub(crate) type Port = (&'static str, u16);
 pub(crate) const BGP: Port = ("tcp", 179);
 const BFD: Port = ("udp", 3784);
 const GENEVE: Port = ("udp", 6081);
+pub(crate) const VXLAN: Port = ("udp", model::evpn::PORT);
 /// Also those of multihop BFD and of the health checks for EgressIPs, which not every node uses.
 pub(crate) const ALL_PORTS: [Port; 5] = [BGP, BFD, ("udp", 4784), GENEVE, ("tcp", 9107)];
 
@@ -86,6 +87,27 @@ impl HostNeeds {
                 .collect(),
             new_tunnel_address,
         })
+    }
+
+    /// Adds the VXLAN packets of the other nodes.
+    pub(crate) fn with_evpn(
+        mut self,
+        snapshot: &Snapshot,
+        site: Option<&plan_node::evpn::Site>,
+    ) -> Self {
+        let tenants = site.into_iter().flat_map(|site| site.tenants.values());
+        let ends = BTreeSet::from_iter(tenants.map(|tenant| (tenant.address, &tenant.evpn.cidrs)));
+        let uplinks = snapshot
+            .here()
+            .next()
+            .map(|(_, view)| uplinks(view))
+            .unwrap_or_default();
+        for (own, peers) in ends.into_iter().filter(|(_, peers)| !peers.is_empty()) {
+            let mut flow = Flow::new(Family::V4, (peers, &uplinks), (&hosts(&[own.into()]), &[]));
+            flow.port = Some(VXLAN);
+            self.flows.push(flow);
+        }
+        self
     }
 
     /// The iptables options that select forwarded pod traffic. Addresses alone could be spoofed, or chosen by a tenant.

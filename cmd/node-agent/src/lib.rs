@@ -18,6 +18,7 @@
 mod adopt;
 mod appctl;
 pub mod databases;
+mod evpn;
 mod fabric_guard;
 mod fast_path;
 mod feedback;
@@ -196,6 +197,7 @@ fn start_components(
     leave: bool,
 ) -> anyhow::Result<()> {
     let guarded = fabric_guard::start(daemon, kube, sources, planned, world, leave)?;
+    evpn::start(daemon, sources, planned, world.nodes.clone())?;
     fast_path::start(daemon, sources, planned)?;
     host_checks::start(daemon, sources, planned, world.nodes.clone())?;
     crate::pod_network::start(daemon, kube, sources, planned, &world.networks, guarded)

@@ -13,19 +13,22 @@ use api::route_advertisements::RouteAdvertisements;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
 use kube_edge::{Cache, Installed, untyped};
+use model::evpn::Evpn;
 use model::intent::{OverlayAdvertisement, PodAdvertisement};
 use model::network::{Advertised, Topology};
 use model::selector::Labels;
 use model::{NetworkName, ObjectKey};
 use plan_node::beside::{Asked, Overlays, Wish};
-use plan_node::declared::{Objects, Statement, read};
+use plan_node::declared::{Objects, Said, Statement, read};
 use plan_node::{Declared, declare};
 
 /// The watches, and what was declared when they were looked at last.
 #[derive(Debug)]
 pub struct Networks {
     pub(crate) installed: Installed,
-    attachments: Cache<Option<Statement>>,
+    attachments: Cache<Option<(Statement, Option<Evpn>)>>,
+    /// As of the last call of [`Self::declared`].
+    pub(crate) evpn: plan_node::evpn::Settings,
     advertisements: Cache<(PodAdvertisement, Option<OverlayAdvertisement>)>,
     /// Beside OVN-Kubernetes: what annotations of ClusterUserDefinedNetworks ask for.
     annotated: Option<Cache<Annotated>>,
@@ -52,7 +55,8 @@ impl Networks {
         let installed = Installed::start(client);
         let decode = move |object: &DynamicObject| {
             let key = ObjectKey::new(object.namespace().unwrap_or_default(), object.name_any());
-            read(&key, &api::read_attachment(object), &default)
+            let evpn = Evpn::of(object.annotations()).filter(|_| !beside && key != default);
+            Some((read(&key, &api::read_attachment(object), &default)?, evpn))
         };
         let (of_attachments, of_advertisements) = (changed.clone(), changed.clone());
         let annotated = beside.then(|| {
@@ -96,6 +100,7 @@ impl Networks {
             ),
             installed,
             last: Declared::default(),
+            evpn: BTreeMap::new(),
             seen: None,
         }
     }
@@ -142,7 +147,7 @@ impl Networks {
             self.attachments.with(|all| {
                 let statements = all.iter();
                 let mut statements: Vec<_> = statements
-                    .filter_map(|(key, entry)| Some((key, entry.value.as_ref()?)))
+                    .filter_map(|(key, entry)| Some((key, &entry.value.as_ref()?.0)))
                     .filter(|(_, statement)| !statement.network.is_default())
                     .collect();
                 statements.sort_by_key(|(_, statement)| std::cmp::Reverse(statement.created));
@@ -169,10 +174,28 @@ impl Networks {
         ];
         if self.seen != Some(seen) {
             let [(listed, _), (advertised, _)] = seen;
-            let last = &self.last;
+            let (last, evpn) = (&self.last, &mut self.evpn);
             let now = attachments.with(|attachments| {
+                let mut all = Vec::from_iter(
+                    attachments
+                        .values()
+                        .filter_map(|entry| entry.value.as_ref()),
+                );
+                // The oldest object that is still being updated wins.
+                all.sort_by_key(|(statement, _)| {
+                    std::cmp::Reverse((statement.deleting, statement.created))
+                });
+                // An unreadable object changes nothing.
+                evpn.retain(|name, _| {
+                    all.iter().any(|(own, _)| {
+                        own.network == *name && !matches!(own.said, Said::Network(_))
+                    })
+                });
+                evpn.extend(all.into_iter().filter_map(|(statement, own)| {
+                    Some((statement.network.clone(), own.clone()?))
+                }));
                 let said = attachments.iter();
-                let said = said.filter_map(|(key, entry)| Some((key, entry.value.as_ref()?)));
+                let said = said.filter_map(|(key, entry)| Some((key, &entry.value.as_ref()?.0)));
                 let said: BTreeMap<&ObjectKey, &Statement> = said.collect();
                 advertisements.with(|ras| {
                     let ras = ras.iter().map(|(key, e)| (key.name.as_str(), &e.value.0));

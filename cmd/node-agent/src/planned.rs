@@ -21,6 +21,7 @@ pub(crate) type Blocked = BTreeMap<NetworkName, String>;
 pub(crate) struct NodeEntry {
     pub(crate) node: Arc<Node>,
     pub(crate) addresses: Arc<model::node::addresses::NodeAddresses>,
+    pub(crate) vteps: model::evpn::Addresses,
     pub(crate) published: BTreeMap<String, String>,
     /// Annotation `noverlay.io/release-withdrawals`.
     pub(crate) release: Option<String>,
@@ -75,6 +76,8 @@ pub(crate) struct Planned {
     pub(crate) egress: Option<Arc<plan_egress::Site>>,
     /// The input of the host checks.
     pub(crate) host: Option<Arc<crate::host_needs::HostNeeds>>,
+    /// The input of the EVPN component.
+    pub(crate) evpn: Option<Arc<plan_node::evpn::Site>>,
     /// The input of the fast path.
     pub(crate) fast_path: Option<Arc<crate::fast_path::scope::Scope>>,
 }

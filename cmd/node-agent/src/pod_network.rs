@@ -163,7 +163,7 @@ fn remove_disabled(sources: &Sources) -> anyhow::Result<()> {
 }
 
 /// Forwards a part of each plan. The last known value stays in place while a plan has none.
-async fn publish<T: PartialEq>(
+pub(crate) async fn publish<T: PartialEq>(
     mut planned: PlannedReceiver,
     sender: watch::Sender<Option<T>>,
     part: fn(&crate::planned::Planned) -> Option<T>,

@@ -7,7 +7,7 @@ mod confirmation;
 mod network;
 mod protocols;
 mod results;
-mod socket;
+pub(crate) mod socket;
 mod targets;
 
 use std::collections::{BTreeMap, BTreeSet};

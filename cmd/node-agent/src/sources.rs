@@ -250,6 +250,7 @@ fn decode(object: &KubeNode, published: &[&str]) -> NodeEntry {
             || taints.any(|taint| taint.key == "ToBeDeletedByClusterAutoscaler"),
         node: Arc::new(api::decode_node(object)),
         addresses: Arc::new(agent_policy::decode::node_addresses(object)),
+        vteps: api::vtep::read_node(&object.metadata).recorded,
         published: annotations
             .into_iter()
             .flatten()

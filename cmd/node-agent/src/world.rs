@@ -126,6 +126,7 @@ impl World {
             self.forget_refused(&facts, &declared);
             self.discover(&mut memory, &mut facts);
             self.read_routed_links(&mut memory, &mut facts).await;
+            memory.set_evpn(self.networks.evpn.keys().cloned().collect());
             let mut snapshot = memory.snapshot(facts);
             let tunnels = self.select_paths(&mut selector, &mut snapshot);
             self.log(&snapshot, &declared, &mut told);
@@ -278,12 +279,7 @@ impl World {
         outcome: Outcome,
     ) -> Planned {
         let (plan, violations, mut unbuilt) = (outcome.plan, outcome.violations, outcome.unbuilt);
-        told.broken
-            .retain(|of| violations.iter().any(|(owner, _)| owner == of));
-        for (owner, violation) in &violations {
-            let text = format!("the plan of {owner}: {violation}");
-            told.broken.warn(owner.clone(), text);
-        }
+        warn_of_violations(told, &violations);
         let stale = &snapshot.stale;
         for (owner, violation) in &violations {
             if let Owner::Network(name) = owner
@@ -320,6 +316,7 @@ impl World {
         let names = |nodes: &BTreeMap<ObjectKey, kube_edge::Entry<NodeEntry>>| {
             nodes.values().map(|e| e.value.node.name.clone()).collect()
         };
+        let evpn = self.evpn_site(snapshot, declared);
         Planned {
             has_address_reuse: self.has_address_reuse(snapshot),
             fast_path: crate::fast_path::scope::Scope::of(snapshot, &plan).map(Arc::new),
@@ -335,7 +332,9 @@ impl World {
             services: service_facts::node_state(snapshot, &self.nodes),
             underlay: service_facts::underlay(snapshot, &self.nodes).map(Arc::new),
             egress: self.egress_site(snapshot),
-            host: crate::host_needs::HostNeeds::of(snapshot, &self.settings).map(Arc::new),
+            host: crate::host_needs::HostNeeds::of(snapshot, &self.settings)
+                .map(|needs| Arc::new(needs.with_evpn(snapshot, evpn.as_deref()))),
+            evpn,
         }
     }
 
@@ -345,6 +344,15 @@ impl World {
             all.values()
                 .any(|entry| entry.value.reuses_addresses() && Some(&entry.value.node.name) != own)
         })
+    }
+
+    fn evpn_site(
+        &self,
+        snapshot: &Snapshot,
+        declared: &Declared,
+    ) -> Option<Arc<plan_node::evpn::Site>> {
+        plan_node::evpn::Site::of(snapshot, declared, &self.networks.evpn, &self.own()?.vteps)
+            .map(Arc::new)
     }
 
     fn egress_site(&self, snapshot: &Snapshot) -> Option<Arc<plan_egress::Site>> {
@@ -413,6 +421,14 @@ fn node_config(node: &NodeName, settings: &Settings) -> NodeConfig {
     }
 }
 
+fn warn_of_violations(told: &mut Told, violations: &[(Owner, impl std::fmt::Display)]) {
+    told.broken
+        .retain(|of| violations.iter().any(|(owner, _)| owner == of));
+    for (owner, violation) in violations {
+        let text = format!("the plan of {owner}: {violation}");
+        told.broken.warn(owner.clone(), text);
+    }
+}
 #[cfg(test)]
 mod tests {
     use super::*;

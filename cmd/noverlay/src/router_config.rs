@@ -3,6 +3,7 @@
 //! Invariant: no password reaches a [`Peering`], so none can be printed.
 
 mod bird;
+mod evpn;
 mod frr_conf;
 mod peering;
 mod summary;
@@ -102,13 +103,19 @@ pub(crate) fn run(arguments: Arguments, source: &Source) -> anyhow::Result<Outco
         err += "note: the nodes accept any route, but only the cluster's and the default routes are listed; add your others\n";
     }
     let out = match arguments.format {
-        Format::Summary => summary::render(&peerings),
+        Format::Summary => summary::render(&peerings) + &evpn::describe(&simulation.world(), ""),
         Format::Frr | Format::Bird if peerings.is_empty() => {
             bail!(
                 "no FRRConfiguration gives a node a router as its neighbor; add one with -f, and check it with noverlay plan"
             )
         }
-        Format::Frr => frr_conf::render(&one_router(&peerings, &arguments)?)?,
+        Format::Frr => {
+            frr_conf::render(&one_router(&peerings, &arguments)?)?
+                + &evpn::describe(&simulation.world(), "! ")
+        }
+        Format::Bird if peerings.iter().any(|one| one.options.has_evpn) => bail!(
+            "the nodes need EVPN from this router, which the format bird lacks; allowed: summary, frr"
+        ),
         Format::Bird => bird::render(&one_router(&peerings, &arguments)?)?,
     };
     Ok(Outcome {

@@ -94,6 +94,7 @@ pub(crate) enum Kind {
     EgressQos,
     EgressService,
     UserDefinedNetwork,
+    Vtep,
 }
 
 impl Kind {
@@ -136,6 +137,7 @@ impl Kind {
             Self::AdminNetworkPolicy => "adminnetworkpolicies",
             Self::BaselineAdminNetworkPolicy => "baselineadminnetworkpolicies",
             Self::EgressFirewall => "egressfirewalls",
+            Self::Vtep => "vteps",
             Self::EgressQos => "egressqoses",
             Self::EgressService => "egressservices",
             Self::UserDefinedNetwork => "userdefinednetworks",

@@ -12,6 +12,7 @@ mod dns_names;
 mod doubts;
 mod egress;
 mod endpoint;
+mod evpn;
 mod explain;
 mod external;
 mod fabric;

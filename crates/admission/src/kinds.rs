@@ -13,6 +13,7 @@ use api::nad::NetworkAttachmentDefinition;
 use api::operator_network::Network;
 use api::route_advertisements::RouteAdvertisements;
 use api::user_defined_network::UserDefinedNetwork;
+use api::vtep::VTEP;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, Node, Secret};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -67,7 +68,7 @@ macro_rules! kind {
     };
 }
 
-pub(crate) static KINDS: [Kind; 15] = [
+pub(crate) static KINDS: [Kind; 16] = [
     kind!(Node, namespaced: false),
     kind!(Namespace, namespaced: false),
     kind!(ConfigMap, namespaced: true),
@@ -81,6 +82,7 @@ pub(crate) static KINDS: [Kind; 15] = [
     kind!(Network, "operator.openshift.io/v1", namespaced: false, crd: "operator.openshift.io_networks.yaml"),
     kind!(EgressFirewall, "k8s.ovn.org/v1", namespaced: true, crd: "k8s.ovn.org_egressfirewalls.yaml"),
     kind!(EgressQoS, "k8s.ovn.org/v1", namespaced: true, crd: "k8s.ovn.org_egressqoses.yaml"),
+    kind!(VTEP, "k8s.ovn.org/v1", namespaced: false, crd: "k8s.ovn.org_vteps.yaml"),
     kind!(EgressService, "k8s.ovn.org/v1", namespaced: true, crd: "k8s.ovn.org_egressservices.yaml"),
     kind!(
         NetworkPolicy,

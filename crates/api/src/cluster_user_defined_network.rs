@@ -1,7 +1,7 @@
 //! `k8s.ovn.org/v1` ClusterUserDefinedNetwork.
 //! In and out: the object. Invariant: the schema takes what OVN-Kubernetes' takes, and both spellings of the options of a
 //! network without overlay; a network never changes but for layer-3 subnets that are added.
-//! Not here: what a network leads to (`plan-cluster`); EVPN and Localnet, whose fields are carried and left alone.
+//! Not here: what a network leads to (`plan-cluster`); Localnet, whose fields are carried and left alone.
 
 use std::borrow::Cow;
 
@@ -120,7 +120,7 @@ pub struct Network {
     /// Alias of `noOverlay`, as spelled in OKEP-5259. Set only one of them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_overlay_options: Option<NoOverlay>,
-    /// Options for the EVPN transport. Stored, but not supported by noverlay.
+    /// Options for the EVPN transport.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evpn: Option<Evpn>,
 }

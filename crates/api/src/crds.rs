@@ -28,6 +28,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         EgressFirewall::crd(),
         crate::egress_qos::EgressQoS::crd(),
         crate::egress_service::EgressService::crd(),
+        crate::vtep::VTEP::crd(),
         OperatorNetwork::crd(),
         NetworkAttachmentDefinition::crd(),
         NodeRoutes::crd(),

@@ -3,6 +3,7 @@
 //! Invariant: what the schema refuses is refused here too, for schemas older than ours.
 //! Not here: which namespaces are meant, names and ids (`plan-cluster`).
 
+pub(crate) mod evpn;
 pub(crate) mod tenant;
 
 use k8s_openapi::api::core::v1::Namespace as KubeNamespace;
@@ -72,13 +73,16 @@ pub fn read_cudn(object: &impl Serialize) -> m::ClusterUserDefinedNetwork {
 
 /// What the object is, whatever it asks for.
 fn of_metadata(metadata: &ObjectMeta) -> m::ClusterUserDefinedNetwork {
+    let mut annotations = metadata.annotations.clone().unwrap_or_default();
+    // Only the spec can ask for EVPN.
+    annotations.remove(model::evpn::ANNOTATION);
     m::ClusterUserDefinedNetwork {
         name: metadata.name.clone().unwrap_or_default(),
         uid: metadata.uid.clone().unwrap_or_default(),
         generation: metadata.generation.unwrap_or(0),
         created: seconds(metadata.creation_timestamp.as_ref()),
         labels: metadata.labels.clone().unwrap_or_default(),
-        annotations: metadata.annotations.clone().unwrap_or_default(),
+        annotations,
         deleting: metadata.deletion_timestamp.is_some(),
         finalizers: finalizers(metadata),
         namespaces: Err("spec.namespaceSelector is missing".to_owned()),
@@ -337,7 +341,8 @@ fn decode_attachment(object: &NetworkAttachmentDefinition) -> m::Attachment {
     let mut owners = owners.filter(|o| {
         o.controller == Some(true) && (o.kind == OWNER || is_ours && o.kind == m::tenant::KIND)
     });
-    let (described, undescribed) = match nad::described(&config) {
+    let has_evpn = model::evpn::Evpn::of(kube::ResourceExt::annotations(object)).is_some();
+    let (described, undescribed) = match nad::described_with(&config, has_evpn) {
         Ok(network) => (Some(network), None),
         Err(why) => (None, Some(why)),
     };

@@ -38,9 +38,11 @@ pub mod route_advertisements;
 pub mod selector;
 mod underlay_ready;
 pub mod user_defined_network;
+pub mod vtep;
 mod warnings;
 
 pub use decode_frr::{decode_source, read_source, remains};
+pub use decode_network::evpn::read_cudn_with_evpn;
 pub use decode_network::tenant::as_cluster_network;
 pub use decode_network::{
     decode_namespace, read_attachment, read_cudn, read_egress_ip, with_transport_override,

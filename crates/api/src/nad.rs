@@ -3,10 +3,11 @@
 //! Invariant: `spec.config` is written whole, and only in objects of ours.
 //! Not here: which objects there are (`plan-cluster`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kube::{CustomResource, KubeSchema};
 use model::address::{ClusterSubnet, Family};
+use model::evpn::Evpn;
 use model::network::{Routing, Topology};
 use model::user_network::{
     JOIN_SUBNETS, Layer2Extras, TRANSIT_SUBNETS, Undescribed, UserNetwork, UserTransport, tenant,
@@ -87,6 +88,55 @@ pub fn config(name: &NetworkName, network: &UserNetwork, key: &ObjectKey) -> Str
         map.insert(key.to_owned(), value);
     }
     Value::Object(map).to_string()
+}
+
+/// Like [`config`], for an object with these annotations. Earlier node-agents refuse the transport of an EVPN network.
+#[must_use]
+pub fn annotated_config(
+    name: &NetworkName,
+    network: &UserNetwork,
+    key: &ObjectKey,
+    annotations: &BTreeMap<String, String>,
+) -> String {
+    let text = config(name, network, key);
+    let (Some(evpn), Ok(Value::Object(mut map))) =
+        (Evpn::of(annotations), serde_json::from_str(&text))
+    else {
+        return text;
+    };
+    let vrfs = [("ipVRF", evpn.ip_vrf), ("macVRF", evpn.mac_vrf)]
+        .into_iter()
+        .filter_map(|(key, vrf)| {
+            let vrf = vrf?;
+            let target = vrf
+                .route_target
+                .map(|target| ("routeTarget", json!(target)));
+            Some((
+                key,
+                Value::from_iter(target.into_iter().chain([("vni", json!(vrf.vni))])),
+            ))
+        });
+    map.remove("outboundSNAT");
+    map.insert("transport".to_owned(), "evpn".into());
+    map.insert(
+        "evpn".to_owned(),
+        vrfs.chain([("vtep", json!(evpn.vtep))]).collect(),
+    );
+    Value::Object(map).to_string()
+}
+
+/// Like [`described`]. OVN-Kubernetes' EVPN networks lack noverlay's annotation, and stay unsupported.
+pub(crate) fn described_with(config: &str, has_evpn: bool) -> Result<UserNetwork, Undescribed> {
+    if has_evpn && let Ok(Value::Object(mut map)) = serde_json::from_str(config) {
+        map.remove("evpn");
+        map.remove("transport");
+        let network = described(&Value::Object(map).to_string())?;
+        return Ok(UserNetwork {
+            transport: model::evpn::TRANSPORT,
+            ..network
+        });
+    }
+    described(config)
 }
 
 /// Keys that only some networks have.

@@ -24,3 +24,9 @@ pub const DNS_NAMES_RESOLVED: &str = "DnsNamesResolved";
 pub const POD_BYPASS: &str = "PodBypass";
 /// The NodeRoutes condition that says whether the host forwards pod traffic at its ingress hook. False is not a fault.
 pub const FAST_PATH: &str = "FastPath";
+
+/// With a network's name appended, the type of the node condition of an EVPN network.
+pub const EVPN: &str = "EvpnReady.";
+
+/// Its reason if it is True and the node sends probes.
+pub const EVPN_VERIFIED: &str = "VtepsAnswer";

@@ -7,6 +7,7 @@ mod additions;
 mod clock;
 mod default_instance;
 mod deferral;
+pub mod evpn;
 pub mod file;
 mod filters;
 mod forwarding;

@@ -79,7 +79,7 @@ impl Details {
     }
 }
 
-fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+pub(crate) fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
     value.as_object().into_iter().flatten()
 }
 
@@ -143,7 +143,7 @@ impl Frr {
         Ok(invalid.collect())
     }
 
-    async fn bgpd_json(&self, command: &str) -> Result<Value, ShowError> {
+    pub(crate) async fn bgpd_json(&self, command: &str) -> Result<Value, ShowError> {
         serde_json::from_str(&self.ask("bgpd", command).await?).map_err(ShowError::Json)
     }
 }

@@ -24,7 +24,17 @@ pub type Routes = BTreeMap<Prefix, ObjectKey>;
 #[must_use]
 pub fn routes(objects: &[Arc<FrrConfiguration>], own: &BTreeSet<IpAddr>) -> Routes {
     let mut routes = Routes::new();
-    for object in objects.iter().filter(|o| o.key.name.starts_with(GENERATED)) {
+    // The host routes of an EVPN object are VTEP addresses.
+    let is_evpn = |object: &FrrConfiguration| {
+        object
+            .raw
+            .iter()
+            .any(|raw| raw.config.contains("advertise-all-vni"))
+    };
+    for object in objects
+        .iter()
+        .filter(|o| o.key.name.starts_with(GENERATED) && !is_evpn(o))
+    {
         let routers = object.routers.iter().filter(|r| vrf_key(&r.vrf).is_empty());
         for prefix in routers.flat_map(|router| &router.prefixes) {
             if *prefix == Prefix::host(prefix.network()) && !own.contains(&prefix.network()) {

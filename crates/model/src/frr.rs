@@ -366,6 +366,8 @@ pub fn without_passwords(text: &str) -> String {
     lines.flat_map(|line| [line, "\n".to_owned()]).collect()
 }
 
+/// The annotation of a bootstrap file's object with the addresses that all API servers share.
+pub const API_SERVER_ADDRESS: &str = "noverlay.io/api-server-address";
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -13,6 +13,7 @@ pub mod discovery;
 pub mod egress;
 pub mod egress_qos;
 pub mod egress_service;
+pub mod evpn;
 pub mod frr;
 pub mod gap;
 pub mod gateway;

@@ -70,6 +70,8 @@ pub mod acl {
     pub const LOCKED_DROP: i64 = 1500;
     /// Opens it for the kubelet.
     pub const LOCKED_ALLOW: i64 = 1501;
+    /// Keeps VXLAN inside a network, and a MAC-VRF's external hosts away from the node.
+    pub const EVPN_GUARD: i64 = 32_766;
     /// Keeps pods from the BGP and tunnel ports of nodes.
     pub const FABRIC_GUARD: u16 = 32_767;
 }

@@ -6,10 +6,12 @@
 pub mod conntrack;
 pub mod dump;
 pub mod egress;
+pub mod evpn;
 mod facts;
 pub mod filter;
 pub mod forwarding;
 mod kernel;
+pub mod loopback;
 mod message;
 pub mod neighbor;
 pub mod packet_log;

@@ -17,6 +17,7 @@ mod passes;
 mod preview;
 mod ranges;
 mod state;
+mod vteps;
 mod worlds;
 
 pub use changes::Changes;
@@ -27,6 +28,7 @@ pub use passes::{Plans, settle, settle_refusing, write};
 pub use preview::{Preview, preview, preview_changes};
 pub use ranges::{Overlaps, overlaps};
 pub use state::state;
+pub use vteps::plan as vteps;
 pub use worlds::{admit_tenants, empty_world, world};
 
 /// Kinds by the names that objects bear.
@@ -43,6 +45,8 @@ pub mod kind {
     pub const CUDN: &str = "ClusterUserDefinedNetwork";
     /// `k8s.ovn.org/v1`.
     pub const EGRESS_IP: &str = "EgressIP";
+    /// `k8s.ovn.org/v1`.
+    pub const VTEP: &str = "VTEP";
     /// `operator.openshift.io/v1`.
     pub const NETWORK: &str = "Network";
     /// `v1`.

@@ -16,6 +16,7 @@ use plan_cluster::attachments::{Configured, DefaultWanted};
 use plan_cluster::fabric::roles::ROLE_LABEL;
 use plan_cluster::in_force::Memory;
 use plan_cluster::transport::DefaultNetwork;
+use plan_cluster::vteps::Vteps;
 use plan_cluster::{
     FABRIC_LABEL, MANAGED_BY, World, advertise, fabric, generated, networks, others, transport,
 };
@@ -55,14 +56,19 @@ impl Plans {
     /// The plans of a world as the API server has it.
     #[must_use]
     pub fn of(world: &World, settings: &Settings) -> Self {
-        Self::refusing(world, settings, Configured::default())
+        Self::refusing(world, &Vteps::default(), settings, Configured::default())
     }
 
     /// The same, where something else is asked for than what is in force.
-    fn refusing(world: &World, settings: &Settings, mut configured: Configured) -> Self {
+    fn refusing(
+        world: &World,
+        vteps: &Vteps,
+        settings: &Settings,
+        mut configured: Configured,
+    ) -> Self {
         configured.in_force = settings.network_in_force();
         let complete = fabric::complete(world.clone());
-        let advertisements = advertise::plan_all(&complete);
+        let advertisements = advertise::plan_with_vteps(&complete, vteps);
         let advertised = attachments::advertised(&complete, &advertisements);
         let attachments = attachments::plan(&complete, &advertised);
         let conditions = complete.cudns.iter().map(|(name, cudn)| {
@@ -71,6 +77,7 @@ impl Plans {
                 transport::beside(&complete, cudn, &advertisements, None)
             } else {
                 transport::condition(&complete, cudn, &advertisements)
+                    .map(|condition| plan_cluster::evpn::transport(condition, cudn, vteps))
             };
             let support =
                 plan_cluster::network_support::condition(cudn).filter(|_| settings.pod_network.cni);
@@ -142,12 +149,11 @@ fn settled(
     objects: &mut Objects,
 ) -> Result<Plans, String> {
     for _ in 0..PASSES {
-        let plans = Plans::refusing(
-            &remembering(settings, objects, memory),
-            settings,
-            configured.clone(),
-        );
+        let world = remembering(settings, objects, memory);
+        let vteps = crate::vteps::plan(settings, &world, objects);
+        let plans = Plans::refusing(&world, &vteps, settings, configured.clone());
         let before = objects.clone();
+        crate::vteps::write(&vteps, objects);
         write(&plans, settings, objects)?;
         if *objects == before {
             return Ok(plans);
@@ -412,7 +418,7 @@ fn same_json(a: &str, b: &str) -> bool {
 
 fn put_attachment(key: &ObjectKey, wanted: &Wanted, objects: &mut Objects) -> Result<(), String> {
     let (network, spec): (&NetworkName, _) = (&wanted.network.0, &wanted.network.1);
-    let config = api::nad::config(network, spec, key);
+    let config = api::nad::annotated_config(network, spec, key, &wanted.annotations);
     let existing = objects.get(NAD, &key.to_string());
     let attachment = existing.map(api::read_attachment);
     let is_right = |e: &Attachment| wanted.describes(e) && same_json(&e.config, &config);

@@ -124,6 +124,8 @@ pub(crate) fn remembering(settings: &Settings, objects: &Objects, memory: &Memor
     }
     world.remove_nodes_without_ovn();
     crate::discover(&mut world, settings);
+    let vteps = crate::vteps::plan(settings, &world, objects);
+    plan_cluster::evpn::admit(&mut world, &vteps, settings.pod_network.cni);
     admit_tenants(&mut world, settings);
     user_networks::keep_led(&mut world);
     plan_cluster::in_force::apply(&mut world, &settings.network.nad, memory);
@@ -144,7 +146,11 @@ fn add_networks(world: &mut World, objects: &Objects) {
     let tenants = objects.all(tenant::KIND).filter(|_| !world.beside);
     let tenants = Vec::from_iter(tenants.map(api::as_cluster_network));
     for object in objects.all(CUDN).chain(&tenants) {
-        let mut cudn = api::read_cudn(object);
+        let mut cudn = if world.beside {
+            api::read_cudn(object)
+        } else {
+            api::read_cudn_with_evpn(object)
+        };
         // A manifest has no UID, but owner references need one.
         if cudn.uid.is_empty() {
             cudn.uid = format!("uid-of-{}", cudn.name);

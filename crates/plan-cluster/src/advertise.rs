@@ -15,6 +15,7 @@ use model::{Network, NetworkName, NodeName, ObjectKey, Problem};
 use crate::check;
 use crate::fabric::{self, roles::Awaited, roles::Role};
 use crate::generated::{self, label_value};
+use crate::vteps::Vteps;
 use crate::world::World;
 
 mod draft;
@@ -126,7 +127,14 @@ pub type Plans = BTreeMap<String, Plan>;
 /// The plans of all RAs, and of those that are gone and left objects behind.
 #[must_use]
 pub fn plan_all(world: &World) -> Plans {
-    let facts = Facts::of(world);
+    plan_with_vteps(world, &Vteps::default())
+}
+
+/// Like [`plan_all`], with the addresses that EVPN networks need.
+#[must_use]
+pub fn plan_with_vteps(world: &World, vteps: &Vteps) -> Plans {
+    let mut facts = Facts::of(world);
+    facts.vteps = Some(vteps);
     let mut unusable = BTreeSet::new();
     // Another round only where a reflector could not load what makes it one.
     let drafts = loop {
@@ -207,15 +215,33 @@ pub fn plan(world: &World, ra: &str) -> Plan {
 #[derive(Debug, Default)]
 pub struct Planner {
     last: Option<(Arc<World>, Arc<Plans>)>,
+    vteps: Arc<Vteps>,
 }
 
 impl Planner {
+    /// Sets the VTEPs of the next plans.
+    pub fn set_vteps(&mut self, vteps: &Arc<Vteps>) {
+        if self.vteps != *vteps {
+            self.last = None;
+        }
+        self.vteps = Arc::clone(vteps);
+    }
+
+    /// The VTEPs that it plans with.
+    #[must_use]
+    pub fn vteps(&self) -> &Vteps {
+        &self.vteps
+    }
+
     /// [`plan_all`] of this world.
     pub fn plan_all(&mut self, world: &Arc<World>) -> Arc<Plans> {
         let known = self.last.take().filter(|(of, _)| Arc::ptr_eq(of, world));
-        let (_, plans) = self
-            .last
-            .insert(known.unwrap_or_else(|| (Arc::clone(world), Arc::new(plan_all(world)))));
+        let (_, plans) = self.last.insert(known.unwrap_or_else(|| {
+            (
+                Arc::clone(world),
+                Arc::new(plan_with_vteps(world, &self.vteps)),
+            )
+        }));
         Arc::clone(plans)
     }
 }

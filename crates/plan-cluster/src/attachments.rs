@@ -147,7 +147,8 @@ impl<'a> Maker<'a> {
         if let Some(why) = unsuitable.clone().filter(|_| own.is_empty()) {
             return self.plan.failed(&cudn.name, "SubnetsInUse", why);
         }
-        let too_large = suitable::mtu(self.world, network);
+        let is_evpn = cudn.annotations.contains_key(model::evpn::ANNOTATION);
+        let too_large = suitable::mtu(self.world, network, is_evpn);
         if let Some(why) = too_large.clone().filter(|_| own.is_empty()) {
             return self.plan.failed(&cudn.name, "MTUTooLarge", why);
         }

@@ -257,7 +257,8 @@ impl<'a> Allocator<'a> {
         let has_own_vrf = !name.is_default()
             && advertisements
                 .any(|ra| ra.target_vrf != TargetVrf::Default && selects(world, ra, name));
-        (is_layer2 || has_own_vrf).then(|| {
+        let is_evpn = crate::evpn::networks(world).contains_key(name);
+        (is_layer2 || has_own_vrf || is_evpn).then(|| {
             format!("spec.namespaceSelector selects network {name}, whose external traffic is dropped; allowed: Layer 3 networks that use the default VRF")
         })
     }

@@ -40,7 +40,8 @@ pub fn apply(world: &mut World, default: &ObjectKey, memory: &Memory) {
     let stored = stored(world);
     for cudn in world.cudns.values_mut() {
         let name = cudn.network_name();
-        let network = cudn.network.as_mut().ok();
+        let is_evpn = cudn.annotations.contains_key(model::evpn::ANNOTATION);
+        let network = cudn.network.as_mut().ok().filter(|_| !is_evpn);
         let Some(network) = network.filter(|n| n.primary && n.topology == Topology::Layer3) else {
             continue;
         };

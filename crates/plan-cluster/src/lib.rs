@@ -8,6 +8,7 @@ pub mod attachments;
 pub mod check;
 pub mod discovery;
 pub mod egress;
+pub mod evpn;
 pub mod fabric;
 pub mod generated;
 pub mod in_force;
@@ -26,6 +27,7 @@ pub mod transition;
 pub mod transport;
 pub mod unsupported;
 pub mod user_networks;
+pub mod vteps;
 pub mod world;
 
 pub use world::World;

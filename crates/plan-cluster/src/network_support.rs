@@ -1,7 +1,8 @@
 //! Reports the fields of a user-defined network that noverlay's CNI plugin does not implement.
 
+use model::evpn;
 use model::intent::Condition;
-use model::user_network::{ClusterUserDefinedNetwork, layer2};
+use model::user_network::{ClusterUserDefinedNetwork, NO_OVERLAY, layer2};
 
 /// The condition's type. It is False or absent.
 pub const CONDITION: &str = "FeaturesSupported";
@@ -18,6 +19,16 @@ pub fn condition(cudn: &ClusterUserDefinedNetwork) -> Option<Condition> {
         )
     } else if let Some(why) = layer2::unsupported(network) {
         ("LayoutNotSupported", why)
+    } else if [evpn::ANNOTATION, NO_OVERLAY]
+        .iter()
+        .all(|key| cudn.annotations.contains_key(*key))
+    {
+        (
+            "TransportChangeNotSupported",
+            format!(
+                "annotation {NO_OVERLAY} cannot change the transport of an EVPN network; remove it"
+            ),
+        )
     } else if network.layer2.persistent_ips {
         (
             "PersistentIPsNotSupported",

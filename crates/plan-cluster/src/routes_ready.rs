@@ -61,6 +61,10 @@ impl Targets {
     pub fn of(world: &World, plans: &BTreeMap<String, Plan>) -> Self {
         let cudns = world.cudns.values();
         let names: BTreeMap<NetworkName, String> = cudns
+            // A MAC-VRF has no routes to node subnets.
+            .filter(|cudn| {
+                model::evpn::Evpn::of(&cudn.annotations).is_none_or(|evpn| evpn.mac_vrf.is_none())
+            })
             .filter(|cudn| is_no_overlay(world, cudn))
             .map(|cudn| (cudn.network_name(), cudn.name.clone()))
             .collect();

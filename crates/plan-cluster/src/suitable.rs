@@ -91,7 +91,7 @@ fn taken(world: &World, prefix: &Prefix) -> Option<(String, Prefix)> {
 
 /// Why packets of the network's size do not pass between the nodes, naming the node that carries least; `None` where they
 /// do, or no node says what it carries.
-pub(crate) fn mtu(world: &World, network: &UserNetwork) -> Option<String> {
+pub(crate) fn mtu(world: &World, network: &UserNetwork, is_evpn: bool) -> Option<String> {
     let asked = network.mtu?;
     let known = world
         .nodes
@@ -99,6 +99,9 @@ pub(crate) fn mtu(world: &World, network: &UserNetwork) -> Option<String> {
         .filter_map(|n| Some((*n.host_mtu.known()?, &n.name)));
     let (carries, node) = known.min()?;
     let (overhead, why) = match network.transport {
+        UserTransport::NoOverlay { .. } if is_evpn => {
+            (model::evpn::OVERHEAD, ", of which VXLAN uses 50")
+        }
         UserTransport::NoOverlay { .. } => (0, ""),
         UserTransport::Unset | UserTransport::Geneve => (GENEVE, ", of which Geneve uses 100"),
     };
@@ -203,21 +206,21 @@ mod tests {
         };
         let routed = mk_cudn("new", 1).network.unwrap().transport;
         assert_eq!(
-            mtu(&world, &of(routed, 9000)),
+            mtu(&world, &of(routed, 9000), false),
             None,
             "no node says anything"
         );
         for (node, host) in world.nodes.values_mut().zip([9000, 1500, 9000]) {
             node.host_mtu = Fact::Known(host);
         }
-        assert_eq!(mtu(&world, &of(routed, 1500)), None);
-        let said = mtu(&world, &of(routed, 1501)).unwrap();
+        assert_eq!(mtu(&world, &of(routed, 1500), false), None);
+        let said = mtu(&world, &of(routed, 1501), false).unwrap();
         for words in ["mtu 1501", "node n2", "1500 bytes", "at most 1500"] {
             assert!(said.contains(words), "{said}");
         }
-        assert_eq!(mtu(&world, &of(UserTransport::Geneve, 1400)), None);
+        assert_eq!(mtu(&world, &of(UserTransport::Geneve, 1400), false), None);
         assert!(
-            mtu(&world, &of(UserTransport::Unset, 1401))
+            mtu(&world, &of(UserTransport::Unset, 1401), false)
                 .unwrap()
                 .contains("at most 1400")
         );

@@ -5,8 +5,9 @@
 
 use model::Network;
 use model::gateway::GatewayMode;
-use model::network::Transport;
+use model::network::{Topology, Transport};
 use model::path::PodPath;
+use model::user_network::CUDN_PREFIX;
 
 /// How one network's packets travel on one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,8 +56,10 @@ pub(crate) enum Carrier {
     Geneve,
     /// The routes of the default VRF.
     Underlay,
-    /// The routes of the network's own VRF.
+    /// The routes of the network's own VRF: VRF-lite, or an EVPN IP-VRF.
     OwnVrf,
+    /// The host's bridge of an EVPN Layer 2 network.
+    MacVrf,
 }
 
 impl Carrier {
@@ -66,6 +69,7 @@ impl Carrier {
             advertised.own_vrf && !advertised.default_vrf && !network.name.is_default();
         match network.transport {
             Transport::Geneve => Self::Geneve,
+            Transport::NoOverlay(_) if network.topology == Topology::Layer2 => Self::MacVrf,
             Transport::NoOverlay(_) if has_own_vrf => Self::OwnVrf,
             Transport::NoOverlay(_) => Self::Underlay,
         }
@@ -74,7 +78,7 @@ impl Carrier {
     /// Whether each remote node's subnet needs a BGP route. Otherwise OVN leads to all pods.
     pub(crate) const fn is_routed(self) -> bool {
         match self {
-            Self::Geneve => false,
+            Self::Geneve | Self::MacVrf => false,
             Self::Underlay | Self::OwnVrf => true,
         }
     }
@@ -87,4 +91,13 @@ pub(crate) enum Bypass {
     Router,
     /// Stateless ACLs on the management port, and `notrack` in the host.
     Untracked,
+}
+
+/// Whether the network stays isolated without an advertisement, because its transport has changed.
+///
+/// Its BGP routes come and go at other moments than the advertisement. A tenant chooses its own subnets, so they count only while granted.
+pub(crate) fn stays_isolated(network: &Network) -> bool {
+    let is_administrators =
+        network.name.is_default() || network.name.as_str().starts_with(CUDN_PREFIX);
+    is_administrators && network.tunneling.original.is_some()
 }

@@ -5,6 +5,7 @@
 
 mod direct_macs;
 mod discovered;
+mod evpn;
 mod host_routes;
 mod inputs;
 mod machine;
@@ -54,6 +55,7 @@ pub struct Memory {
     discovered: Parameters,
     contradictions: Vec<Contradiction>,
     load_balancers: bool,
+    evpn: BTreeSet<NetworkName>,
     allow_no_uplink: bool,
     pod_bypass: PodBypass,
     host_routes: Vec<ForeignRoute>,
@@ -103,6 +105,7 @@ impl Memory {
             discovered: Parameters::default(),
             contradictions: Vec::new(),
             load_balancers: false,
+            evpn: BTreeSet::new(),
             allow_no_uplink: false,
             pod_bypass: PodBypass::Off,
             host_routes: Vec::new(),
@@ -139,6 +142,7 @@ impl Memory {
     #[must_use]
     pub fn snapshot(&mut self, mut facts: Facts) -> Snapshot {
         let undeclared = std::mem::take(&mut facts.undeclared);
+        self.confine_evpn(&mut facts.networks);
         undeclared.remember(&mut facts.networks, &self.shares);
         let has_users = !self.config.beside && has_users(&facts, &undeclared);
         let families: BTreeSet<Family> =

@@ -20,6 +20,7 @@ pub mod check;
 pub mod claims;
 mod datapath;
 pub mod declared;
+pub mod evpn;
 pub mod facts;
 pub mod host_paths;
 pub mod learn;

@@ -129,7 +129,7 @@ fn ways(snapshot: &Snapshot, view: &NetworkView<'_>, node: &Node) -> Vec<(IpAddr
         return Vec::new();
     }
     let ways: Vec<(IpAddr, IpAddr, u32)> = match Carrier::of(network) {
-        Carrier::OwnVrf => Vec::new(),
+        Carrier::OwnVrf | Carrier::MacVrf => Vec::new(),
         Carrier::Underlay => {
             // A network that is routed in a VRF of its own alone takes that VRF's links, which are none of the node's addresses.
             let in_main = network.name.is_default() || network.advertised.default_vrf;

@@ -56,6 +56,7 @@ impl Cluster {
             (Protocol::Tcp, 6443) => Some("the API server"),
             (Protocol::Tcp, 10250) => Some("a kubelet"),
             (Protocol::Tcp, 10256) => Some("a node's health check"),
+            (Protocol::Udp, model::evpn::PORT) => Some("VXLAN"),
             (Protocol::Udp, 6081) => Some("Geneve"),
             _ => None,
         }

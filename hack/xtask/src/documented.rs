@@ -79,7 +79,7 @@ const NO_REASONS: [&str; 65] = [
 ];
 
 /// Words of the pages that look like reasons and are none.
-const OTHERS: [&str; 1] = ["SHA256SUMS"];
+const OTHERS: [&str; 2] = ["EvpnReady", "SHA256SUMS"];
 
 /// Whole string literals of the product's sources below these folders, without tests and comments.
 fn literals(folders: &[&str]) -> BTreeSet<String> {

@@ -67,6 +67,12 @@ rules:
 - apiGroups: [policy.networking.k8s.io]
   resources: [clusternetworkpolicies/status, adminnetworkpolicies/status, baselineadminnetworkpolicies/status]
   verbs: [patch]
+- apiGroups: [k8s.ovn.org]
+  resources: [vteps]
+  verbs: [list, watch, patch]
+- apiGroups: [k8s.ovn.org]
+  resources: [vteps/status]
+  verbs: [patch]
 # The condition NetworkUnavailable.
 - apiGroups: [""]
   resources: [nodes/status]

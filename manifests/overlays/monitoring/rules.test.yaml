@@ -843,6 +843,25 @@ tests:
         summary: 'EgressIP shop loses traffic: EgressIpNotServed 192.0.2.9'
         description: 'External connections of the selected pods may fail. Run `noverlay status` for the cause.'
   - {alertname: NoverlayEgressIpLosesTraffic, eval_time: 900s, exp_alerts: []}
+- name: NoverlayEvpnNetworkFailing
+  interval: 30s
+  input_series:
+  - series: 'noverlay_evpn_networks_failing{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1"}'
+    values: '0+0x9 1+0x19 0+0x9'
+  alert_rule_test:
+  - {alertname: NoverlayEvpnNetworkFailing, eval_time: 450s, exp_alerts: []}
+  - alertname: NoverlayEvpnNetworkFailing
+    eval_time: 480s
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        severity: warning
+      exp_annotations:
+        summary: 'An EVPN network fails on 192.0.2.1:9161'
+        description: 'Its pods may not reach other nodes or external hosts. Run `noverlay status` for the cause.'
+  - {alertname: NoverlayEvpnNetworkFailing, eval_time: 900s, exp_alerts: []}
 - name: NoverlayHostClientRulesMissing
   interval: 30s
   input_series:

@@ -254,6 +254,13 @@ spec:
       annotations:
         summary: 'EgressIP {{ $labels.name }} loses traffic: {{ $labels.reason }} {{ $labels.address }}'
         description: 'External connections of the selected pods may fail. Run `noverlay status` for the cause.'
+    - alert: NoverlayEvpnNetworkFailing
+      expr: 'noverlay_evpn_networks_failing > 0'
+      for: 3m
+      labels: {severity: warning}
+      annotations:
+        summary: 'An EVPN network fails on {{ $labels.instance }}'
+        description: 'Its pods may not reach other nodes or external hosts. Run `noverlay status` for the cause.'
     - alert: NoverlayHostClientRulesMissing
       expr: 'noverlay_host_client_rules_missing > 0'
       for: 3m

@@ -84,7 +84,7 @@ def vrf_lite(lab: Lab) -> None:
             networks.cannot_reach(lab, pods[0], lab.other_pod)
         expect(lab, lab.pod, direct(public), sees(public, lab.host))
         lab.check("routes in the main table", lab.on("n1", "ip route show root 10.151.0.0/16"), "")
-        _equal_connections_stay_apart(lab, left, right)
+        equal_connections_stay_apart(lab, left, right)
         reports(lab, "Healthy")
         lab.check("why", lab.noverlay("why left/a left/b").split()[0], "Healthy:")
         lab.on(NODES[0], f"ip link set vlan{VLANS['left']} down")
@@ -98,7 +98,7 @@ def vrf_lite(lab: Lab) -> None:
             lab.kubectl(f"delete cudn {name}")
 
 
-def _equal_connections_stay_apart(lab: Lab, *tenants: list[Peer]) -> None:
+def equal_connections_stay_apart(lab: Lab, *tenants: list[Peer]) -> None:
     """Both tenants have a connection with the same addresses and ports at the same time."""
     for family, ip in enumerate(tenants[0][1].addresses):
         with ExitStack() as stack:

@@ -5,6 +5,7 @@
 use api::frr_state::BGPSessionState;
 use api::route_advertisements::{RouteAdvertisements, RouteAdvertisementsStatus};
 use api::user_defined_network::NetworkStatus;
+use k8s_openapi::api::core::v1::Node as KubeNode;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::core::DynamicObject;
 use model::frr::Source;
@@ -13,7 +14,7 @@ use plan_cluster::sessions::End;
 use plan_cluster::{MANAGED_BY, routes_ready};
 use serde_json::Value;
 
-use super::{Advertisement, ExistingCondition, SessionReport, UserNetwork};
+use super::{Advertisement, ExistingCondition, NodeEntry, SessionReport, UserNetwork};
 
 /// A session of the default VRF; frr-k8s writes IPv6 addresses whole, with dashes for colons.
 pub(crate) fn session(object: &DynamicObject) -> Option<SessionReport> {
@@ -45,6 +46,15 @@ pub(crate) fn frr(object: &DynamicObject) -> Source {
     source
 }
 
+pub(super) fn node(
+    decode: impl Fn(&KubeNode) -> model::node::Node,
+) -> impl Fn(&KubeNode) -> NodeEntry {
+    move |object| NodeEntry {
+        node: decode(object),
+        vteps: api::vtep::read_node(&object.metadata),
+    }
+}
+
 fn key_of(object: &DynamicObject) -> ObjectKey {
     ObjectKey::new(
         object.metadata.namespace.clone().unwrap_or_default(),
@@ -69,12 +79,12 @@ pub(super) fn advertisement(object: &DynamicObject) -> Advertisement {
 }
 
 /// Read by itself: of an object whose spec cannot be read it is known what is said of that.
-fn status_of(object: &DynamicObject) -> Value {
+pub(super) fn status_of(object: &DynamicObject) -> Value {
     object.data.get("status").cloned().unwrap_or_default()
 }
 
 /// Leaves out `RoutesReady`, whose changes must not start a pass of the main loop.
-fn planned_conditions(mut conditions: Vec<Condition>) -> Vec<ExistingCondition> {
+pub(super) fn planned_conditions(mut conditions: Vec<Condition>) -> Vec<ExistingCondition> {
     conditions.retain(|condition| condition.type_ != routes_ready::CONDITION);
     conditions.into_iter().map(existing).collect()
 }
@@ -92,14 +102,13 @@ fn existing(condition: Condition) -> ExistingCondition {
 
 /// `beside`: OVN-Kubernetes builds the networks.
 pub(super) fn cudn(object: &DynamicObject, beside: bool) -> UserNetwork {
-    let spec = api::read_cudn(object);
     let status = serde_json::from_value::<NetworkStatus>(status_of(object)).unwrap_or_default();
     UserNetwork {
         generation: object.metadata.generation.unwrap_or(0),
         spec: if beside {
-            spec.beside()
+            api::read_cudn(object).beside()
         } else {
-            api::with_transport_override(spec)
+            api::with_transport_override(api::read_cudn_with_evpn(object))
         },
         conditions: planned_conditions(status.conditions),
     }

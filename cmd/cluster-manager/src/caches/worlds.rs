@@ -9,6 +9,7 @@ use std::sync::Arc;
 use kube_edge::{Cache, Entry};
 use model::ObjectKey;
 use model::user_network::{Namespace, Reach};
+use plan_cluster::vteps::Vteps;
 use plan_cluster::world::Evidence;
 use plan_cluster::{World, fabric, in_force, user_networks};
 use settings::Settings;
@@ -36,7 +37,7 @@ impl Caches {
         [
             // Each of them only grows.
             features.sum(),
-            self.nodes.revision(),
+            self.nodes.revision() + self.vteps.as_ref().map_or(0, Cache::revision),
             self.advertisements.revision(),
             self.frr.revision(),
             self.attachments.revision(),
@@ -61,13 +62,13 @@ impl Caches {
         settings: &Settings,
         known_ids: &BTreeMap<String, u16>,
         transports: &in_force::Memory,
-    ) -> (World, Generations) {
+    ) -> (World, Generations, Vteps) {
         let mut generations = Generations::default();
         let mut world = offline::empty_world(settings);
         world.known_ids.clone_from(known_ids);
         world.nodes = self.nodes.with(|map| {
             map.values()
-                .map(|e| (e.value.name.clone(), e.value.clone()))
+                .map(|e| (e.value.node.name.clone(), e.value.node.clone()))
                 .collect()
         });
         world.ras = self.advertisements.with(|map| {
@@ -110,12 +111,14 @@ impl Caches {
         world.remove_nodes_without_ovn();
         offline::discover(&mut world, settings);
         world.namespaces = self.namespaces_of(&world);
+        let vteps = self.plan_vteps(&world);
+        plan_cluster::evpn::admit(&mut world, &vteps, settings.pod_network.cni);
         offline::admit_tenants(&mut world, settings);
         user_networks::keep_led(&mut world);
         in_force::apply(&mut world, &settings.network.nad, transports);
         let networks = user_networks::networks(&world);
         world.networks.extend(networks);
-        (world, generations)
+        (world, generations, vteps)
     }
 
     fn add_egress_ips(&self, world: &mut World, settings: &Settings) {
@@ -221,6 +224,7 @@ pub(crate) struct Snapshots {
     /// Those objects, and what else is planned of the fabric.
     pub(crate) fabric: Arc<fabric::Plan>,
     pub(crate) generations: Arc<Generations>,
+    pub(crate) vteps: Arc<Vteps>,
 }
 
 impl Worlds {
@@ -232,7 +236,8 @@ impl Worlds {
         if let Some((_, snapshots)) = known {
             return snapshots.clone();
         }
-        let (mut world, generations) = caches.world(settings, &self.known_ids, &self.transports);
+        let (mut world, generations, vteps) =
+            caches.world(settings, &self.known_ids, &self.transports);
         self.transports = in_force::remember(&world);
         self.known_ids = user_networks::known_ids(&world);
         world.known_ids.clone_from(&self.known_ids);
@@ -243,6 +248,7 @@ impl Worlds {
         if let Some((of, snapshots)) = same {
             *of = revisions;
             snapshots.generations = generations;
+            snapshots.vteps = Arc::new(vteps);
             return snapshots.clone();
         }
         let fabric = fabric::plan(&world);
@@ -250,6 +256,7 @@ impl Worlds {
             complete: Arc::new(fabric::completed(world.clone(), &fabric)),
             fabric: Arc::new(fabric),
             world: Arc::new(world),
+            vteps: Arc::new(vteps),
             generations,
         };
         self.last = Some((revisions, snapshots.clone()));

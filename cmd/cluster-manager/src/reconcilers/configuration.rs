@@ -11,13 +11,14 @@ use kube_edge::Entry;
 use model::intent::Event;
 
 use model::network::{IN_FORCE, MissingRoute, NoOverlay, Routing, Transport};
-use model::node::{Node, annotation};
+use model::node::annotation;
 use model::{NetworkName, ObjectKey};
 use plan_cluster::attachments::Configured;
 use settings::{File, OvnTopology, Settings};
 
 use super::ClusterReconciler;
 use crate::caches;
+use crate::caches::NodeEntry;
 use crate::caches::operator::{Asked, CONFIG_MAP, Operator};
 
 /// What is in force, and what was told of it.
@@ -217,8 +218,8 @@ impl ClusterReconciler {
         let default = NetworkName::default_network();
         self.caches
             .nodes
-            .with(|nodes: &BTreeMap<ObjectKey, Entry<Node>>| {
-                let nodes = nodes.values().map(|entry| &entry.value);
+            .with(|nodes: &BTreeMap<ObjectKey, Entry<NodeEntry>>| {
+                let nodes = nodes.values().map(|entry| &entry.value.node);
                 let past = nodes.filter(|node| {
                     node.past_the_tunnels().any(|name| *name == default)
                         && node.ready != Some(false)

@@ -53,12 +53,11 @@ impl ClusterReconciler {
                 return Action::Requeue;
             }
         };
-        let readable = world
+        let cluster_wide = world
             .cudns
             .values()
-            .filter(|cudn| cudn.namespace().is_none())
-            .filter_map(|cudn| cudn.network.as_ref().ok());
-        self.clients.metrics.networks.tell_networks(readable);
+            .filter(|cudn| cudn.namespace().is_none());
+        self.clients.metrics.networks.tell_networks(cluster_wide);
         let accepted = self.transports(world);
         let subject = Key::UserNetworks;
         // Before the first object, and after the last.
@@ -176,6 +175,7 @@ impl ClusterReconciler {
             cudns
                 .filter_map(|cudn| {
                     let condition = transport::condition(world, cudn, &plans)?;
+                    let condition = plan_cluster::evpn::transport(condition, cudn, planner.vteps());
                     Some((cudn.name.clone(), condition))
                 })
                 .collect()
@@ -253,7 +253,7 @@ type Attachments = BTreeMap<ObjectKey, Attachment>;
 fn attachment_jobs(desired: &BTreeMap<ObjectKey, Wanted>, existing: &Attachments) -> Vec<Job> {
     let job = |(key, wanted): (&ObjectKey, &Wanted)| {
         let (network, spec) = &wanted.network;
-        let config = api::nad::config(network, spec, key);
+        let config = api::nad::annotated_config(network, spec, key, &wanted.annotations);
         let existing = existing.get(key);
         if existing.is_some_and(|e| wanted.describes(e) && same_json(&e.config, &config)) {
             return None;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use host::firewall::{Flow, Manager};
 use model::{Family, Prefix};
 
-use crate::host_needs::{ALL_PORTS, HostNeeds};
+use crate::host_needs::{ALL_PORTS, HostNeeds, VXLAN};
 
 /// The messages about forwarded traffic and about the host's ports.
 pub(super) fn messages(
@@ -77,7 +77,11 @@ fn firewalld(changes: impl IntoIterator<Item = String>) -> Vec<String> {
 }
 
 fn input_commands(manager: &Manager, needs: &HostNeeds) -> Vec<String> {
-    let ports = ALL_PORTS.into_iter();
+    let vxlan = needs
+        .flows
+        .iter()
+        .find_map(|flow| flow.port.filter(|port| *port == VXLAN));
+    let ports = ALL_PORTS.into_iter().chain(vxlan);
     match manager {
         Manager::Firewalld => {
             let ports = Vec::from_iter(

@@ -123,13 +123,23 @@ impl ApiReconciler {
 
     async fn annotations(&mut self) -> Result<Action, WriteError> {
         let planned = self.inputs.planned.borrow().clone();
+        let is_starting = planned
+            .as_ref()
+            .is_none_or(|planned| planned.evpn.is_none());
         let wanted = planned.and_then(|planned| planned.plan.annotations.clone());
         let (Some(own), Some(mut wanted)) = (self.own(), wanted) else {
             // The Node or the plan brings the next pass.
             return Ok(Action::AwaitChange);
         };
-        crate::planned::mark_as_current(&mut wanted);
         let existing = &own.value.published;
+        // The addresses on lo are not known yet. Withdrawing them would cost the node its VTEP address.
+        if is_starting
+            && let Some((key, text)) =
+                existing.get_key_value(model::node::annotation::OTHER_ADDRESSES)
+        {
+            wanted.entry(key.clone()).or_insert_with(|| text.clone());
+        }
+        crate::planned::mark_as_current(&mut wanted);
         let same =
             |key: &str, text: &str| existing.get(key).is_some_and(|have| same_json(have, text));
         // What is published no more goes with an apply that lacks it; somebody else's stays, and is tried once.

@@ -19,7 +19,7 @@ const BATCH: usize = 1024;
 
 /// A packet socket on one interface.
 #[derive(Debug)]
-pub(super) struct PacketSocket(Socket);
+pub(crate) struct PacketSocket(Socket);
 
 /// A classic BPF instruction.
 pub(super) type Instruction = (u16, u8, u8, u32);
@@ -39,7 +39,7 @@ impl PacketSocket {
     }
 
     /// Opens one that captures ICMP messages with this identifier.
-    pub(super) async fn open(interface: u32, identifier: u16) -> io::Result<Self> {
+    pub(crate) async fn open(interface: u32, identifier: u16) -> io::Result<Self> {
         // Binding waits for the kernel's readers of the packet handler list.
         tokio::task::spawn_blocking(move || Self::bind(interface, identifier)).await?
     }
@@ -57,7 +57,7 @@ impl PacketSocket {
     }
 
     /// Returns whether the frame was sent. A full queue is not an error.
-    pub(super) fn send(&self, frame: &[u8]) -> io::Result<bool> {
+    pub(crate) fn send(&self, frame: &[u8]) -> io::Result<bool> {
         match self.0.send(frame) {
             Ok(_) => Ok(true),
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(false),
@@ -67,7 +67,7 @@ impl PacketSocket {
     }
 
     /// Reads the captured probes. An error ends the batch; if the interface is gone, the next send reports that.
-    pub(super) fn drain(&self, mut inspect: impl FnMut(&[u8])) -> impl Iterator<Item = Echo> {
+    pub(crate) fn drain(&self, mut inspect: impl FnMut(&[u8])) -> impl Iterator<Item = Echo> {
         let mut buffer = [0; 128];
         let frames = (0..BATCH).map_while(move |_| {
             let length = (&self.0).read(&mut buffer).ok()?;

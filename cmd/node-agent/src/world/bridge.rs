@@ -17,6 +17,9 @@ impl World {
     /// The plan in build mode, its violations, and the networks that the external bridge keeps from being built.
     pub(super) fn plan_built(&self, snapshot: &Snapshot) -> Outcome {
         let (mut plan, violations) = plan_node::sound_plan(snapshot.clone());
+        if !self.networks.evpn.is_empty() {
+            plan_node::evpn::guard(snapshot, &mut plan);
+        }
         let unbuilt = self.check_bridge(snapshot, &mut plan);
         Outcome {
             plan,

@@ -3,9 +3,11 @@
 //! so that a rebooted or removed node advertises no pod subnet or load-balancer IP.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
+use model::frr::API_SERVER_ADDRESS;
 
 use super::daemons::{self, CONFIGURATION, Daemons};
 use crate::children::{TICK, Termination};
@@ -27,6 +29,7 @@ pub(crate) struct Options {
 pub(crate) fn run(options: &Options) -> Result<()> {
     let mut termination = Termination::watch()?;
     let locks = daemons::locks()?;
+    supervise_api_server_address(options);
     let mut pod_seen: Option<Instant> = None;
     while !termination.requested() {
         if !locks.take_if_unused()? {
@@ -56,6 +59,32 @@ pub(crate) fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
+fn agent(options: &Options, task: &str) -> Command {
+    let mut agent = command("frr-agent --config /dev/null");
+    agent
+        .args([task, "--node", &options.node, "--bootstrap-file"])
+        .arg(&options.bootstrap_file);
+    agent
+}
+
+/// The check runs whether or not a pod runs FRR, and ends with the service's control group.
+fn supervise_api_server_address(options: &Options) {
+    let (mut check, file) = (
+        agent(options, "--api-server-address-only"),
+        options.bootstrap_file.clone(),
+    );
+    std::thread::spawn(move || {
+        loop {
+            let is_wanted = input::read_path(&file, 1 << 20)
+                .is_ok_and(|text| text.contains(API_SERVER_ADDRESS));
+            if is_wanted && let Err(error) = check.status() {
+                log(&format!("error: cannot run frr-agent: {error}"));
+            }
+            std::thread::sleep(10 * TICK);
+        }
+    });
+}
+
 /// Whether the host has an interface that the CNI plugin created for a pod.
 fn has_pods() -> bool {
     let mut links = std::fs::read_dir("/sys/class/net")
@@ -73,13 +102,11 @@ fn has_pods() -> bool {
 
 fn start(options: &Options) -> Result<Daemons> {
     daemons::configure_vtysh()?;
-    let mut agent = command("frr-agent --config /dev/null --bootstrap-only --node");
-    agent
-        .arg(&options.node)
-        .arg("--bootstrap-file")
-        .arg(&options.bootstrap_file);
     // The agent logs its own error.
-    if agent.status().is_ok_and(|status| status.success()) {
+    if agent(options, "--bootstrap-only")
+        .status()
+        .is_ok_and(|status| status.success())
+    {
         Daemons::start(Duration::ZERO)
     } else if Path::new(CONFIGURATION).exists() {
         log("keeping the saved configuration");

@@ -30,7 +30,7 @@ const OVERHEAD: u64 = 16 << 20;
 
 /// The lists and their files. FRRConfigurations come first, so that their passwords are known when messages are redacted.
 /// Likewise, selectors come before the pods whose labels they use.
-pub(super) const KINDS: [(Kind, &str); 26] = [
+pub(super) const KINDS: [(Kind, &str); 27] = [
     (Kind::FrrConfiguration, "frrconfigurations.json"),
     (Kind::Node, "nodes.json"),
     (Kind::NodeRoutes, "noderoutes.json"),
@@ -61,6 +61,7 @@ pub(super) const KINDS: [(Kind, &str); 26] = [
     (Kind::EgressFirewall, "egressfirewalls.json"),
     (Kind::EgressQos, "egressqoses.json"),
     (Kind::EgressService, "egressservices.json"),
+    (Kind::Vtep, "vteps.json"),
     (Kind::Service, "services.json"),
     (Kind::EndpointSlice, "endpointslices.json"),
     (Kind::Pod, "pods.json"),
@@ -156,6 +157,7 @@ impl Archive {
                 | Kind::UserDefinedNetwork
                 | Kind::EgressQos
                 | Kind::EgressService
+                | Kind::Vtep
         );
         if (is_newer || kind.is_admin_policy()) && !self.files.contains_key(file) {
             return Ok(Answer::NotInstalled);

@@ -160,6 +160,14 @@ impl<'a> NodeEvidence<'a> {
         reports::condition(&status.conditions, kind, "False")
     }
 
+    /// The current condition of each of its EVPN networks.
+    pub(crate) fn evpn(&self) -> impl Iterator<Item = (&'a str, &'a Condition)> + use<'a> {
+        let status = self.routes.filter(|_| !self.routes_are_stale());
+        let conditions = status.into_iter().flat_map(|status| &status.conditions);
+        conditions
+            .filter_map(|condition| Some((condition.type_.strip_prefix(reports::EVPN)?, condition)))
+    }
+
     /// Its report that OVN-Kubernetes' own route advertisements are on.
     pub(crate) fn ovn_advertisements(&self) -> Option<String> {
         let networks = self.current_networks().iter();

@@ -88,11 +88,27 @@ impl<'e, 'a> Examination<'e, 'a> {
             self.unreported_networks();
             self.missing_subnets();
             self.pod_network();
+            self.evpn();
             for (finding, effects) in super::hosts::faults(self.node) {
                 self.push(finding, effects);
             }
         }
         self.findings
+    }
+
+    fn evpn(&mut self) {
+        for (network, condition) in self
+            .node
+            .evpn()
+            .filter(|(_, condition)| condition.status == "False")
+        {
+            let finding = Finding::reported(condition).in_network(Some(network));
+            if [Cause::EvpnDevicesMissing, Cause::EvpnFamilyMissing].contains(&finding.kind()) {
+                self.explained
+                    .add(self.node.name, Effect::Traffic, Some(network));
+            }
+            self.push(finding, &[]);
+        }
     }
 
     fn add(&mut self, cause: Cause, message: impl Into<String>, effects: &[Effect]) {

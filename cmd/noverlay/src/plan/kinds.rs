@@ -65,6 +65,7 @@ const KINDS: &[(&str, &str, Preview)] = &[
     (OVN, "RouteAdvertisements", Preview::Simulated),
     (OVN, "ClusterUserDefinedNetwork", Preview::Simulated),
     (OVN, "UserDefinedNetwork", Preview::Simulated),
+    (OVN, "VTEP", Preview::Simulated),
     (OVN, "EgressIP", Preview::Simulated),
     ("k8s.cni.cncf.io", "NetworkAttachmentDefinition", Preview::Simulated),
     ("operator.openshift.io", "Network", Preview::Simulated),
@@ -142,6 +143,8 @@ pub(super) fn review(
             }
         }
     }
+    out.problems
+        .extend(vtep_problems(settings, &world, objects));
     for ((feature, key), text) in unsupported::plan(&world) {
         out.warnings
             .push(format!("{} {}: {text}", feature.kind().1, key.name));
@@ -150,6 +153,16 @@ pub(super) fn review(
         out.warnings.extend(budgets(objects));
     }
     out
+}
+
+fn vtep_problems(settings: &Settings, world: &World, objects: &Objects) -> Vec<String> {
+    let conditions = offline::vteps(settings, world, objects)
+        .conditions
+        .into_iter();
+    let refused = conditions.filter(|(_, accepted)| !accepted.status);
+    refused
+        .map(|(name, accepted)| format!("VTEP {name}: {}: {}", accepted.reason, accepted.message))
+        .collect()
 }
 
 fn logging_problem(kind: &str, preview: Preview, object: &Value) -> Option<String> {

@@ -12,7 +12,8 @@ use similar::TextDiff;
 use crate::secrets;
 
 /// The kinds that are read from a cluster. An object of another kind may exist without the plan knowing it.
-const READ: [&str; 15] = [
+const READ: [&str; 16] = [
+    kind::VTEP,
     "EgressQoS",
     "EgressService",
     "NetworkPolicy",

@@ -34,6 +34,9 @@ pub(super) fn render(router: &Router<'_>) -> anyhow::Result<String> {
     out += &format!("router bgp {}\n", router.asn);
     for one in router.peerings {
         out += &neighbor(one, one.known_neighbor()?, filters.limit);
+        if one.options.has_evpn {
+            out += &evpn(one, one.known_neighbor()?);
+        }
     }
     Ok(out + "exit\n")
 }
@@ -100,4 +103,11 @@ fn neighbor(one: &Peering, name: &str, limit: usize) -> String {
         out += " exit-address-family\n";
     }
     out
+}
+
+fn evpn(one: &Peering, name: &str) -> String {
+    let lines =
+        std::iter::once("activate").chain(one.is_internal().then_some("route-reflector-client"));
+    let lines = String::from_iter(lines.map(|line| format!("  neighbor {name} {line}\n")));
+    format!(" address-family l2vpn evpn\n{lines} exit-address-family\n")
 }

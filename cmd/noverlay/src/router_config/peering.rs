@@ -1,6 +1,6 @@
 //! Turns the nodes' FRR configurations into the router's view of each session.
 //! Invariant: a pod subnet stands for all node subnets of its network, so filters need no change when a node joins.
-//! Not here: neighbors and filters in raw configuration.
+//! Not here: neighbors and filters in raw configuration, apart from the generated EVPN lines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -92,6 +92,7 @@ pub(super) struct Options {
     pub(super) graceful_restart: bool,
     pub(super) multihop: bool,
     pub(super) has_password: bool,
+    pub(super) has_evpn: bool,
 }
 
 impl Options {
@@ -195,7 +196,8 @@ pub(super) fn all(
     let pods = Vec::from_iter(
         Ranges::all(world)
             .into_values()
-            .flat_map(|ranges| ranges.list),
+            .flat_map(|ranges| ranges.list)
+            .chain(super::evpn::vtep_ranges(world)),
     );
     let own = BTreeSet::from_iter(documents.nodes.values().flat_map(Node::own_addresses));
     let mut out = Vec::new();
@@ -241,6 +243,12 @@ fn drop_bootstrap_prefixes(
     problems: &mut Vec<String>,
 ) {
     let objects = documents.bootstrap.get(&node.name).into_iter().flatten();
+    for prefix in objects
+        .clone()
+        .flat_map(|object| frr::api_server::prefixes(object))
+    {
+        problems.push(format!("the bootstrap file of node {} advertises the API server's address {prefix}; add it to the filter yourself if you expect it", node.name));
+    }
     let prefixes = objects
         .flat_map(|object| &object.routers)
         .flat_map(|router| &router.prefixes);
@@ -315,6 +323,7 @@ fn peering(
                 session.ebgp_multi_hop
             },
             has_password: session.password.is_some(),
+            has_evpn: super::evpn::is_active(config, router, neighbor),
         },
         advertised: neighbor
             .advertise

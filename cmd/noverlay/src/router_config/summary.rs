@@ -53,7 +53,12 @@ fn option_rows(options: &Options, row: &mut impl FnMut(&str, &str)) {
     let families = options
         .families
         .iter()
-        .map(|family| format!("IP{} unicast", family.version()));
+        .map(|family| format!("IP{} unicast", family.version()))
+        .chain(
+            options
+                .has_evpn
+                .then(|| "L2VPN EVPN (keep next hops and extended communities)".to_owned()),
+        );
     row("Families", &Vec::from_iter(families).join(", "));
     row(
         "Connection",

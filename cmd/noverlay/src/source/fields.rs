@@ -151,6 +151,7 @@ const fn of(kind: Kind) -> &'static Fields {
         | Kind::ClusterUserDefinedNetwork
         | Kind::UserDefinedNetwork
         | Kind::EgressIp
+        | Kind::Vtep
         | Kind::EgressService => &CUSTOM,
         Kind::FrrNodeState => &FRR_NODE_STATE,
         Kind::BgpSessionState => &SESSION,

@@ -129,6 +129,7 @@ impl Kind {
                 "BaselineAdminNetworkPolicy",
             ),
             Self::EgressFirewall => (OVN, "EgressFirewall"),
+            Self::Vtep => (OVN, "VTEP"),
             Self::EgressQos => (OVN, "EgressQoS"),
             Self::EgressService => (OVN, "EgressService"),
         }

@@ -47,6 +47,7 @@ pub(super) async fn read(store: &Store, openshift: bool) -> anyhow::Result<offli
         Kind::UserDefinedNetwork,
         Kind::EgressQos,
         Kind::EgressService,
+        Kind::Vtep,
     ] {
         add(store, kind, &mut out).await?;
     }

@@ -64,7 +64,9 @@ impl Report {
             "MESSAGE",
         ]);
         for n in &self.networks {
-            let transport = n.transport.map(|transport| format!("{transport:?}"));
+            let transport = n
+                .transport
+                .map(|transport| format!("{transport:?}").replace("Evpn", "EVPN"));
             let routing = n.routing.map(|routing| format!("{routing:?}"));
             let subnets = n.nodes_with_subnets;
             add_row(

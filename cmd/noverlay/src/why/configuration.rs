@@ -80,6 +80,10 @@ impl Context<'_> {
             return STEP.skipped(format!("{name} is not ready to advertise ({reason})"));
         }
         let objects = self.configurations(end);
+        if let Some(evpn) = &self.network.evpn {
+            return Self::evpn_configuration(evpn, name, &objects)
+                .unwrap_or_else(|| not_advertised(name, &self.network.name, false));
+        }
         let (mut names, mut peers) = (BTreeSet::new(), BTreeSet::new());
         for subnet in &end.subnets {
             let originates = |router: &&Router| includes(router.prefixes.as_ref(), subnet);
@@ -133,7 +137,8 @@ impl Context<'_> {
 impl Walk<'_> {
     pub(super) fn frr_configuration(&self) -> Step {
         let mut step = self.context.advertising(self.to, |_| true);
-        if step.state == StepState::Passed {
+        // toReceive does not filter EVPN routes.
+        if step.state == StepState::Passed && self.context.network.evpn.is_none() {
             step = self.receiving(&step.evidence);
         }
         if step.has_failed() && self.has_kernel_routes() {
@@ -191,7 +196,7 @@ impl Walk<'_> {
 }
 
 /// `may_be_raw`: raw configuration could advertise the subnet.
-fn not_advertised(node: &str, subnet: &Prefix, may_be_raw: bool) -> Step {
+fn not_advertised(node: &str, subnet: &impl std::fmt::Display, may_be_raw: bool) -> Step {
     let evidence = format!("no FRRConfiguration of {node} advertises {subnet}");
     if may_be_raw {
         let step = STEP.unknown(evidence + ", unless its raw configuration does");

@@ -34,9 +34,16 @@ impl Context<'_> {
             .as_ref()
             .filter(|step| step.has_failed())
             .map_or(UNKNOWN, |_| Delivery::Lost);
+        let (lookup, skipped) = match self.network.evpn {
+            Some(_) => (
+                "show vrf VRF match",
+                "the fabric must advertise the host over EVPN",
+            ),
+            None => ("get", "the default route suffices"),
+        };
         let outbound = [
             network.clone(),
-            route.run_on(name, &format!("ip route get {address}")),
+            route.run_on(name, &format!("ip route {lookup} {address}")),
             imported.run_on(name, &format!("ovn-nbctl lr-route-list {router}")),
             egress
                 .clone()
@@ -61,12 +68,7 @@ impl Context<'_> {
             inbound.extend(self.advertised_to_routers(end));
         }
         [
-            Direction::new(
-                (label, address),
-                &outbound,
-                "the default route suffices",
-                sent,
-            ),
+            Direction::new((label, address), &outbound, skipped, sent),
             Direction::new((address, label), &inbound, otherwise, delivery),
         ]
     }
@@ -141,7 +143,7 @@ impl Context<'_> {
             configured.evidence += " to a router";
             let fix = "Peer with your routers, give them static routes, or enable outbound SNAT.";
             configured = configured.fix(fix).docs(Section::EXTERNAL);
-        } else if end.subnets.is_empty() {
+        } else if end.subnets.is_empty() && self.network.evpn.is_none() {
             configured = StepName::FrrConfiguration.unknown("the node has no subnet of its own");
         }
         let routers = self.sessions(end, |session| session.peer.is_none());
@@ -162,6 +164,10 @@ impl Context<'_> {
                     step.evidence
                 )),
             };
+        }
+        if let Some(fault) = self.evpn_fault(end) {
+            steps.retain(|step| step.step != fault.step);
+            steps.push(fault);
         }
         steps
     }

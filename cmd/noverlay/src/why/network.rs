@@ -37,6 +37,8 @@ pub(super) struct Network<'a> {
     pub(super) advertisements: Vec<&'a RouteAdvertisements>,
     /// Whether one of them advertises in a VRF other than the default one.
     pub(super) uses_vrf: bool,
+    /// Only in build mode.
+    pub(super) evpn: Option<model::evpn::Evpn>,
 }
 
 impl<'a> Network<'a> {
@@ -49,6 +51,7 @@ impl<'a> Network<'a> {
             outbound_snat: None,
             advertisements: Vec::new(),
             uses_vrf: false,
+            evpn: None,
         };
         let short = tenant::object_of(name);
         let mut objects = snapshot.networks.iter();
@@ -57,7 +60,12 @@ impl<'a> Network<'a> {
             default_transport(snapshot)
         } else if let Some(object) = objects.find(|o| o.metadata.name == short) {
             let changed = crate::facts::networks::changed_transport(object, &snapshot.attachments);
-            let object = api::read_cudn(object);
+            let object = if is_adopt_mode(snapshot) {
+                api::read_cudn(object)
+            } else {
+                api::read_cudn_with_evpn(object)
+            };
+            network.evpn = model::evpn::Evpn::of(&object.annotations);
             let granted = granted_advertisements(snapshot, &object.name);
             network.select(snapshot, |ra| {
                 object.is_selected_by(ra) || granted.contains(&ra.name)
@@ -106,7 +114,7 @@ impl<'a> Network<'a> {
                 && selects(&decoded)
             {
                 self.advertisements.push(object);
-                self.uses_vrf |= decoded.target_vrf != TargetVrf::Default;
+                self.uses_vrf |= self.evpn.is_none() && decoded.target_vrf != TargetVrf::Default;
             }
         }
     }

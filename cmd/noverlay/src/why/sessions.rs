@@ -25,7 +25,7 @@ impl Walk<'_> {
         });
         let is_direct = direct.iter().any(|(_, sessions)| !sessions.is_empty());
         let steps = direct.map(|(end, sessions)| {
-            if is_direct {
+            if is_direct && self.context.network.evpn.is_none() {
                 judge(end, &sessions)
             } else {
                 judge(end, &self.context.uplinks(end))

@@ -151,6 +151,8 @@ impl Walk<'_> {
             let steps = vec![network, self.snat()];
             let otherwise = "the underlay carries packets to a node's own address".to_owned();
             (steps, otherwise, self.host_delivery())
+        } else if self.context.network.evpn.is_some() && !self.context.network.is_layer3 {
+            self.bridged(network)
         } else {
             (self.routed(network), String::new(), self.delivery())
         };
@@ -210,6 +212,7 @@ impl Walk<'_> {
         }
         let transport = match carrier {
             Carrier::Overlay => "overlay",
+            Carrier::NoOverlay if self.context.network.evpn.is_some() => "EVPN",
             Carrier::NoOverlay => "no overlay",
             Carrier::Unknown => "transport unknown",
         };
@@ -268,6 +271,7 @@ impl Walk<'_> {
                 }
             };
             is_ours
+                && !self.is_about_other_vteps(finding)
                 && ![Cause::Probing, Cause::EgressIpsNotProgrammed].contains(&finding.kind())
                 && finding.kind().entry().scope != Scope::NewPods
                 && finding.network.as_deref().is_none_or(|n| n == network)

@@ -86,6 +86,8 @@ pub(crate) fn plan(
         }
         let remote = claims
             .iter()
+            // In a MAC-VRF, remote pods are behind the bridge.
+            .filter(|_| built.network.has_tunnels())
             .filter(|(_, claim)| !is_own(claim) && claim.network == network.as_str());
         let remote = remote.filter_map(|(name, claim)| {
             let key = key_of(name).filter(|key| {

@@ -18,6 +18,7 @@ fn networks(subnets: &[&str], excluded: &[&str]) -> Networks {
     let mut networks = crate::testing::networks();
     let network = &mut networks.built.get_mut(&RED.into()).unwrap().network;
     network.id = 7;
+    network.transport = model::network::Transport::Geneve;
     network.subnets = parse(subnets)
         .into_iter()
         .map(|cidr| ClusterSubnet {

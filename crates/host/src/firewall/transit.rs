@@ -17,11 +17,12 @@ const HOOKS: [&str; 3] = ["prerouting", "forward", "postrouting"];
 /// Whether an nftables table with this name belongs to the pod network.
 #[must_use]
 pub fn is_own_table(name: &str) -> bool {
-    const SUFFIXES: [&str; 8] = [
+    const SUFFIXES: [&str; 9] = [
         "",
         "-boot",
         "-dns",
         "-egress",
+        "-evpn",
         "-fast-path",
         "-host-clients",
         "-host-ports",

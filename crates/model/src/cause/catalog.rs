@@ -66,6 +66,7 @@ const PREVENTS: &str = "ovn-kubernetes-prevents-the-switch";
 const UNBUILT: &str = "a-network-is-not-built-on-a-node";
 const PROBES: &str = "probes-give-no-result";
 const DIRECT: &str = "the-direct-path-is-not-used";
+const EVPN: &str = "an-evpn-network-does-not-work";
 const HOST: &str = "other-software-on-a-node-interferes";
 const DAEMON: &str = "a-daemon-is-not-ready";
 
@@ -247,6 +248,18 @@ catalog! {
         "Allow the router's aggregate or default route in the FRRConfiguration's toReceive, or let the router send each node's subnet.";
     BgpRoutesNotSent = "BgpRoutesNotSent", Pair, KernelRoute, Routing, ROUTER,
         "On the router, check the causes that the message lists. noverlay router-config prints what it must accept and send.";
+    EvpnDevicesMissing = "EvpnDevicesMissing", Node, Network, Routing, EVPN,
+        "Check the VTEP's Accepted condition, and that no other VXLAN device of the node has the VNI.";
+    EvpnFamilyMissing = "EvpnFamilyMissing", Node, Session, Routing, EVPN,
+        "Activate the address family l2vpn evpn for the node on that router.";
+    VtepUnreachable = "VtepUnreachable", Node, KernelRoute, Routing, EVPN,
+        "Let the routers and toReceive pass the routes of all VTEPs, and allow ICMP echo between them.";
+    RouteTargetMismatch = "RouteTargetMismatch", Node, KernelRoute, Routing, EVPN,
+        "Let the other VTEP export and import the network's route target.";
+    VtepMtuTooSmall = "VtepMtuTooSmall", Node, Probe, Routing, EVPN,
+        "Raise the MTU between the VTEPs, or recreate the network with a smaller mtu.";
+    VxlanLost = "VxlanLost", Node, Probe, Routing, EVPN,
+        "Allow UDP port 4789 between the VTEPs, and let the routers pass EVPN routes between the nodes.";
     RouteMissing = "RouteMissing", Pair, KernelRoute, Routing, KERNEL,
         "Check the BGP filters of both nodes, and of the routers between them.";
     PeersUnreachable = "PeersUnreachable", Pair, Probe, Routing, LOST,

@@ -13,6 +13,7 @@ mod advertised;
 mod blast_radius;
 mod cluster;
 mod compare;
+mod evpn;
 mod networks;
 mod nodes;
 mod repair;

@@ -91,7 +91,7 @@ fn unserved() -> [(&'static str, Value, Value, &'static str); 3] {
             "evpn",
             json!({"network": {"topology": "Layer3", "layer3": layer3, "transport": "EVPN", "evpn": vrf}}),
             evpn,
-            "transport EVPN is not supported",
+            "transport EVPN needs",
         ),
         (
             "local",

@@ -31,6 +31,8 @@ pub(crate) struct Facts<'a> {
     pub(super) egress: EgressIps<'a>,
     /// What VRFs must not take over from one another.
     pub(super) isolation: Isolation,
+    pub(super) evpn: BTreeMap<NetworkName, model::evpn::Evpn>,
+    pub(super) vteps: Option<&'a crate::vteps::Vteps>,
     owned: BTreeMap<&'a str, Vec<Generated<'a>>>,
     /// What those originate, by their label.
     originated: BTreeMap<&'a str, Originated<'a>>,
@@ -54,6 +56,8 @@ impl<'a> Facts<'a> {
         Self {
             unfit,
             excluded: by_network,
+            evpn: crate::evpn::networks(world),
+            vteps: None,
             ranges,
             originated,
             egress: EgressIps::of(world, owned.values().flatten().copied()),

@@ -3,6 +3,7 @@
 //! Invariant: a node that cannot be read keeps what it has.
 //! Not here: what an object of a node says (`object`), conditions, conflicts.
 
+mod evpn;
 mod object;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -179,7 +180,7 @@ impl<'a, 'f> Maker<'a, 'f> {
         }
         // A node that awaits to be ready has its sessions by the sources themselves.
         let mut said = announced.clone();
-        said.retain(|_, list| !list.is_empty());
+        said.retain(|name, list| !list.is_empty() && self.check_vtep(node, name));
         let (mut any, mut without) = (false, Vec::new());
         let mut routed: BTreeSet<&'a NetworkName> = BTreeSet::new();
         for source in self.sources.clone() {
@@ -196,7 +197,7 @@ impl<'a, 'f> Maker<'a, 'f> {
                 self.used.insert(&source.key);
                 continue;
             }
-            match self.object(source, node, &said, &mut routed) {
+            match self.object_with_evpn(source, node, &said, &mut routed) {
                 Ok(object) => {
                     self.used.insert(&source.key);
                     self.want(node, object);
@@ -405,7 +406,14 @@ impl<'a, 'f> Maker<'a, 'f> {
             let Some(vrf) = self.selection.networks.get(name).map(Served::own_vrf) else {
                 continue;
             };
-            if self.routed.contains(name) {
+            if self.facts.evpn.contains_key(*name) {
+                let text = format!(
+                    "network {name}: EVPN needs an IPv4 or unnumbered neighbor in the default VRF of a selected FRRConfiguration"
+                );
+                nodes
+                    .iter()
+                    .for_each(|node| self.draft.left_out.node(node, &text));
+            } else if self.routed.contains(name) {
                 let text = format!(
                     "network {name}: no selected FRRConfiguration has a router for its VRF {vrf}"
                 );

@@ -231,10 +231,27 @@ fn one<'a>(world: &'a World, ra: &RouteAdvertisements) -> Result<Selection<'a>, 
         // A label that somebody copied makes no other network part of the fabric.
         let is_meant = !of_fabric || is_its_network(ra, cudn);
         if is_meant && cudn.is_selected_by(ra) {
-            selection.take(world, cudn);
+            match evpn_obstacle(ra, cudn) {
+                Some(why) => selection
+                    .left_out
+                    .field(&format!("network {}", cudn.network_name()), &why),
+                None => selection.take(world, cudn),
+            }
         }
     }
     consistent(world, ra, selection)
+}
+
+fn evpn_obstacle(ra: &RouteAdvertisements, cudn: &ClusterUserDefinedNetwork) -> Option<String> {
+    let evpn = model::evpn::Evpn::of(&cudn.annotations)?;
+    if let Err(why) = &cudn.network {
+        return Some(why.clone());
+    }
+    if ra.target_vrf != TargetVrf::Auto {
+        return Some("its transport is EVPN, which needs spec.targetVRF auto".to_owned());
+    }
+    let unusable = || format!("its VTEP {} does not exist or is not accepted", evpn.vtep);
+    evpn.cidrs.is_empty().then(unusable)
 }
 
 /// Whether an RA of the fabric is this network's.

@@ -66,8 +66,12 @@ fn managed<'a>(world: &'a World, drafts: &Drafts<'_>) -> Vec<Entry<'a>> {
 
 fn unmanaged<'a>(world: &'a World, drafts: &Drafts<'_>) -> Vec<Entry<'a>> {
     let vrfs = Vrfs::of(world);
+    let evpn = crate::evpn::networks(world);
     let is_unmanaged = |network: &&Network| {
-        let options = network.transport.no_overlay();
+        let options = network
+            .transport
+            .no_overlay()
+            .filter(|_| !evpn.contains_key(&network.name));
         options.is_some_and(|options| options.routing == Routing::Unmanaged)
     };
     let mut out = Vec::new();

@@ -29,7 +29,7 @@ use model::ovs::{INTEGRATION_BRIDGE, InternalPort};
 use model::path::PodPath;
 use model::route::{MAIN_TABLE, TableId};
 
-use crate::datapath::Exit;
+use crate::datapath::{Exit, stays_isolated};
 use crate::snapshot::{NetworkView, Snapshot, Vrf, mac_of, of_family};
 
 /// Packet mark of a network of users (OVN-Kubernetes: 4096 + id).
@@ -91,9 +91,17 @@ pub fn isolation(snapshot: &Snapshot, view: NetworkView<'_>) -> Entries {
         .map(|(_, other)| &other.share.network)
         .chain(unknown);
     let is_loose = !view.node.strict_isolation && view.share.network.advertised.default_vrf;
+    let is_foreign = |subnet: Prefix| {
+        !view
+            .share
+            .network
+            .prefixes()
+            .any(|own| own.overlaps(&subnet))
+    };
     let others = networks.filter(|other| {
-        other.name != *view.name()
-            && (other.name.is_default() || other.advertised.default_vrf && !is_loose)
+        let may_have_routes = other.advertised.default_vrf
+            || stays_isolated(other) && other.prefixes().all(is_foreign);
+        other.name != *view.name() && (other.name.is_default() || may_have_routes && !is_loose)
     });
     let route = |to| {
         let key = KernelKey::Route {

@@ -227,7 +227,7 @@ fn host_drop(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
     for family in Family::ALL {
         let name = format!("advertised-udn-subnets-{}", family.version());
         let ip = nft_family(family);
-        let advertised = views.iter().filter(|view| view.is_advertised());
+        let advertised = views.iter().filter(|view| view.is_isolated_by_subnet());
         let users = advertised.filter(|view| !view.name().is_default());
         let subnets = users.flat_map(|view| view.share.network.prefixes());
         let elements: BTreeSet<Prefix> = subnets.filter(|s| s.family() == family).collect();

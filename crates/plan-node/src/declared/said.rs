@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use model::evpn::Evpn;
 use model::names::{NetworkName, ObjectKey};
 use model::network::{IN_FORCE, Network, Topology};
 use model::problem::Problem;
@@ -144,7 +145,9 @@ fn of_users(key: &ObjectKey, name: &NetworkName, attachment: &Attachment) -> Opt
         }
         (None, None) => return Some(Said::Waits(problem(MALFORMED, "no spec.config".to_owned()))),
     };
-    if let Some((reason, why)) = unsupported(&described) {
+    if let Some((reason, why)) =
+        unsupported(&described, Evpn::of(&attachment.annotations).is_some())
+    {
         return Some(Said::Refused(problem(reason, why)));
     }
     Some(match with_annotations(attachment, name, described) {
@@ -202,17 +205,15 @@ fn with_annotations(
 }
 
 /// Why a network is not built, with the reason of the problem.
-fn unsupported(network: &UserNetwork) -> Option<(&'static str, String)> {
+fn unsupported(network: &UserNetwork, is_evpn: bool) -> Option<(&'static str, String)> {
     match (network.transport, network.topology) {
         (_, Topology::Layer3) => None,
-        (UserTransport::NoOverlay { .. }, Topology::Layer2) => {
+        (UserTransport::NoOverlay { .. }, Topology::Layer2) if !is_evpn => {
             let why = "spec.config: topology is layer2, but transport noOverlay requires layer3";
             Some((UNSUPPORTED, why.to_owned()))
         }
-        (UserTransport::Unset | UserTransport::Geneve, Topology::Layer2) => {
-            model::user_network::layer2::unsupported(network)
-                .map(|why| (LAYOUT, format!("spec.config: {why}")))
-        }
+        (_, Topology::Layer2) => model::user_network::layer2::unsupported(network)
+            .map(|why| (LAYOUT, format!("spec.config: {why}"))),
     }
 }
 

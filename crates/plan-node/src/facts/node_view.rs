@@ -31,7 +31,8 @@ impl Memory {
         let node_addresses = sure.chain(annotated).collect();
         // One that was an overlay may still be built as one.
         let built = self.shares.values().map(|share| &share.network);
-        let has_overlay = (networks.iter().chain(built)).any(Network::has_tunnels);
+        let has_overlay = (networks.iter().chain(built))
+            .any(|network| network.has_tunnels() || network.layer2.is_some());
         let services = has_users.then(|| self.usable_services(networks, is_usable));
         let services = services.or_else(|| self.load_balancers_only());
         let remotes = has_overlay.then(|| self.remotes.clone());

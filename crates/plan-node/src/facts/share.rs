@@ -80,7 +80,7 @@ impl Memory {
     ) -> (Share, Option<NotYet>) {
         let name = &network.name;
         let is_layer2 = network.topology == Topology::Layer2;
-        let has_overlay = network.transport == Transport::Geneve;
+        let has_overlay = self.is_encapsulated(network);
         if is_layer2 != network.layer2.is_some() || (is_layer2 && !has_overlay) {
             return self.without(network, NotYet::Transport(name.clone()));
         }
@@ -166,6 +166,9 @@ impl Memory {
             Transport::Geneve if network.tunneling.original.is_none() => {
                 self.above_tunnels(network, own_mtu)
             }
+            Transport::NoOverlay(_) if self.is_encapsulated(network) => {
+                super::evpn::above_vxlan(network, own_mtu)
+            }
             Transport::Geneve | Transport::NoOverlay(_) => above_link(network, machine, own_mtu),
         };
         match (too_large, self.standing_mtu(network, machine)) {
@@ -189,9 +192,13 @@ impl Memory {
         share.or_else(|| Some(port?.mtu))
     }
 
+    fn is_encapsulated(&self, network: &Network) -> bool {
+        network.transport == Transport::Geneve || self.evpn.contains(&network.name)
+    }
+
     /// An overlay that leaves less than its IPv6 needs.
     fn too_small(&self, network: &Network, mtu: u32) -> Option<NotYet> {
-        let has_overlay = network.transport == Transport::Geneve;
+        let has_overlay = self.is_encapsulated(network);
         let with_ipv6 = network.families().contains(&Family::V6);
         let underlay = LEAST_WITH_IPV6 + self.overhead(network);
         (has_overlay && with_ipv6 && mtu < LEAST_WITH_IPV6)
@@ -209,6 +216,7 @@ impl Memory {
     /// The bytes by which the default pod MTU is below the hosts'.
     fn overhead(&self, network: &Network) -> u32 {
         match network.original_transport() {
+            Original::NoOverlay if self.evpn.contains(&network.name) => model::evpn::OVERHEAD,
             Original::NoOverlay => 0,
             Original::Geneve => self.tunnel_overhead(),
         }

@@ -227,7 +227,7 @@ impl NetworkView<'_> {
     pub(crate) fn balances_through_vrf(&self) -> bool {
         let Datapath { exit, carrier, .. } = self.datapath();
         match carrier {
-            Carrier::Geneve | Carrier::Underlay => false,
+            Carrier::Geneve | Carrier::Underlay | Carrier::MacVrf => false,
             Carrier::OwnVrf => exit.is_host() && self.node.has_load_balancers(),
         }
     }
@@ -265,5 +265,17 @@ impl NetworkView<'_> {
         let own = self.share.host_subnets.iter();
         let own = own.filter(|subnet| subnet.family() == family);
         own.map(Prefix::bits).max().unwrap_or(0)
+    }
+}
+
+impl NetworkView<'_> {
+    /// Whether nodes drop other networks' traffic to its subnets. A MAC-VRF shares them with external hosts, so the routers decide.
+    pub(crate) fn is_isolated_by_subnet(&self) -> bool {
+        match self.datapath().carrier {
+            Carrier::Geneve | Carrier::Underlay | Carrier::OwnVrf => {
+                self.is_advertised() || crate::datapath::stays_isolated(&self.share.network)
+            }
+            Carrier::MacVrf => false,
+        }
     }
 }

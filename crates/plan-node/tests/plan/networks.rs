@@ -299,6 +299,38 @@ fn loose_isolation_leaves_networks_to_the_physical_network() {
 }
 
 #[test]
+fn a_network_that_returned_to_geneve_stays_isolated() {
+    let guards = |original| {
+        let (mut node, mut shares) = (mk_view(1).node, three());
+        node.gateway.host_interface = Some("eth0".to_owned());
+        shares[2].host_subnets = vec!["10.201.1.0/24".parse().unwrap()];
+        let red = &mut shares[2].network;
+        red.subnets[0].cidr = "10.201.0.0/16".parse().unwrap();
+        red.transport = model::network::Transport::Geneve;
+        red.advertised.default_vrf = false;
+        red.tunneling.original = original;
+        shares[1].vrf = Some(plan_node::snapshot::Vrf {
+            device: "blue".to_owned(),
+            table: 1001,
+        });
+        let snapshot = mk_snapshot(&node, &shares);
+        let (plan, (_, blue)) = (plan_node::plan(&snapshot), snapshot.here().next().unwrap());
+        let routes = plan_node::kernel::isolation(&snapshot, blue);
+        [
+            format!("{routes:?}"),
+            format!("{:?}", plan.north[&Owner::Node]),
+            format!("{:?}", plan.nft.sets["advertised-udn-subnets-v4"]),
+        ]
+        .map(|text| text.contains("10.201.0.0"))
+    };
+    assert_eq!(guards(None), [false; 3]);
+    assert_eq!(
+        guards(Some(model::tunneling::Original::NoOverlay)),
+        [true; 3]
+    );
+}
+
+#[test]
 fn a_network_over_its_own_vrfs_interfaces_shares_no_uplink() {
     let mut shares = three();
     let (snapshot, plan) = mk(&shares);

@@ -41,11 +41,22 @@ systemctl restart noverlay-frr
 rm -rf $root.old
 sync
 
+# Such a node needs no BGP route.
+only_advertises() {
+    grep -q noverlay.io/api-server-address $file && [ -n "$(ip -4 route show default; ip -6 route show default)" ]
+}
+has_session() {
+    nsenter --target "$(systemctl show --value -p MainPID noverlay-frr)" --mount --root \
+        vtysh -d bgpd -c 'show bgp summary json' 2>/dev/null | grep -q '"Established"'
+}
 for _ in $(seq 60); do
     sleep 2
     systemctl --quiet is-active noverlay-frr || break
     if [ -n "$(ip -4 route show proto bgp; ip -6 route show proto bgp)" ]; then
         echo "noverlay-frr.service is running, and the node has BGP routes"
+        exit 0
+    elif only_advertises && has_session; then
+        echo "noverlay-frr.service is running, and the node has a BGP session"
         exit 0
     fi
 done

@@ -170,8 +170,13 @@ pub(crate) fn remove(lab: &Lab, namespace: &str, name: &str) -> Result<()> {
 /// Creates the Pod, with its namespace and ServiceAccount, and returns it.
 fn create(lab: &Lab, spec: &Spec) -> Result<Value> {
     let (namespace, name) = (&spec.namespace, &spec.name);
+    // An apply would remove the labels that a client-side apply has set.
+    if let Err(error) = kubectl(lab).args(["create", "namespace", namespace]).run()
+        && !format!("{error:#}").contains("AlreadyExists")
+    {
+        return Err(error);
+    }
     let items = json!({"apiVersion": "v1", "kind": "List", "items": [
-        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}},
         {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"namespace": namespace, "name": "default"}},
         {"apiVersion": "v1", "kind": "Pod",
          "metadata": {"namespace": namespace, "name": name, "labels": spec.labels},

@@ -4,6 +4,7 @@ mod beside;
 mod beside_vrf;
 mod changes;
 mod dual_homed;
+mod evpn;
 mod ipv6_off;
 mod isolation;
 mod machine;

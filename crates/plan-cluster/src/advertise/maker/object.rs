@@ -96,7 +96,7 @@ impl<'a> Maker<'a, '_> {
     }
 
     /// The object with these routers and this text for FRR.
-    fn assembled(
+    pub(super) fn assembled(
         &self,
         source: &FrrConfiguration,
         node: &Node,
@@ -295,7 +295,7 @@ pub(in crate::advertise) fn leaking(
 ///
 /// frr-k8s merges routers by that text, while FRR has one router for both. A neighbor under both spellings gets two pairs of
 /// route-maps, and FRR uses only one pair.
-fn spelled_like(source: &FrrConfiguration, mut routers: Vec<Router>) -> Vec<Router> {
+pub(super) fn spelled_like(source: &FrrConfiguration, mut routers: Vec<Router>) -> Vec<Router> {
     let is_imported = routers
         .iter()
         .flat_map(|r| &r.imports)

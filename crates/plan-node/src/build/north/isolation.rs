@@ -28,7 +28,10 @@ const DIRECTION: &str = "from-lport";
 #[must_use]
 pub fn plan(view: NetworkView<'_>) -> Rows {
     let mut rows_builder = RowsBuilder::of(view);
-    if view.node.strict_isolation && view.is_advertised() && !view.share.host_subnets.is_empty() {
+    if view.node.strict_isolation
+        && view.is_isolated_by_subnet()
+        && !view.share.host_subnets.is_empty()
+    {
         let families: BTreeSet<Family> = view.share.network.families();
         let matches: Vec<String> = families.iter().map(|f| foreign(view, *f)).collect();
         let matches = matches.join(" || ");

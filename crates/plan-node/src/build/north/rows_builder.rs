@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use model::nb::{Columns, OWNER, Owner, RowKey, Rows, Value};
+use model::nb::{Columns, OWNER, Owner, RowKey, Rows, Table, Value, acl_id};
 use model::network::Topology;
 
 use crate::snapshot::NetworkView;
@@ -70,6 +70,21 @@ impl RowsBuilder {
             }
         }
         self.rows.insert(key, columns);
+    }
+
+    /// Puts an ACL of the EVPN guard on a switch.
+    pub(crate) fn drop_on(&mut self, switch: &str, direction: &str, matches: String) {
+        let priority = model::numbers::acl::EVPN_GUARD;
+        let options = (direction == "from-lport")
+            .then(|| ("options", Value::entries([("apply-after-lb", "true")])));
+        let key = RowKey::child(Table::Acl, switch, acl_id(direction, priority, &matches));
+        let columns = [
+            ("direction", text(direction)),
+            ("priority", Value::Number(priority)),
+            ("match", text(matches)),
+            ("action", text("drop")),
+        ];
+        self.put(key, columns.into_iter().chain(options));
     }
 
     /// Puts a row of a table that has no `external_ids`.

@@ -68,7 +68,7 @@ pub fn plan<'a>(node: &NodeView, networks: impl Iterator<Item = NetworkView<'a>>
 
 fn put_advertised(networks: &[NetworkView<'_>], family: Family, rows_builder: &mut RowsBuilder) {
     let id = advertised_subnets_id(family);
-    let advertised = networks.iter().filter(|view| view.is_advertised());
+    let advertised = networks.iter().filter(|view| view.is_isolated_by_subnet());
     let subnets = advertised.flat_map(|view| view.share.network.prefixes());
     let subnets = subnets.filter(|subnet| subnet.family() == family);
     let ids = vec![

@@ -12,6 +12,7 @@
 
 mod bypass;
 mod layer2;
+pub(crate) mod mac_vrf;
 mod routes;
 mod transit;
 

@@ -21,6 +21,7 @@ use super::{
     CLUSTER_ROUTER, COMMIT_ALL, Route, commits_all, gateway_chassis, management_port, put_switch,
     role, route, tunnel_key,
 };
+use crate::datapath::Carrier;
 use crate::datapath::Exit;
 use crate::north::rows_builder::{RowsBuilder, text, texts};
 use crate::snapshot::{NetworkView, mac_of, of_family};
@@ -38,8 +39,19 @@ pub(super) fn plan(view: NetworkView<'_>, layer2: &Layer2, rows_builder: &mut Ro
     switch_link(view, rows_builder);
     management_port(view, rows_builder);
     gateway_link(view, rows_builder);
-    remote_gateways(view, rows_builder);
+    if uses_tunnels(view) {
+        remote_gateways(view, rows_builder);
+    } else {
+        super::mac_vrf::plan(view, rows_builder);
+    }
     routes(view, rows_builder);
+}
+
+fn uses_tunnels(view: NetworkView<'_>) -> bool {
+    match view.datapath().carrier {
+        Carrier::Geneve => true,
+        Carrier::MacVrf | Carrier::Underlay | Carrier::OwnVrf => false,
+    }
 }
 
 /// Addresses with spaces between them, as options have them.
@@ -64,10 +76,8 @@ fn roots(view: NetworkView<'_>, layer2: &Layer2, rows_builder: &mut RowsBuilder)
         ],
     );
     let switch = view.switch();
-    let config = [
-        ("interconn-ts", switch.clone()),
-        tunnel_key(layer2.switch_key),
-    ];
+    let shared = uses_tunnels(view).then(|| ("interconn-ts", switch.clone()));
+    let config = shared.into_iter().chain([tunnel_key(layer2.switch_key)]);
     rows_builder.put(
         RowKey::root(Table::Switch, switch.as_str()),
         [
@@ -87,7 +97,8 @@ fn switch_link(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
     };
     let (port, switch) = (view.switch_router_port(), view.switch());
     let chassis = gateway_chassis(view, rows_builder);
-    let advertises = of_family(&gateways, Family::V6).is_some();
+    // Router advertisements would also reach a MAC-VRF's external hosts.
+    let advertises = uses_tunnels(view) && of_family(&gateways, Family::V6).is_some();
     let columns = [
         ("name", text(&port)),
         ("mac", text(mac)),
@@ -220,7 +231,7 @@ fn routes(view: NetworkView<'_>, rows_builder: &mut RowsBuilder) {
     }
     gateway_routers(view, view.node.id, None, rows_builder);
     for (name, remote) in &view.node.remotes {
-        if remote.id != view.node.id {
+        if remote.id != view.node.id && uses_tunnels(view) {
             gateway_routers(view, remote.id, Some(name), rows_builder);
         }
     }

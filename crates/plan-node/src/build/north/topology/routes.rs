@@ -97,7 +97,12 @@ pub(super) fn host_policies(view: NetworkView<'_>, rows_builder: &mut RowsBuilde
     let addresses: BTreeSet<IpAddr> = host.chain(shared).chain(masquerade).collect();
     for address in addresses {
         let family = Family::of(address);
-        let mut subnets = view.share.network.prefixes();
+        // A VTEP address may be in the join subnet, to which pods send their replies for node ports.
+        let mut subnets = view
+            .share
+            .network
+            .prefixes()
+            .chain(view.share.network.join_subnets.iter().copied());
         let inside = subnets.any(|subnet| subnet.contains_ip(address));
         let Some(nexthop) = of_family(&management, family).filter(|_| !inside) else {
             continue;

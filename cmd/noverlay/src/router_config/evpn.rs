@@ -1,0 +1,54 @@
+//! What EVPN networks need from the routers.
+
+use frr::{NeighborConfig, NodeConfig, RouterConfig};
+use model::address::ClusterSubnet;
+use model::evpn::OVERHEAD;
+use plan_cluster::World;
+use plan_cluster::evpn::networks;
+
+/// Whether the node offers the EVPN family to this neighbor.
+pub(super) fn is_active(
+    config: &NodeConfig,
+    router: &RouterConfig,
+    neighbor: &NeighborConfig,
+) -> bool {
+    let line = format!("neighbor {} activate", neighbor.peer.as_str());
+    let blocks = config
+        .raw
+        .iter()
+        .flat_map(|raw| raw.config.split("address-family"));
+    matches!(router.vrf.as_str(), "" | "default")
+        && blocks
+            .filter(|block| block.starts_with(" l2vpn evpn"))
+            .any(|block| block.contains(&line))
+}
+
+/// One filter entry covers the VTEP addresses of all present and future nodes.
+pub(super) fn vtep_ranges(world: &World) -> impl Iterator<Item = ClusterSubnet> {
+    networks(world)
+        .into_values()
+        .flat_map(|evpn| evpn.cidrs)
+        .map(|cidr| ClusterSubnet { cidr, host_len: 32 })
+}
+
+/// The settings of the VTEPs outside the cluster, with `start` before each line.
+pub(super) fn describe(world: &World, start: &str) -> String {
+    let mut out = String::new();
+    for (name, evpn) in networks(world) {
+        out += &format!("\n{start}EVPN network {name}, for its other VTEPs\n");
+        for (kind, vrf) in [("IP-VRF", &evpn.ip_vrf), ("MAC-VRF", &evpn.mac_vrf)] {
+            out.extend(vrf.iter().map(|vrf| {
+                format!(
+                    "{start}  {kind:18}VNI {}, route target {}\n",
+                    vrf.vni,
+                    vrf.import()
+                )
+            }));
+        }
+        out += &format!(
+            "{start}  {:18}the pod MTU plus {OVERHEAD} bytes\n",
+            "Underlay MTU"
+        );
+    }
+    out
+}

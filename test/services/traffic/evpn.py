@@ -1,0 +1,221 @@
+"""EVPN networks beside an external VTEP, set up with the commands of docs/evpn.md."""
+
+import re
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from itertools import product
+from pathlib import Path
+
+from . import networks, vtep
+from .features import direct
+from .lab import NODES, Lab, Object, run
+from .objects import Endpoint, Service, create
+from .sockets import SILENCE, Peer
+from .transport import reports, set_rules
+from .vrf_lite import equal_connections_stay_apart
+from .vtep import Vtep
+
+GUIDE = Path(__file__).parents[3] / "docs/evpn.md"
+LAYER3 = networks.layer3("10.151.0.0/16", "fd51::/48")
+SUBNETS = {"subnets": ["10.160.0.0/24", "fd60::/64"], "role": "Primary"}
+RESERVED = {"reservedSubnets": ["10.160.0.200/32", "fd60::200/128"]}
+LAYER2 = {"topology": "Layer2", "layer2": SUBNETS | RESERVED}
+VXLAN = 4789
+
+
+def _follow(lab: Lab, heading: str) -> None:
+    script = re.findall(f"(?s)# {heading}\n.*?```sh\n(.*?)```", GUIDE.read_text())[0]
+    run("sh", "-ec", f'kubectl() {{ {lab.program} --name {lab.name} kubectl "$@"; }}\n{script}')
+
+
+def _create(lab: Lab, name: str, network: Object, **vnis: int) -> None:
+    options = {"vtep": "fabric"} | {key: {"vni": vni} for key, vni in vnis.items()}
+    objects = networks.cluster_network(name, network | {"transport": "EVPN", "evpn": options})
+    objects[1]["metadata"]["labels"]["fabric"] = "evpn"
+    lab.apply(objects)
+
+
+def _pods(lab: Lab, name: str, *hosts: Peer) -> list[Peer]:
+    networks.is_built(lab, f"cluster_udn_{name}")
+    pods = networks.add_pods(lab, name)
+    networks.are_connected(lab, pods)
+    for pod, host in product(pods[:2], hosts):
+        networks.are_connected(lab, [pod, host])
+    return pods
+
+
+def _has_features(lab: Lab, pods: list[Peer], number: int) -> None:
+    service = networks.has_service(lab, pods, number)
+    networks.has_node_ports(lab, [lab.outside, *pods], service)
+    networks.enforces_policies(lab, pods, service)
+    networks.cannot_reach(lab, lab.pod, pods[0])
+    networks.cannot_reach(lab, pods[0], lab.other_pod)
+    reports(lab, "Healthy")
+    ends = " ".join(pod.name.replace(".", "/") for pod in pods[:2])
+    lab.check("why", lab.noverlay(f"why {ends}"), "Healthy:")
+
+
+def _pods_cannot_send_vxlan(lab: Lab, *pods: Peer) -> None:
+    """Only the host's datagram arrives. Its VNI is unused, so that it can be counted."""
+    hosts = (lab.host, lab.other_host, lab.outside)
+    rule = f"type filter hook input priority 9; udp dport {VXLAN} @th,96,24 9 counter;"
+    targets = [("198.18.10.1", VXLAN), ("198.18.10.2", VXLAN), (vtep.ADDRESS, VXLAN)]
+    for number, host in enumerate(hosts, 90):
+        lab.on(host.name, f"nft 'table inet seen {{ chain input {{ {rule} }}; }}'")
+        create(lab, service := Service(number, [Endpoint(host, VXLAN)]))
+        frontends = (direct(host, VXLAN), service.cluster_ip, service.other_node_port)
+        targets += [(to.addresses[0], to.port) for to in frontends]
+    attempts = [*product(pods, [*targets, (vtep.GATEWAY[0], VXLAN)]), (lab.host, targets[2])]
+    for (client, target), size in product(attempts, (100, 3000)):
+        with client.open("UDP", target[0]) as sender:
+            sender.sendto(bytes.fromhex("0800000000000900").ljust(size), target)
+    for port, expected in ((VXLAN, "timeout"), (VXLAN + 1, lab.host.name)):
+        seen = lab.other_pod.ask(lab.host.addresses[0], 8080, "UDP", source_port=port)
+        lab.check(f"a reply to port {port}", seen, expected)
+    shown = "".join(lab.on(host.name, "nft list table inet seen") for host in hosts)
+    lab.check("VXLAN at the VTEPs", re.findall(r"packets (\d+)", shown), ["0", "0", "2"])
+
+
+@contextmanager
+def _loses_nothing(lab: Lab, what: str, client: Peer, *servers: Peer) -> Iterator[None]:
+    """UDP, so that no retransmission hides a loss."""
+    is_done = threading.Event()
+
+    def send(ip: str) -> None:
+        sent = received = 0
+        with client.open("UDP", ip) as stream:
+            stream.settimeout(5 * SILENCE)
+            while not is_done.wait(0.2):
+                sent += stream.sendto(b"\n", (ip, 8080))
+                with suppress(TimeoutError):
+                    received += bool(stream.recv(100))
+        print(f"{what}: {ip} answered {received} of {sent} datagrams", flush=True)
+        lab.check(f"{what}: answers from {ip}", received, sent)
+
+    threads = [threading.Thread(target=send, args=[ip]) for s in servers for ip in s.addresses]
+    for thread in threads:
+        thread.start()
+    try:
+        yield
+    finally:
+        is_done.set()
+        for thread in threads:
+            thread.join()
+
+
+def _vtysh(lab: Lab, node: str, daemon: str, command: str) -> str:
+    return lab.on(node, f"vtysh --vty_socket {lab.directory}/{node}/frr -d {daemon} -c '{command}'")
+
+
+def _churn(lab: Lab, router: Vtep) -> None:
+    def advertised() -> int:
+        return lab.on("outside", "ip route show vrf v202 proto bgp").count("via")
+
+    def is_configured() -> bool:
+        daemons = product(NODES, ("zebra", "bgpd"))
+        shown = "".join(_vtysh(lab, *daemon, "show running-config") for daemon in daemons)
+        return "vni 202" in shown or "64512 vrf brief" in shown
+
+    router.routed_host(202)
+    before = run("pidof", "zebra", "bgpd", "mgmtd", "bfdd")
+    for _ in range(20):
+        _create(lab, "brief", LAYER3, ipVRF=202)
+        lab.eventually("the new network's routes", advertised, 2)
+        lab.kubectl("delete cudn brief")
+        lab.eventually("the deleted network's routes", advertised, 0)
+    lab.eventually("FRR has the deleted network", is_configured, False)
+    lab.check("FRR's processes", run("pidof", "zebra", "bgpd", "mgmtd", "bfdd"), before)
+
+
+def _restart_bgpd(lab: Lab) -> None:
+    def is_restarting() -> bool:
+        return "198.19.70.0" not in _vtysh(lab, "n1", "bgpd", "show bgp vrf all ipv4 unicast")
+
+    for verb in ("stop", "start"):
+        lab.call("daemon", verb, "n1", "bgpd")
+    lab.eventually("bgpd is restarting", is_restarting, False)
+    reports(lab, "Healthy")
+
+
+def _faults_are_named(lab: Lab, router: Vtep) -> None:
+    def is_named(cause: str, ends: str) -> None:
+        reports(lab, cause)
+        lab.eventually(cause, lambda: cause in lab.noverlay(f"why {ends} -o json"), True)
+
+    target, family = "route-target export 65000:9", "neighbor nodes activate"
+    for vrf, wrong, right, cause in (
+        ("vrf v200", target, f"no {target}", "RouteTargetMismatch"),
+        ("", f"no {family}", family, "EvpnFamilyMissing"),
+    ):
+        context = f"router bgp 65000 {vrf}\naddress-family l2vpn evpn\n"
+        router.configure(context + wrong)
+        is_named(cause, f"left/a {vtep.SERVER[0]}")
+        router.configure(context + right)
+    for rule, cause in (
+        ("ip daddr 198.18.10.0/24", "VtepUnreachable"),
+        ("ip daddr 198.18.10.0/24 ip length > 1400", "VtepMtuTooSmall"),
+        (f"udp dport {VXLAN}", "VxlanLost"),
+    ):
+        set_rules(lab, "filter", [f"{rule} drop"])
+        is_named(cause, "flat/a flat/b")
+    set_rules(lab, "filter", [])
+    reports(lab, "Healthy")
+
+
+def _guide_networks_work(lab: Lab, router: Vtep) -> None:
+    for name, kind, host in (
+        ("shop", "routed", router.routed_host(170)),
+        ("plant", "bridged", router.bridged_host(171, ("10.171.0.200", "fd71::1"))),
+    ):
+        _follow(lab, f"Create a {kind} network")
+        networks.is_built(lab, f"cluster_udn_{name}")
+        lab.call("pod", "add", "n1", "a", "-n", name)
+        ask = partial(lab.peer(f"{name}.a", ("", "")).ask, host.addresses[0], 8080, timeout=SILENCE)
+        lab.eventually(f"the {kind} host", ask, host.name)
+        lab.call("pod", "remove", "a", "-n", name)
+    reports(lab, "Healthy")
+
+
+def _is_rolled_back(lab: Lab) -> None:
+    def leftovers() -> list[str]:
+        shown = lab.on("n1", "ip link; nft list tables; ovs-vsctl show")
+        shown += _vtysh(lab, "n1", "bgpd", "show running-config")
+        return re.findall(r"ovn-k8s-[ilv]\w+|.*evpn", shown)
+
+    _follow(lab, "Roll back")
+    lab.eventually("leftovers", leftovers, [])
+    reports(lab, "Healthy")
+
+
+def evpn(lab: Lab) -> None:
+    with vtep.start(lab) as router:
+        _follow(lab, "Connect the nodes to the fabric")
+        _create(lab, "left", LAYER3, ipVRF=200)
+        _create(lab, "right", LAYER3, ipVRF=201)
+        _create(lab, "flat", LAYER2, macVRF=300, ipVRF=301)
+        left = _pods(lab, "left", server := router.routed_host(200))
+        right = _pods(lab, "right", router.routed_host(201))
+        lab.check("equal addresses", [p.addresses for p in left], [p.addresses for p in right])
+        equal_connections_stay_apart(lab, left, right)
+        neighbor = router.bridged_host(300, ("10.160.0.200", "fd60::200"))
+        flat = _pods(lab, "flat", neighbor, router.routed_host(301))
+        _has_features(lab, left, 87)
+        _has_features(lab, flat, 88)
+        _pods_cannot_send_vxlan(lab, lab.pod, left[0], flat[0])
+        _faults_are_named(lab, router)
+        networks.remove_pods(lab, "right")
+        lab.kubectl("delete cudn right")
+        with _loses_nothing(lab, "a restart of bgpd", lab.pod, lab.other_pod):
+            _restart_bgpd(lab)
+        for pods in ([*left[:2], server], [*flat[:2], neighbor]):
+            networks.are_connected(lab, pods)
+        networks.remove_pods(lab, "flat")
+        lab.kubectl("delete cudn flat")
+        with _loses_nothing(lab, "20 networks", left[0], left[1], server):
+            _churn(lab, router)
+        networks.remove_pods(lab, "left")
+        lab.kubectl("delete cudn left")
+        _guide_networks_work(lab, router)
+        _is_rolled_back(lab)
