@@ -54,6 +54,8 @@ class Checker:
     def current(self, items: Sequence[Prediction]) -> list[Prediction]:
         """Predicts the same cases from the objects as they are now."""
         self.world = self.site.world()
+        unattached = [pod.name for pod in self.world.pods if "primary" not in pod.addresses]
+        _require_none("pods have no address", unattached)
         return [
             item
             for item in (predict(self.world, old.case) for old in items)
