@@ -74,6 +74,10 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
         "flows": not site.is_adopted,
         "mistakes": not site.is_adopted,
     }
+    is_new = not (arguments.reuse or arguments.from_release)
+    if is_new and arguments.only and arguments.only[0] != "table":
+        # A guard must not start before both nodes have programmed the new Services.
+        check.packets("the installation", check.sample())
     failed = []
     for name in arguments.only or [name for name in EVENTS if applies.get(name, True)]:
         host.say(f"step {name}")
