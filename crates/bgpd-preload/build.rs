@@ -5,6 +5,7 @@ use std::process::Command;
 
 fn main() -> Result<(), Box<dyn Error>> {
     compile("bfd-optional")?;
+    compile("graceful-restart")?;
     compile("bfd-silent-delete")
 }
 

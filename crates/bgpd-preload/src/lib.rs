@@ -7,8 +7,8 @@
 //! Removing BFD from the configuration of such sessions is no alternative, because a peer that requires BFD would wait forever.
 
 pub mod bfdd;
-
-use std::process::Command;
+pub mod restart;
+mod version;
 
 /// The library in the build directory.
 pub const PATH: &str = concat!(env!("OUT_DIR"), "/bfd-optional.so");
@@ -18,8 +18,7 @@ pub const BYTES: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/bfd-optional.
 /// Whether the installed bgpd needs the library. From FRR 10.4 on, it would disable `bfd strict`.
 #[must_use]
 pub fn is_needed() -> bool {
-    let output = Command::new("/usr/lib/frr/bgpd").arg("--version").output();
-    output.is_ok_and(|output| is_affected(&String::from_utf8_lossy(&output.stdout)))
+    is_affected(&version::banner())
 }
 
 fn is_affected(banner: &str) -> bool {

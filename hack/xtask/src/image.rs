@@ -167,6 +167,12 @@ fn root_of(image: &Image, programs: &Path, to: &Path) -> Result<Root> {
             bgpd_preload::bfdd::BYTES,
         )?;
     }
+    if image.name == "frr" && bgpd_preload::restart::is_supported() {
+        root.text(
+            "usr/lib/frr/graceful-restart.so",
+            bgpd_preload::restart::BYTES,
+        )?;
+    }
     if image.name == "frr" && bgpd_preload::is_needed() {
         root.text("usr/lib/frr/bfd-optional.so", bgpd_preload::BYTES)?;
     }

@@ -9,7 +9,7 @@ from contextlib import ExitStack
 from functools import partial
 
 from . import admin, bypass, egress, features, lifecycle, metallb, paths, table, transport, variants
-from .evpn import evpn
+from .evpn import evpn, evpn_dual_homed
 from .lab import Lab, run
 from .layer2 import layer2_pods
 from .objects import EXTERNAL_IPS, LOAD_BALANCER_IPS
@@ -53,7 +53,8 @@ STEPS = {
     )
 }
 ON_REQUEST = transport.STEPS | egress.STEPS
-ON_REQUEST |= {step.__name__: step for step in (tenant_networks, layer2_pods, vrf_lite, evpn)}
+ON_REQUEST |= {step.__name__: step for step in (tenant_networks, layer2_pods, vrf_lite)}
+ON_REQUEST |= {step.__name__: step for step in (evpn, evpn_dual_homed)}
 # ICMP errors are results here, so none may be suppressed.
 SETTINGS = """
     sysctl -q net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1

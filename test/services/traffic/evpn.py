@@ -23,6 +23,8 @@ SUBNETS = {"subnets": ["10.160.0.0/24", "fd60::/64"], "role": "Primary"}
 RESERVED = {"reservedSubnets": ["10.160.0.200/32", "fd60::200/128"]}
 LAYER2 = {"topology": "Layer2", "layer2": SUBNETS | RESERVED}
 VXLAN = 4789
+# FRR's pod sets this.
+PLAIN_ROUTES = "configure\nno zebra nexthop kernel enable"
 
 
 def _follow(lab: Lab, heading: str) -> None:
@@ -129,12 +131,18 @@ def _churn(lab: Lab, router: Vtep) -> None:
     lab.check("FRR's processes", run("pidof", "zebra", "bgpd", "mgmtd", "bfdd"), before)
 
 
-def _restart_bgpd(lab: Lab) -> None:
+def _restart_frr(lab: Lab) -> None:
+    """As in FRR's pod, bgpd ends first, and all daemons follow."""
+
     def is_restarting() -> bool:
         return "198.19.70.0" not in _vtysh(lab, "n1", "bgpd", "show bgp vrf all ipv4 unicast")
 
-    for verb in ("stop", "start"):
-        lab.call("daemon", verb, "n1", "bgpd")
+    for daemon in ("bgpd", "bfdd", "staticd", "zebra", "mgmtd"):
+        lab.call("daemon", "stop", "n1", daemon)
+    for daemon in ("mgmtd", "zebra", "staticd", "bgpd", "bfdd"):
+        lab.call("daemon", "start", "n1", daemon)
+        if daemon == "zebra":
+            _vtysh(lab, "n1", daemon, PLAIN_ROUTES)
     lab.eventually("bgpd is restarting", is_restarting, False)
     reports(lab, "Healthy")
 
@@ -189,7 +197,30 @@ def _is_rolled_back(lab: Lab) -> None:
     reports(lab, "Healthy")
 
 
+def evpn_dual_homed(lab: Lab) -> None:
+    """Needs a lab with `--dual-homed`."""
+    for leaf in ("leaf1a", "leaf1b"):
+        family = "address-family l2vpn evpn\nneighbor NODES activate"
+        _vtysh(lab, leaf, "bgpd", f"configure\nrouter bgp\n{family}")
+    _follow(lab, "Connect the nodes to the fabric")
+    lab.kubectl("delete -n frr-k8s-system frrconfiguration/evpn")
+    lab.kubectl("label -n frr-k8s-system frrconfiguration/dual-homed fabric=evpn")
+    _create(lab, "left", LAYER3, ipVRF=200)
+    _create(lab, "flat", LAYER2, macVRF=300)
+    tenants = [_pods(lab, "left"), _pods(lab, "flat")]
+    for number, pods in enumerate(tenants, 87):
+        networks.enforces_policies(lab, pods, networks.has_service(lab, pods, number))
+    reports(lab, "Healthy")
+    for ports in ("up1 swp1", "up1b swp1b"):
+        lab.on("underlay", f"for port in {ports}; do ip link set $port down; done")
+        for pods in tenants:
+            networks.are_connected(lab, pods[:2])
+        lab.on("underlay", f"for port in {ports}; do ip link set $port up; done")
+        reports(lab, "Healthy")
+
+
 def evpn(lab: Lab) -> None:
+    _vtysh(lab, "n1", "zebra", PLAIN_ROUTES)
     with vtep.start(lab) as router:
         _follow(lab, "Connect the nodes to the fabric")
         _create(lab, "left", LAYER3, ipVRF=200)
@@ -207,8 +238,12 @@ def evpn(lab: Lab) -> None:
         _faults_are_named(lab, router)
         networks.remove_pods(lab, "right")
         lab.kubectl("delete cudn right")
-        with _loses_nothing(lab, "a restart of bgpd", lab.pod, lab.other_pod):
-            _restart_bgpd(lab)
+        with (
+            _loses_nothing(lab, "a restart of FRR", lab.pod, lab.other_pod),
+            _loses_nothing(lab, "a restart of FRR", *left[:2], server),
+            _loses_nothing(lab, "a restart of FRR", *flat[:2], neighbor),
+        ):
+            _restart_frr(lab)
         for pods in ([*left[:2], server], [*flat[:2], neighbor]):
             networks.are_connected(lab, pods)
         networks.remove_pods(lab, "flat")

@@ -13,8 +13,11 @@ use crate::system::{self, command, log};
 use crate::vswitch::handover::Locks;
 
 const PROGRAMS: &str = "/usr/lib/frr";
-/// The image has this library if its bgpd would otherwise wait for BFD (crate `bgpd-preload`).
-const BGPD_PRELOAD: &str = "/usr/lib/frr/bfd-optional.so";
+/// The image has the library for its version of bgpd, if any (crate `bgpd-preload`).
+const BGPD_PRELOADS: [&str; 2] = [
+    "/usr/lib/frr/bfd-optional.so",
+    "/usr/lib/frr/graceful-restart.so",
+];
 /// Keeps bfdd from canceling a graceful restart (`bgpd_preload::bfdd`).
 const BFDD_PRELOAD: &str = "/usr/lib/frr/bfd-silent-delete.so";
 pub(super) const CONFIGURATION: &str = "/etc/frr/frr.conf";
@@ -140,8 +143,10 @@ fn start(children: &mut Children, old_routes: OldRoutes) -> Result<()> {
         if name == "zebra" {
             daemon.arg(old_routes.option());
         }
-        if name == "bgpd" && Path::new(BGPD_PRELOAD).exists() {
-            daemon.env("LD_PRELOAD", BGPD_PRELOAD);
+        if name == "bgpd"
+            && let Some(library) = BGPD_PRELOADS.iter().find(|path| Path::new(path).exists())
+        {
+            daemon.env("LD_PRELOAD", library);
         }
         if name == "bfdd" && Path::new(BFDD_PRELOAD).exists() {
             daemon.env("LD_PRELOAD", BFDD_PRELOAD);

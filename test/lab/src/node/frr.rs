@@ -76,6 +76,12 @@ fn daemon(lab: &Lab, node: &Node, name: &str) -> Start {
             format!("LD_PRELOAD={}", bgpd_preload::PATH),
         ]);
     }
+    if name == "bgpd" && bgpd_preload::restart::is_supported() {
+        argv.extend([
+            "env".to_owned(),
+            format!("LD_PRELOAD={}", bgpd_preload::restart::PATH),
+        ]);
+    }
     if name == "bfdd" {
         argv.extend([
             "env".to_owned(),
@@ -93,6 +99,9 @@ fn daemon(lab: &Lab, node: &Node, name: &str) -> Start {
         // FRR 10.2 removed this option; before that, the private /run/frr holds the socket.
         "bfdd" if !has_mgmtd() => {
             argv.extend(["--bfdctl".to_owned(), file("bfdd.sock".to_owned())])
+        }
+        "zebra" if bgpd_preload::restart::is_supported() => {
+            argv.push("--graceful_restart=120".to_owned())
         }
         "bgpd" => argv.extend(["-p".to_owned(), "179".to_owned()]),
         _ => {}
