@@ -23,3 +23,12 @@ jobs:
         with: {persist-credentials: false}
       - uses: ./.github/actions/setup
       - run: .ci/run
+  site:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - run: hack/site
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with: {name: site, path: target/site, if-no-files-found: error}

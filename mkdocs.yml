@@ -1,0 +1,119 @@
+# Build this with hack/site. Paths are relative to the repository: see hack/site_hooks.py.
+site_name: noverlay
+site_description: Kubernetes pod networking with OVN and BGP, without tunnels
+site_dir: target/site
+use_directory_urls: false
+hooks: [hack/site_hooks.py]
+watch: [README.md, CHANGELOG.md, CONTRIBUTING.md]
+extra_css: [docs/site.css]
+theme:
+  name: material
+  # Readers' browsers load nothing from other hosts.
+  font: false
+  features: [content.code.copy, navigation.footer, navigation.sections, navigation.tabs, search.highlight]
+markdown_extensions:
+- sane_lists
+- pymdownx.highlight
+- pymdownx.superfences
+- toc:
+    permalink: true
+    # The same anchors as on GitHub.
+    slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+not_in_nav: |
+  /docs/decisions/0*
+  /docs/reference/README.md
+  /manifests/overlays/cni-routed/bootstrap/
+nav:
+- Overview:
+  - Quick start: README.md
+  - docs/concepts.md
+  - docs/limits.md
+  - docs/compare.md
+  - CHANGELOG.md
+  - Results:
+    - docs/measurements.md
+    - docs/outages.md
+    - docs/scale.md
+    - docs/test-coverage.md
+- Install:
+  - Requirements and images: docs/install.md
+  - Build mode:
+    - New cluster: docs/install-new-cluster.md
+    - Dual stack: docs/dual-stack.md
+    - Other distributions: docs/distributions.md
+    - From Flannel or Calico: docs/migrate-cni.md
+    - Your own OVN and FRR: docs/install-standalone.md
+    - Host firewalls: docs/hosts.md
+  - Adopt mode:
+    - docs/install-ovn-kubernetes.md
+    - docs/install-openshift.md
+    - docs/install-kind.md
+    - docs/with-ovn-kubernetes.md
+    - docs/migration.md
+- Guides:
+  - docs/prepare.md
+  - Routing:
+    - docs/peering.md
+    - docs/routers.md
+    - docs/racks.md
+    - docs/transport.md
+    - docs/guides.md
+    - docs/examples/routing/README.md
+  - Services:
+    - docs/service-ranges.md
+    - MetalLB: docs/metallb.md
+    - docs/api-server-address.md
+  - Tenants and egress:
+    - docs/user-networks.md
+    - docs/evpn.md
+    - docs/egress-ip.md
+    - docs/egress-service.md
+    - docs/egress-qos.md
+  - Policies:
+    - docs/admin-policies.md
+    - docs/egress-firewall.md
+    - docs/dns-names.md
+    - Policy logs: docs/policy-logs.md
+- Operate:
+  - docs/operations.md
+  - docs/troubleshooting.md
+  - docs/failures.md
+  - docs/monitoring.md
+  - docs/pod-ranges.md
+  - docs/fast-path.md
+- Reference:
+  - docs/reference/configuration.md
+  - docs/reference/api.md
+  - docs/reference/status.md
+  - docs/reference/metrics.md
+  - docs/reference/cli.md
+  - docs/reference/input.md
+  - docs/reference/frr.md
+  - docs/reference/datapath.md
+  - docs/reference/pod-network.md
+  - docs/reference/numbers.md
+  - docs/reference/security.md
+  - Security policy: SECURITY.md
+  - Installations:
+    - cni-routed: manifests/overlays/cni-routed/README.md
+    - cni: manifests/overlays/cni/README.md
+    - standalone: manifests/overlays/standalone/README.md
+- Contribute:
+  - CONTRIBUTING.md
+  - docs/development.md
+  - docs/lanes.md
+  - docs/machines.md
+  - docs/ARCHITECTURE.md
+  - docs/compatibility.md
+  - docs/decisions/README.md
+  - docs/STYLE.md
+  - Source tree:
+    - crates/README.md
+    - test/README.md
+    - fuzz/README.md
+    - hack/README.md
