@@ -124,10 +124,11 @@ def _through_service(world: World, case: Case, service: Object) -> Prediction:
     if spec["sessionAffinity"] == "ClientIP":
         result.features.add("affinity")
     is_internal, only_on = frontend.kind == "ClusterIP", _required_node(client, frontend, spec)
-    if endpoint := world.endpoint(service):
-        keeps_source = is_internal if client.node else bool(only_on)
-        _between(world, result, *endpoint, keeps_source=keeps_source)
     network = world.networks[service["metadata"]["namespace"]]
+    if endpoint := world.endpoint(service):
+        # An address of the default VRF means nothing in an EVPN network's VRF.
+        keeps_source = is_internal if client.node else bool(only_on) and network.kind != EVPN
+        _between(world, result, *endpoint, keeps_source=keeps_source)
     is_foreign = world.networks[client.namespace or "default"] != network
     is_confined = world.networks[client.namespace or "default"].kind == EVPN
     if is_internal and not client.node or is_confined and is_foreign and not is_internal:

@@ -70,7 +70,7 @@ def until(what: str, attempt: Callable[[], T], seconds: float = 420) -> T:
             require(time.monotonic() < deadline, f"waited {seconds} s for {what}: {error}")
             if time.monotonic() - reported > 60:
                 reported = time.monotonic()
-                say(f"waiting for {what}: {' '.join(str(error).split())[:300]}")
+                say(f"waiting for {what}: {' '.join(str(error).split())[:1500]}")
         time.sleep(3)
 
 

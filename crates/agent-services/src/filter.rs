@@ -234,9 +234,10 @@ fn chains(rules: Rules, is_migrating: bool) -> ElementTable {
                 "type filter hook prerouting priority 0",
                 untranslated,
             ),
+            // DNAT routes the packet again. A route chain would look the frontend up in a VRF that may have no default route.
             chain(
                 "mark-output",
-                "type route hook output priority -150",
+                "type filter hook output priority -150",
                 mark_own,
             ),
             chain("nat-output", output, translate_own),
