@@ -11,7 +11,7 @@ from random import Random
 from machinelab import host
 
 from . import cases, known
-from .oracle import DROP, OPEN, PASS, REFUSE, Prediction, predict
+from .oracle import DROP, NO_VRF_ROUTE, OPEN, PASS, REFUSE, Prediction, predict
 from .population import Population
 from .probe import LARGE, SMALL, Request
 from .site import Site
@@ -135,6 +135,8 @@ class Checker:
                 f"why {ends} --port {item.port} --protocol {item.case.protocol}"
             )
             is_wrong = (answer["state"] == "Broken") == (item.verdict == PASS)
+            # Nodes do not report their external routes.
+            is_wrong &= (item.reason, answer["state"]) != (NO_VRF_ROUTE, "Unknown")
             return f"{item}; why reports {answer['state']}: {answer['message']}" if is_wrong else ""
 
         from_pods = [item for item in self.candidates if "." in item.case.client]

@@ -13,6 +13,7 @@ PASS, DROP, REFUSE = "pass", "drop", "refuse"
 OPEN = "unspecified"
 FABRIC_PORTS = (("TCP", 179), *(("UDP", port) for port in (3784, 3785, 4784, VXLAN, 6081)))
 HOST_PORT = "hostPort"
+NO_VRF_ROUTE = "no route in the VRF"
 SPEAKER_LABEL = "noverlay.io/bgp-speaker"
 
 
@@ -219,7 +220,7 @@ def _leave(world: World, result: Prediction, server: End, role: str) -> None:
     network, node = world.networks[client.namespace], world.ends[client.node]
     if network.kind == EVPN:
         # Its VRF has no default route.
-        result.verdict, result.reason = OPEN if server.is_host else DROP, "no route in the VRF"
+        result.verdict, result.reason = OPEN if server.is_host else DROP, NO_VRF_ROUTE
     elif server.is_host:
         if role.startswith("management") and (network.kind, role) != (
             DEFAULT,
