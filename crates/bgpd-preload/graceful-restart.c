@@ -1,9 +1,11 @@
 /* Wraps functions of libfrr 10.7, so that zebra keeps forwarding while FRR restarts. Only bgpd's main thread calls them.
  *
- * 1. bgpd has a second connection to zebra, for MPLS labels. It has no graceful restart, so zebra deletes all EVPN entries when it
- *    closes. Here it stays anonymous until bgpd requests a label.
+ * 1. bgpd has a second connection to zebra, for MPLS labels. That connection has no graceful restart, so zebra deletes all EVPN
+ *    entries when it closes. Here it stays anonymous until bgpd requests a label.
  * 2. bgpd reports that its routes are complete while they are still in its queue, and zebra then deletes the old ones. Here that
  *    report is delayed.
+ * 3. The report for EVPN is omitted. zebra compares whole seconds, so it would delete the new entries from a fast neighbor too. Its
+ *    own restart timer removes the VRFs' stale routes.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -14,10 +16,10 @@
 #define REAL(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
 
 enum { ZAPI_MARKER = 254, ZAPI_VERSION = 6, ZAPI_HELLO = 19 };
-enum { ROUTES_COMPLETE = 2, DELAY_SECONDS = 3, TIMER_EVENT = 2, SCHEDULING_XREF = 0x100 };
+enum { ROUTES_COMPLETE = 2, AFI_L2VPN = 3, DELAY_SECONDS = 3, TIMER_EVENT = 2, SCHEDULING_XREF = 0x100 };
 
 struct capability {
-	uint32_t kind, arguments[4];
+	uint32_t kind, stale_seconds, afi, safi, vrf;
 };
 
 /* libfrr keeps statistics by the place that scheduled an event. */
@@ -101,8 +103,13 @@ static void send_oldest(void *event)
 int zclient_capabilities_send(uint32_t command, void *client, struct capability *capability)
 {
 	static const struct place here = { NULL, SCHEDULING_XREF, __LINE__, __FILE__, __func__, "send_oldest", "", TIMER_EVENT };
-	struct report *report = capability->kind == ROUTES_COMPLETE ? malloc(sizeof(*report)) : NULL, **end = &delayed;
+	struct report *report = NULL, **end = &delayed;
 
+	if (capability->kind == ROUTES_COMPLETE) {
+		if (capability->afi == AFI_L2VPN)
+			return 0;
+		report = malloc(sizeof(*report));
+	}
 	if (!report)
 		return REAL(zclient_capabilities_send)(command, client, capability);
 	*report = (struct report){ NULL, command, client, *capability };

@@ -24,6 +24,7 @@ pub mod show;
 mod sources;
 mod surplus;
 mod version;
+mod vnis;
 pub mod vty;
 
 use std::path::PathBuf;

@@ -116,6 +116,11 @@ impl Frr {
     /// # Errors
     /// When vtysh cannot run or does not end.
     pub async fn fill(&self, daemons: &[&str]) -> Result<(), ProgramError> {
+        if daemons.contains(&"bgpd")
+            && let Some(commands) = self.config().as_deref().and_then(crate::vnis::commands)
+        {
+            self.batch(None, &commands).await?;
+        }
         for daemon in daemons {
             if *daemon == "bgpd"
                 && let Some(command) = self.deferral_at_start().await

@@ -127,6 +127,10 @@ fn load_saved_configuration() -> Result<()> {
             command("vtysh -d bgpd -c configure -c")
                 .arg("bgp graceful-restart select-defer-time 15"),
         ));
+        // zebra keeps an IP-VRF's forwarding entries only if it has the VNI before bgpd starts EVPN. FRR 8 has no mgmtd.
+        drop(system::output(
+            command("vtysh -d mgmtd -f").arg(CONFIGURATION),
+        ));
         system::output(command("vtysh -f").arg(CONFIGURATION))?;
     }
     Ok(())
