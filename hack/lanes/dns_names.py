@@ -90,7 +90,10 @@ def _only_trusted_answers_count(check: Checker, service: Pair) -> None:
 def _dns_works_without_the_agent(check: Checker, service: Pair) -> None:
     lookups, node = _lookups(service, ALLOWED)[::7], check.world.ends[WALLED].node
     with check.site.agent_frozen(node):
-        host.until("lookups", partial(_expect, check, WALLED, lookups, IS_DENIED), 30)
+        missed = host.until("lookups", partial(_expect, check, WALLED, lookups, IS_DENIED), 30)
+    # On the machines, the kubelet may have replaced the agent.
+    if not check.site.is_kernel:
+        host.until("the missed answers", partial(_connect, check, WALLED, missed[:1], PASSES), 30)
     attempt = partial(_expect, check, WALLED, lookups, PASSES)
     host.until("the node-agent", attempt, check.patience)
 

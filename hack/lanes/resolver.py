@@ -13,7 +13,8 @@ from contextlib import suppress
 from ipaddress import ip_network
 from itertools import count
 
-RANGES = ("198.18.0.0/16", "2001:db8:53::/64")
+# No node or VTEP may have an address in these.
+RANGES = ("100.100.0.0/16", "2001:db8:53::/64")
 # Offsets in those ranges.
 FIXED, UNRESOLVED, FIRST = 1, 2, 300
 ECHO_PORT = 8053

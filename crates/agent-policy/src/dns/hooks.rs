@@ -1,6 +1,7 @@
 //! The nftables table that diverts the resolvers' packets from pods' devices to the node-agent.
 //!
-//! The kernel deletes the table if this process exits. If it hangs, its heartbeats stop, and the packets pass after two seconds.
+//! The kernel deletes the table if this process exits. If it hangs, its heartbeats stop, and the packets pass after five
+//! seconds, in time for a client's usual second attempt. They are still logged, so an agent that recovers learns their addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
@@ -28,7 +29,7 @@ fn declarations() -> [String; 8] {
     [
         "set ip4_resolvers { type ipv4_addr; }".to_owned(),
         "set ip6_resolvers { type ipv6_addr; }".to_owned(),
-        "set alive { type iface_index; flags dynamic, timeout; timeout 2s; }".to_owned(),
+        "set alive { type iface_index; flags dynamic, timeout; timeout 5s; }".to_owned(),
         "set rates { type mark; flags dynamic, timeout; timeout 1m; }".to_owned(),
         format!(
             "chain divert {{ update @rates {{ meta mark limit rate over {RATE}/second burst {RATE} packets }} counter drop; \
@@ -37,7 +38,7 @@ fn declarations() -> [String; 8] {
         "chain fragments { ip frag-off & 0x3fff != 0 return; exthdr frag exists return; accept; }"
             .to_owned(),
         format!(
-            "chain answers {{ meta mark {DNS_RELEASED} accept; meta oif != @alive accept; \
+            "chain answers {{ meta mark {DNS_RELEASED} accept; \
              udp sport 53 return; tcp sport 53 return; goto fragments; }}"
         ),
         format!(
@@ -106,7 +107,7 @@ impl Hooks {
             let chain = format!("{TABLE} pod{index}");
             let line = format!(
                 "add chain {chain} {{ type filter hook egress device \"{name}\" priority 0; }}; add rule {chain} jump packets; \
-                 add rule {chain} meta mark set {tenant} jump divert; add rule {chain} {discard}"
+                 add rule {chain} meta mark set {tenant} jump divert; add rule {chain} meta oif @alive {discard}"
             );
             let result = self.owner.change(TABLE, line).await;
             // The pod may have been deleted meanwhile.
@@ -118,7 +119,7 @@ impl Hooks {
             self.devices
                 .extract_if(.., |index| !devices.contains_key(index)),
         ) {
-            // Older kernels have deleted the chain with its device. Without heartbeats, it has no effect anyway.
+            // Older kernels have deleted the chain with its device. Without heartbeats, it holds nothing back.
             drop(
                 self.owner
                     .change(TABLE, format!("delete chain {TABLE} pod{index}"))
