@@ -33,12 +33,15 @@ def parse_arguments() -> argparse.Namespace:
     add("--only", nargs="+", choices=EVENTS, help="run these steps, in this order")
     add("--from-release", action="store_true", help=f"install {RELEASE}, and upgrade it first")
     add("--ovn-kubernetes", metavar="DIR", help="replace the simulator; see hack/lab help up")
+    add("--unmanaged", action="store_true", help="adopt mode with the administrator's BGP objects")
     add("--patience", type=int, default=420, metavar="SECONDS", help="time to converge")
     add("--keep", action="store_true", help="leave the cluster running")
     add("--reuse", action="store_true", help="use and keep the cluster of --keep, with its seed")
     arguments = parser.parse_args()
     if arguments.ovn_kubernetes and not arguments.lane.startswith("vm-adopt"):
         parser.error("--ovn-kubernetes needs vm-adopt-shared or vm-adopt-local")
+    if arguments.unmanaged and "adopt" not in arguments.lane:
+        parser.error("--unmanaged needs an adopt lane")
     return arguments
 
 
@@ -52,7 +55,8 @@ def site_of(arguments: argparse.Namespace) -> Site:
     real = arguments.ovn_kubernetes and f"--ovn-kubernetes={arguments.ovn_kubernetes}"
     mode = f"--gateway-mode={name.removeprefix('adopt-')}"
     fast_path = [] if arguments.from_release else ["--fast-path"]
-    return Lab(real or "--adopt", mode, *datapath, *fast_path)
+    routing = ["--routing=unmanaged"] if arguments.unmanaged else []
+    return Lab(real or "--adopt", mode, *datapath, *fast_path, *routing)
 
 
 def run(site: Site, arguments: argparse.Namespace) -> list[str]:
@@ -69,6 +73,7 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
         "upgrade": arguments.from_release,
         "policies": site.has_features,
         "fast-path": is_routed,
+        "path-mtu": is_routed,
         "dns-names": not site.is_adopted,
         "egress": not site.is_adopted,
         "flows": not site.is_adopted,

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from ipaddress import ip_network
+from itertools import product
 
 from machinelab import host
 
@@ -15,7 +16,7 @@ from .dns_names import dns_names
 from .flows import flows
 from .oracle import PASS, SPEAKER_LABEL
 from .population import BALANCERS, NEWER_KINDS, NODES, Population, crd, egress_ip, having
-from .probe import SMALL, VXLAN
+from .probe import LARGE, SMALL, VXLAN
 from .site import Site, routes
 
 ASSIGNABLE = "k8s.ovn.org/egress-assignable"
@@ -150,6 +151,25 @@ def fast_path(check: Checker) -> None:
             host.until("the fast path", partial(is_used, chain not in command), check.patience)
 
 
+def path_mtu(check: Checker) -> None:
+    """The nodes themselves must report that a reply is too large for their route to the client."""
+    site, wanted = check.site, (PASS, "outside", "TCP", LARGE)
+    items = [
+        item
+        for item in check.candidates
+        if (item.verdict, item.case.client, item.case.protocol, item.case.size) == wanted
+    ]
+    paths = list(product(NODES, site.segment["outside"]))
+    for node, to in paths:
+        device = json.loads(site.shell(node, f"ip -json route get {to}"))[0]["dev"]
+        site.shell(node, f"ip route add {to} dev {device} mtu lock 1350")
+    try:
+        check.packets("the nodes' path MTU shrank", items)
+    finally:
+        for node, to in paths:
+            site.shell(node, f"ip route delete {to}")
+
+
 def restarts(check: Checker) -> None:
     with check.guarded("the restarts"), check.streaming("the restarts"):
         for first, second in (NODES, NODES[::-1]):
@@ -257,6 +277,7 @@ EVENTS: dict[str, Callable[[Checker], None]] = {
     "upgrade": upgrade,
     "table": Checker.table,
     "fast-path": fast_path,
+    "path-mtu": path_mtu,
     "why": partial(Checker.why, count=100),
     "egress": egress,
     "dns-names": dns_names,

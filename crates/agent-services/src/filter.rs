@@ -184,13 +184,15 @@ pub(crate) fn table(routing: &Routing) -> ElementTable {
         "ct state related ct direction original ct status dnat ct mark {NETWORKS:#x}-{:#x} meta mark set ct mark",
         2 * NETWORKS - 1
     );
+    let to_local =
+        format!("ct state related ct direction original ct mark {mark} meta mark set {mark}");
     rules.filter.extend([
         format!("meta mark {mark} ct state new ct mark set {mark}"),
-        format!("ct state related ct direction original ct mark {mark} meta mark set {mark}"),
+        to_local.clone(),
         to_network.clone(),
     ]);
     // The host itself reports a reply that is too large for its route to the client.
-    rules.mark_own.push(to_network);
+    rules.mark_own.extend([to_local, to_network]);
     rules.sets.extend(host_port_guard::sets());
     let mut table = chains(rules, routing.is_migrating);
     table.chains.push(host_port_guard::chain(&routing.subnets));
