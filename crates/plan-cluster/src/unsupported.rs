@@ -57,6 +57,33 @@ impl Feature {
 /// By object: what to tell on it.
 #[must_use]
 pub fn plan(world: &World) -> BTreeMap<(Feature, ObjectKey), String> {
+    let mut out = without_overlay(world);
+    if !world.beside {
+        out.extend(not_implemented(world));
+    }
+    out
+}
+
+/// Build mode lacks these features on every transport.
+fn not_implemented(world: &World) -> impl Iterator<Item = ((Feature, ObjectKey), String)> {
+    let objects = world.features_used.keys().filter(|(feature, _)| {
+        matches!(feature, Feature::ExternalGateway | Feature::NetworkConnect)
+    });
+    let namespaces = world
+        .namespaces
+        .iter()
+        .filter(|(_, namespace)| namespace.multicast);
+    let multicast = namespaces.map(|(name, _)| (Feature::Multicast, ObjectKey::new("", name)));
+    objects.cloned().chain(multicast).map(|(feature, key)| {
+        let text = format!(
+            "{} is not implemented in build mode, and has no effect on any network",
+            feature.words()
+        );
+        ((feature, key), text)
+    })
+}
+
+fn without_overlay(world: &World) -> BTreeMap<(Feature, ObjectKey), String> {
     let routed = world.networks.values();
     let routed = routed.filter(|network| network.transport.no_overlay().is_some());
     let routed: BTreeSet<&NetworkName> = routed.map(|network| &network.name).collect();

@@ -10,6 +10,7 @@ use crate::samples::{default_of, mk_cudn, mk_managed, put_network};
 /// The default network and `red` have no overlay, `green` has one; each of the two has a namespace of its own.
 fn mk() -> World {
     let mut world = mk_managed();
+    world.beside = true;
     for (n, name) in (1..).zip(["red", "green"]) {
         put_network(&mut world, mk_cudn(name, n), n);
     }
@@ -134,5 +135,25 @@ fn many_namespaces_are_counted_and_what_cannot_be_read_is_nobodys() {
     assert!(
         line.ends_with("network cluster_udn_red (namespaces of-red); network default (namespaces a0, a1, a2, a3, a4 and 7 more)"),
         "{line}"
+    );
+}
+
+#[test]
+fn build_mode_also_warns_on_geneve() {
+    let mut world = mk();
+    world.namespaces.get_mut("of-green").unwrap().multicast = true;
+    used(
+        &mut world,
+        Feature::ExternalGateway,
+        Reach::Namespace("of-green".to_owned()),
+    );
+    assert_eq!(told(&world), [""; 0]);
+    world.beside = false;
+    let lines = told(&world);
+    assert_eq!(lines.len(), 2);
+    assert!(
+        lines
+            .iter()
+            .all(|line| line.contains("not implemented in build mode"))
     );
 }
