@@ -7,6 +7,7 @@ use std::net::IpAddr;
 
 use api::frr_configuration::Neighbor;
 use model::Cause;
+use model::gateway::GatewayMode;
 
 use super::Section;
 use super::answer::{Delivery, Direction, Step, StepName, StepState};
@@ -27,7 +28,16 @@ impl Context<'_> {
         ));
         let route = StepName::KernelRoute.unknown("NodeRoutes covers only pod subnets");
         let router = format!("GR_{}{name}", self.network.name.scope());
-        let imported = StepName::OvnRoute.unknown("NodeRoutes covers only pod subnets");
+        let settings = self.snapshot.settings.as_ref();
+        let imported = if settings
+            .is_some_and(|settings| settings.gateway.mode == GatewayMode::Local)
+        {
+            StepName::OvnRoute.skipped("in local gateway mode, the host routes external traffic")
+        } else {
+            StepName::OvnRoute
+                .unknown("NodeRoutes covers only pod subnets")
+                .run_on(name, &format!("ovn-nbctl lr-route-list {router}"))
+        };
         let probe = StepName::Probe.unknown("no probe leaves the cluster");
         let egress = self.egress_ip(end);
         let sent = egress
@@ -44,7 +54,7 @@ impl Context<'_> {
         let outbound = [
             network.clone(),
             route.run_on(name, &format!("ip route {lookup} {address}")),
-            imported.run_on(name, &format!("ovn-nbctl lr-route-list {router}")),
+            imported,
             egress
                 .clone()
                 .unwrap_or_else(|| self.outbound_snat(end, &router)),
