@@ -481,3 +481,15 @@ fn each_recorded_difference_has_its_reason() {
         "{equal}"
     );
 }
+
+#[test]
+fn the_pods_are_labeled_with_this_version() {
+    let text =
+        std::fs::read_to_string(top().join("manifests/overlays/cni/kustomization.yaml")).unwrap();
+    let label = concat!(
+        "app.kubernetes.io/version: ",
+        env!("CARGO_PKG_VERSION"),
+        "\n"
+    );
+    assert!(text.contains(label), "the overlay cni lacks {label}");
+}

@@ -5,6 +5,10 @@ kind: Kustomization
 labels:
 - pairs:
     app.kubernetes.io/part-of: noverlay
+# Imported images have the same names in every release, so this label makes an upgrade replace all pods.
+- pairs:
+    app.kubernetes.io/version: 0.2.0
+  includeTemplates: true
 resources:
 - ../standalone
 - openvswitch.yaml
