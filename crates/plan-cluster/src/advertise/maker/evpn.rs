@@ -82,6 +82,8 @@ impl<'a> Maker<'a, '_> {
                 )
             })
             .unwrap_or_default();
+        // The preceding text may end inside a router, in which FRR reads `vrf` as short for `vrf-policy`.
+        text += &format!("router bgp {}\nexit\n", underlay.asn);
         // The VNIs come first. Otherwise FRR would briefly take an IP-VRF's device for a MAC-VRF.
         for (tenant, vrf) in tenants
             .iter()
