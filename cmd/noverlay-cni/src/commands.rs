@@ -11,7 +11,7 @@ use crate::veth::{self, Namespaces};
 use crate::{check, host_clients, output, restorer};
 
 /// Longer than the node-agent's own timeouts, whose errors name the cause, and shorter than the kubelet's two minutes.
-const ADD_TIMEOUT: Duration = Duration::from_secs(90);
+const ADD_TIMEOUT: Duration = Duration::from_secs(115);
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// `kubeadm reset` kills a DEL after two seconds, and then leaves the sandbox and its veth pair on the host.
 const DEL_TIMEOUT: Duration = Duration::from_secs(1);

@@ -15,8 +15,9 @@ use tokio::sync::{mpsc, watch};
 
 use crate::decode;
 
-/// Shorter than the time that the plugin waits for the node-agent, so that the kubelet learns the cause.
-const DEADLINE: Duration = Duration::from_secs(20);
+/// Shorter than the time that the plugin waits for the node-agent, so that the kubelet learns the cause. It is as long as
+/// that allows, because a rollback and a new attempt add to the work of an overloaded OVN.
+const DEADLINE: Duration = Duration::from_mins(1);
 
 /// What an admission waits for while a transaction is under way.
 pub(crate) const ANSWER: &str = "the Northbound database to answer";
@@ -162,7 +163,7 @@ impl Policies {
     /// The future may be dropped at any time.
     ///
     /// # Errors
-    /// After 20 s. The caller must not connect the pod.
+    /// After 60 s. The caller must not connect the pod.
     pub async fn admit(&self, pod: &Pod, ports: &[Uuid]) -> Result<(), AdmitError> {
         let key = ObjectKey::new(pod.namespace().unwrap_or_default(), pod.name_any());
         // Other namespaces' policies may keep the loop busy.
