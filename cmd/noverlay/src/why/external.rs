@@ -18,6 +18,15 @@ use super::walk::{Context, End};
 const UNKNOWN: Delivery = Delivery::Unknown("no probe leaves the cluster");
 
 impl Context<'_> {
+    fn external_route_in_ovn(&self, node: &str, router: &str) -> Step {
+        let (step, settings) = (StepName::OvnRoute, self.snapshot.settings.as_ref());
+        if settings.is_some_and(|settings| settings.gateway.mode == GatewayMode::Local) {
+            return step.skipped("in local gateway mode, the host routes external traffic");
+        }
+        step.unknown("NodeRoutes covers only pod subnets")
+            .run_on(node, &format!("ovn-nbctl lr-route-list {router}"))
+    }
+
     /// The direction out of the cluster, and the one into it.
     pub(super) fn external(&self, end: &End<'_>, address: &str) -> [Direction; 2] {
         let (label, name) = (&*end.endpoint.label, end.name);
@@ -28,16 +37,6 @@ impl Context<'_> {
         ));
         let route = StepName::KernelRoute.unknown("NodeRoutes covers only pod subnets");
         let router = format!("GR_{}{name}", self.network.name.scope());
-        let settings = self.snapshot.settings.as_ref();
-        let imported = if settings
-            .is_some_and(|settings| settings.gateway.mode == GatewayMode::Local)
-        {
-            StepName::OvnRoute.skipped("in local gateway mode, the host routes external traffic")
-        } else {
-            StepName::OvnRoute
-                .unknown("NodeRoutes covers only pod subnets")
-                .run_on(name, &format!("ovn-nbctl lr-route-list {router}"))
-        };
         let probe = StepName::Probe.unknown("no probe leaves the cluster");
         let egress = self.egress_ip(end);
         let sent = egress
@@ -54,7 +53,7 @@ impl Context<'_> {
         let outbound = [
             network.clone(),
             route.run_on(name, &format!("ip route {lookup} {address}")),
-            imported,
+            self.external_route_in_ovn(name, &router),
             egress
                 .clone()
                 .unwrap_or_else(|| self.outbound_snat(end, &router)),
