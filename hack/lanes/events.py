@@ -158,7 +158,6 @@ def path_mtu(check: Checker) -> None:
         item
         for item in check.candidates
         if (item.verdict, item.case.client, item.case.protocol, item.case.size) == wanted
-        and not known.lowers_tunnel_mtu(check.world, item)
     ]
     paths = list(product(NODES, site.segment["outside"]))
     for node, to in paths:

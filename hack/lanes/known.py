@@ -24,11 +24,6 @@ def is_host_isolation(world: World, item: Prediction) -> bool:
     return is_remote and world.networks[server.namespace or "default"].kind == NO_OVERLAY
 
 
-def lowers_tunnel_mtu(world: World, item: Prediction) -> bool:
-    """A host applies a client's MTU to the node that forwards it, and so to their tunnel."""
-    return world.ends[item.server].is_host and "/" in item.case.target and not item.sources
-
-
 def _large_sctp(world: World, item: Prediction) -> bool:
     """From a host through a node port, or over IPv4 between a tunneled network and a host."""
     case, client = item.case, world.ends[item.case.client]

@@ -69,6 +69,7 @@ fn masquerade(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
         .iter()
         .filter(|view| view.name().is_default() && node.has_load_balancers());
     let mut rules: Vec<String> = default.flat_map(|view| host_identity(*view)).collect();
+    rules.extend(tunnel_mtu::limit_relayed_segments(node, views));
     rules.extend(from_ovn(node, views));
     rules.push(format!("jump {POD_SUBNETS}"));
     let mut chains = BTreeMap::from([(POD_SUBNETS.to_owned(), Chain::default())]);

@@ -448,6 +448,11 @@ fn a_geneve_network_reports_its_mtu_and_hosts_ignore_that() {
             plan.nft.chains.contains_key("noverlay-tunnel-mtu"),
             is_overlay
         );
+        let rules = &plan.nft.chains["ovn-kube-local-gw-masq"].rules;
+        assert_eq!(
+            rules.iter().any(|rule| rule.ends_with("size set 1220")),
+            is_overlay
+        );
     }
 }
 

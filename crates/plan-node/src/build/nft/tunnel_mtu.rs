@@ -8,14 +8,36 @@ use model::address::{Family, Prefix};
 use model::nft::{AddressSet, Chain, Hook, Ruleset};
 
 use super::nft_family;
-use crate::snapshot::{NetworkView, NodeView};
+use crate::snapshot::{NetworkView, NodeView, Reserved};
 
 const FRAGMENTS: &str = "noverlay-node-port-fragments";
 const CHAIN: &str = "noverlay-tunnel-mtu";
 
+/// The TCP segment that fits IPv6's minimum MTU, and in practice every IPv4 path.
+const SAFE_SEGMENT: u32 = 1220;
+
+fn applies(node: &NodeView, views: &[NetworkView<'_>]) -> bool {
+    node.has_load_balancers() && views.iter().any(NetworkView::has_tunnels)
+}
+
+/// Rules for the SNAT chain, which sees only a connection's first packet.
+///
+/// A Service's endpoint on another host replies to this node's address, and would apply the client's path MTU to it.
+pub(super) fn limit_relayed_segments(node: &NodeView, views: &[NetworkView<'_>]) -> Vec<String> {
+    let families = Family::ALL.into_iter().filter(|_| applies(node, views));
+    let rule = |family: Family| {
+        let (ip, v) = (nft_family(family), family.version());
+        let router = node.reserved(Reserved::Ovn, family)?.ip;
+        Some(format!(
+            "{ip} saddr {router} {ip} daddr @noverlay-tunnel-peers-{v} tcp flags syn tcp option maxseg size set {SAFE_SEGMENT}"
+        ))
+    };
+    families.filter_map(rule).collect()
+}
+
 pub(super) fn plan(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
     let mut ruleset = Ruleset::default();
-    if !node.has_load_balancers() || !views.iter().any(NetworkView::has_tunnels) {
+    if !applies(node, views) {
         return ruleset;
     }
     // These pods announce a segment size that their tunnels cannot carry, and TCP would need the errors.
