@@ -34,8 +34,8 @@ KINDS = {
 IP_PKTINFO, IP_FREEBIND, SO_ATTACH_FILTER, TCP_RTO_MAX_MS = 8, 15, 26, 44
 # Seconds between two watched connections.
 WATCH_PACE = 2
-# Linux repeats an INIT after three seconds.
-SCTP_HANDSHAKE = 4
+# Ends an attempt before Linux repeats its INIT, after three seconds.
+SCTP_HANDSHAKE = 2.9
 # A token, an address, a port, a protocol, a size and a timeout.
 Request = tuple[str, str, int, str, int, float]
 # A DNS server, a protocol, a name, and whether to ask for IPv6.
