@@ -61,7 +61,7 @@ def _kube_proxy(lab: labs.Lab) -> str:
             rules = node.run("nft", "list table ip kube-proxy")
         return cases.CLUSTER_IPS["far"] in rules
 
-    program = run(str(labs.HACK / "tools"), "--flannel").strip() + "/kube-proxy"
+    program = run(str(labs.HACK / "tools"), "--kube-proxy").strip() + "/kube-proxy"
     command = [*node.wrapper, program, f"--kubeconfig={lab.directory}/underlay/admin.kubeconfig"]
     command += ["--proxy-mode=nftables", f"--cluster-cidr={cases.POD_RANGE}"]
     # The table's size would apply to the whole host.

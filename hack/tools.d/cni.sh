@@ -34,8 +34,13 @@ install_flannel() {
     # These backends need a cloud's SDK, or cgo.
     sed -i '/backend\/tencentvpc"/d; /backend\/udp"/d' "$copy/main.go"
     build flanneld flannel . "" -C "$copy" build '-gcflags=all=-l -dwarf=false'
+}
+
+install_kube_proxy() {
+    mkdir -p "$dir"
     if from_conda "kubernetes-node=$conda_kubernetes"; then take kube-proxy "$work/conda/bin/kube-proxy" conda-forge; fi
     [ ! -x "$dir/kube-proxy" ] || return 0
+    prepare_go kube-proxy
     cp "$here"/tools.d/kubernetes/go.{mod,sum} "$work"
     go -C "$work" get "k8s.io/kubernetes/cmd/kube-proxy@$kubernetes"
     build kube-proxy kubernetes k8s.io/kubernetes/cmd/kube-proxy "$(version_flags)" -C "$work" build
@@ -43,6 +48,12 @@ install_flannel() {
 
 flannel_tools() {
     dir=$(module_dir flannel)
-    once "$dir"/{flanneld,kube-proxy} -- install_flannel >&2
+    once "$dir/flanneld" -- install_flannel >&2
+    kube_proxy
+}
+
+kube_proxy() {
+    dir=$(module_dir flannel)
+    once "$dir/kube-proxy" -- install_kube_proxy >&2
     echo "$dir"
 }
