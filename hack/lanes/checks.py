@@ -165,10 +165,13 @@ class Checker:
         host.say(f"{len(items)} of {len(self.candidates)} cases cover {len(covered)} pairs")
         self.packets("the installation", items)
         for cause, own in self.excluded.items():
-            wrong = self.mismatches(self.random.sample(own, min(len(own), 30)))
-            host.require(wrong, f"a known fault no longer occurs; remove it from known.py: {cause}")
-            host.say(f"expected failure, {len(own)} cases: {cause}")
+            self.still_occurs(cause, own)
         self.status("Healthy")
+
+    def still_occurs(self, cause: str, items: Sequence[Prediction]) -> None:
+        wrong = self.mismatches(self.random.sample(items, min(len(items), 30)))
+        host.require(wrong, f"a known fault no longer occurs; remove it from known.py: {cause}")
+        host.say(f"expected failure, {len(items)} cases: {cause}")
 
     def _right(self, items: list[Prediction]) -> list[Prediction]:
         """A first packet can be lost on a cold path, which looks like a denial in one round."""
@@ -241,8 +244,11 @@ class Checker:
 
         items = self.current(cases.cover(items, keys, self.random))
         self.site.call(self.world, "open_streams", requests := self._requests(items, ""))
-        yield
-        answers = self.site.call(self.world, "close_streams", dict.fromkeys(requests))
+        try:
+            yield
+        finally:
+            # Leftover streams would overload the machines during the later steps.
+            answers = self.site.call(self.world, "close_streams", dict.fromkeys(requests))
         results = [(item, answers[item.case.client].pop(0)) for item in items]
         broken = [f"{item}; got {text}" for item, text in results if not agrees(item, text, set())]
         _require_none(f"streams broke during {event}", broken)
