@@ -3,7 +3,7 @@
 import json
 import re
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from ipaddress import ip_network
 from itertools import product
@@ -209,13 +209,29 @@ def mistakes(check: Checker) -> None:
     check.converges("their deletion")
 
 
+@contextmanager
+def _narrow_tunnels(check: Checker) -> Iterator[None]:
+    """Expects a known fault while the no-overlay networks use their tunnels."""
+    site, cause = check.site, "a host's fragments for a node port exceed the tunnel's MTU"
+    if not site.is_kernel or site.is_shared or site.is_adopted:
+        yield
+        return
+    check.faults[cause] = applies = known.exceeds_narrow_tunnel
+    try:
+        yield
+    finally:
+        del check.faults[cause]
+    items = [item for item in check.candidates if applies(check.world, item)]
+    check.still_occurs(cause, check.current(items))
+
+
 def fallback(check: Checker) -> None:
     """In build mode, the EgressIP has turned the fallback on."""
     subnets = list(_pod_subnets(check))
     rules = [f"{ip} {end} {to} drop;" for _, ip, to in subnets for end in ("saddr", "daddr")]
     with check.guarded("the fallback"), check.streaming("the fallback"):
         _streams_use(check, "underlay")
-        with _switch_rules(check.site, "filter", "".join(rules)):
+        with _switch_rules(check.site, "filter", "".join(rules)), _narrow_tunnels(check):
             check.converges("the switch began to drop pod addresses", "Degraded")
         _streams_use(check, "underlay")
         check.status("Healthy")
@@ -237,7 +253,8 @@ def transport(check: Checker) -> None:
             # Geneve has no probes, so `status` cannot know whether packets pass.
             is_unprobed = name == "geneve" and not check.population.has_evpn
             state = ("Unknown", "AllNetworksUseGeneve") if is_unprobed else ()
-            check.converges(f"the change to {name}", *state)
+            with _narrow_tunnels(check) if path == "tunnel" else nullcontext():
+                check.converges(f"the change to {name}", *state)
 
 
 def reboot(check: Checker) -> None:

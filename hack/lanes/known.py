@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 from .oracle import DROP, PASS, Prediction
+from .population import NODES
 from .probe import LARGE
 from .site import Site
 from .world import DEFAULT, EVPN, LAYER2, NO_OVERLAY, TENANT, World
@@ -22,6 +23,19 @@ def is_host_isolation(world: World, item: Prediction) -> bool:
     server = world.ends[item.server]
     is_remote = server.node != item.case.client
     return is_remote and world.networks[server.namespace or "default"].kind == NO_OVERLAY
+
+
+def exceeds_narrow_tunnel(world: World, item: Prediction) -> bool:
+    """A host's IPv4 fragments, which another node's node port forwards to a tunnel with a smaller
+    MTU than the network's. Hosts ignore the errors of their tunnel peers."""
+    case = item.case
+    if not (is_fragmented(world, item) and world.ends[case.client].is_host) or case.family:
+        return False
+    server = world.ends[item.server]
+    if not server.namespace or world.networks[server.namespace].kind in TUNNELED:
+        return False
+    entries = [f"NodePort:{n}:primary" for n in NODES if n not in (case.client, server.node)]
+    return case.entry in entries
 
 
 def _large_sctp(world: World, item: Prediction) -> bool:
