@@ -55,6 +55,20 @@ fn all_checks_pass_with_local_gateways_and_ipv6() {
 }
 
 #[test]
+fn all_checks_pass_with_route_reflectors() {
+    if !able() {
+        return;
+    }
+    let lab = Standing::up(&["--adopt", "--nodes", "5", "--topology", "route-reflector"]);
+    lab.prove(&["--quiet", "10"]).assert_all_hold();
+    let sessions = Vec::from_iter((0..5).map(|number| cluster::sessions(&lab, &lab.node(number))));
+    assert!(
+        sessions.contains(&4) && sessions.iter().any(|count| *count < 4),
+        "{sessions:?}"
+    );
+}
+
+#[test]
 fn the_simulator_behaves_as_recorded() {
     if !able() {
         return;

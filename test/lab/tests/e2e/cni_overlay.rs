@@ -160,3 +160,20 @@ fn the_overlay_installs_restarts_and_uninstalls_the_pod_network() {
         );
     }
 }
+
+#[test]
+fn cni_routed_runs_real_pods_with_only_ipv6() {
+    if !able() {
+        return;
+    }
+    let lab = Standing::up(&[
+        "--kubelets",
+        "--overlay",
+        "cni-routed",
+        "--families",
+        "ipv6",
+    ]);
+    let checks = lab.prove(&[]);
+    checks.assert_all_hold();
+    assert!(checks.passed("check").contains(&"workload"));
+}

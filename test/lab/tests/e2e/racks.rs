@@ -1,5 +1,6 @@
 //! Labs with a spine and leaves: racks in both modes, dual-homed nodes, and docs/racks.md.
 
+mod egress;
 mod guide;
 
 use std::time::Duration;
