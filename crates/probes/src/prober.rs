@@ -16,8 +16,10 @@ const BURST: usize = 5;
 const WINDOW: Duration = Duration::from_millis(100);
 /// A probe counts as lost after this time.
 const TIMEOUT: Duration = Duration::from_millis(300);
-/// A late reply still counts for this long.
-const RETENTION: Duration = Duration::from_secs(2);
+/// The limit of a working target's timeout, which grows with the interval.
+const LONGEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// A late reply still counts for this long after the timeout.
+const RETENTION: Duration = Duration::from_millis(1700);
 /// The longest interval for a target that has never answered, so that a long interval does not delay a new peer.
 const RETRY: Duration = Duration::from_millis(500);
 /// How often the caller should look for replies while probes are in flight.
@@ -105,6 +107,15 @@ impl Entry {
         }
     }
 
+    /// As with BFD, a working target may be silent for three intervals, which its five attempts share.
+    fn timeout(&self, interval: Duration) -> Duration {
+        if self.verdict() == Verdict::Working {
+            (interval / 5 * 3).clamp(TIMEOUT, LONGEST_TIMEOUT)
+        } else {
+            TIMEOUT
+        }
+    }
+
     fn verdict(&self) -> Verdict {
         match self.activity {
             Activity::Blocked(cause) => Verdict::Failed(cause),
@@ -117,6 +128,7 @@ impl Entry {
 struct Record {
     probe: Probe,
     sent: Sent,
+    deadline: Duration,
     entered_host: bool,
     left_host: bool,
     timed_out: bool,
@@ -241,6 +253,7 @@ impl Prober {
             let record = Record {
                 probe,
                 sent,
+                deadline: sent.at + entry.timeout(self.interval),
                 entered_host: false,
                 left_host: false,
                 timed_out: false,
@@ -272,7 +285,7 @@ impl Prober {
     pub fn expire(&mut self, now: Duration) -> u64 {
         let mut lost = Vec::new();
         for record in self.records.values_mut() {
-            if !record.timed_out && record.sent.at + TIMEOUT <= now {
+            if !record.timed_out && record.deadline <= now {
                 record.timed_out = true;
                 let on_host =
                     record.sent.is_egress_captured && record.entered_host && !record.left_host;
@@ -280,7 +293,7 @@ impl Prober {
             }
         }
         self.records
-            .retain(|_, record| now < record.sent.at + RETENTION);
+            .retain(|_, record| now < record.deadline + RETENTION);
         for (probe, sent_at, on_host) in &lost {
             let hysteresis = Hysteresis {
                 has_grace: probe.target.1 != Kind::Pods,
@@ -343,7 +356,7 @@ impl Prober {
     #[must_use]
     pub fn next_wake(&self, now: Duration) -> Option<Duration> {
         let in_flight = self.records.values().filter(|record| !record.timed_out);
-        let polls = in_flight.map(|record| (record.sent.at + TIMEOUT).min(now + POLL));
+        let polls = in_flight.map(|record| record.deadline.min(now + POLL));
         polls.chain(self.next_send()).min()
     }
 

@@ -140,6 +140,17 @@ fn a_failure_is_detected_within_one_round_and_five_timeouts() {
 }
 
 #[test]
+fn a_longer_interval_tolerates_a_longer_stall() {
+    for (interval, tolerated) in [(0.1, 1.5), (0.5, 1.5), (2.0, 6.0), (60.0, 15.0)] {
+        let mut simulation = Simulation::new(1, 1);
+        simulation.prober.set_interval(seconds(interval));
+        simulation.until(target(0), Verdict::Working, &healthy);
+        let took = simulation.until(target(0), NO_REPLY, &filtered);
+        assert_eq!(took, seconds(tolerated), "interval {interval}");
+    }
+}
+
+#[test]
 fn a_failure_of_all_targets_takes_five_probes_each() {
     // The rate limit confirms 15 targets in the 1.5 s that five timeouts take.
     for (peers, limit) in [(15, 2.5), (30, 4.0), (1000, 103.0)] {
