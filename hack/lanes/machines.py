@@ -123,6 +123,9 @@ class Machines(Site):
             deleted = self.kubectl(f"delete pods -n noverlay-system {own} -o name --wait=false")
             host.require(deleted, f"{node} has no pod with {selector}")
         host.until("the new pods", lambda: checks.daemons_are_ready(machine.load()))
+        for node in (node for node, names in components.items() if "ovn" in names):
+            log = self.shell(node, "grep -h node-setup: /var/log/pods/*_openvswitch-*/*/*.log")
+            host.require("restored the flows of br-int" in log, f"{node} lost its flows: {log}")
 
     def upgrade(self) -> None:
         machines = machine.load()

@@ -52,7 +52,7 @@ spec:
           exec: {command: [node-setup, probe]}
           periodSeconds: 2
           timeoutSeconds: 25
-          failureThreshold: 90
+          failureThreshold: 150
         livenessProbe:
           exec: {command: [node-setup, probe]}
           periodSeconds: 30

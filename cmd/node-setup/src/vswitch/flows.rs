@@ -10,7 +10,7 @@ use super::Directories;
 use crate::system::{self, log, output};
 
 pub(super) const INTEGRATION_BRIDGE: &str = "br-int";
-const OFCTL: &str = "ovs-ofctl -O OpenFlow15 --timeout=30 --no-names";
+const OFCTL: &str = "ovs-ofctl -O OpenFlow15 --timeout=120 --no-names";
 const TABLES: [&str; 3] = ["tlv-map", "groups", "flows"];
 
 fn path(directories: &Directories, bridge: &str, table: &str) -> PathBuf {
@@ -86,7 +86,21 @@ fn restore_bridge(directories: &Directories, bridge: &str) -> Result<()> {
             .arg("-")
             .stdin(std::fs::File::open(groups)?),
     )?;
+    // This is not done while saving, because an older version may have saved the table.
+    let text = String::from_iter(system::read(&flows)?.lines().map(restorable));
+    system::replace(&flows, text.as_bytes(), 0o600)?;
     output(ofctl("--bundle add-flows").arg(flows)).map(drop)
+}
+
+/// `ovs-ofctl` cannot parse the DSCP mask that it prints. Meters are not saved, and a flow must not name a missing one, so
+/// bandwidth limits lapse until ovn-controller replaces the flows.
+fn restorable(flow: &str) -> String {
+    let flow = flow.replace("/0x3f->ip_dscp", "->ip_dscp");
+    let Some((matches, actions)) = flow.split_once("actions=meter:") else {
+        return flow + "\n";
+    };
+    let others = actions.split_once(',').map_or("drop", |(_, others)| others);
+    format!("{matches}actions={others}\n")
 }
 
 pub(super) fn discard(directories: &Directories, external_bridge: &str) -> Result<()> {
