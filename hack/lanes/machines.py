@@ -124,7 +124,8 @@ class Machines(Site):
             host.require(deleted, f"{node} has no pod with {selector}")
         host.until("the new pods", lambda: checks.daemons_are_ready(machine.load()))
         for node in (node for node, names in components.items() if "ovn" in names):
-            log = self.shell(node, "grep -h node-setup: /var/log/pods/*_openvswitch-*/*/*.log")
+            newest = "$(ls -dt /var/log/pods/*_openvswitch-* | sed -n 1p)"
+            log = self.shell(node, f"grep -h node-setup: {newest}/*/*.log")
             host.require("restored the flows of br-int" in log, f"{node} lost its flows: {log}")
 
     def upgrade(self) -> None:

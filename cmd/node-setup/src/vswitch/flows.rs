@@ -10,7 +10,7 @@ use super::Directories;
 use crate::system::{self, log, output};
 
 pub(super) const INTEGRATION_BRIDGE: &str = "br-int";
-const OFCTL: &str = "ovs-ofctl -O OpenFlow15 --timeout=120 --no-names";
+const OFCTL: &str = "ovs-ofctl -O OpenFlow15 --no-names";
 const TABLES: [&str; 3] = ["tlv-map", "groups", "flows"];
 
 fn path(directories: &Directories, bridge: &str, table: &str) -> PathBuf {
@@ -28,13 +28,15 @@ pub(super) fn save(directories: &Directories, external_bridge: &str) {
 }
 
 fn save_bridge(directories: &Directories, bridge: &str) -> Result<()> {
-    let dump = |table: &str| {
-        output(&mut directories.command(&format!("{OFCTL} --no-stats dump-{table} {bridge}")))
+    let dump = |table: &str, seconds: u32| {
+        let words = format!("{OFCTL} --timeout={seconds} --no-stats dump-{table} {bridge}");
+        output(&mut directories.command(&words))
     };
+    // The small table comes first, so that a hung ovs-vswitchd delays its successor only briefly.
     let contents = [
-        tlv_map(&dump("tlv-map")?),
-        entries(&dump("groups")?),
-        entries(&dump("flows")?),
+        tlv_map(&dump("tlv-map", 20)?),
+        entries(&dump("groups", 30)?),
+        entries(&dump("flows", 120)?),
     ];
     for (table, content) in TABLES.into_iter().zip(contents) {
         system::replace(&path(directories, bridge, table), content.as_bytes(), 0o600)?;
@@ -72,7 +74,7 @@ pub(super) fn restore(directories: &Directories, bridge: &str) -> bool {
 
 fn restore_bridge(directories: &Directories, bridge: &str) -> Result<()> {
     let [map, groups, flows] = TABLES.map(|table| path(directories, bridge, table));
-    let ofctl = |verb: &str| directories.command(&format!("{OFCTL} {verb} {bridge}"));
+    let ofctl = |verb: &str| directories.command(&format!("{OFCTL} --timeout=120 {verb} {bridge}"));
     let map = system::read(&map)?;
     // ovn-controller may have reconnected first, and added the mapping and some groups.
     if !map.is_empty()
@@ -138,4 +140,22 @@ fn tlv_map(dump: &str) -> String {
         .filter_map(mapping)
         .collect::<Vec<_>>()
         .join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::restorable;
+
+    #[test]
+    fn a_restored_flow_has_no_dscp_mask_and_no_meter() {
+        for (saved, restored) in [
+            ("set_field:46/0x3f->ip_dscp", "set_field:46->ip_dscp"),
+            ("set_field:46/0x3f->reg0", "set_field:46/0x3f->reg0"),
+            ("meter:883,resubmit(,21)", "resubmit(,21)"),
+            ("meter:1", "drop"),
+        ] {
+            let flow = restorable(&format!(" ip actions={saved}"));
+            assert_eq!(flow, format!(" ip actions={restored}\n"));
+        }
+    }
 }
