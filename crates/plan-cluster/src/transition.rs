@@ -23,6 +23,8 @@ use crate::world::World;
 
 /// How long the conditions of a step must hold. OVN and FRR apply what they were given meanwhile, and probes notice a lost route.
 pub const SETTLE: Duration = Duration::from_secs(10);
+/// The part of [`SETTLE`] that probes need at the default interval.
+const DETECTION: Duration = Duration::from_secs(2);
 
 /// The type of the condition on ClusterUserDefinedNetworks, and its reason if it is True.
 pub const CONDITION: &str = "TransportInForce";
@@ -50,9 +52,15 @@ enum Next {
 #[derive(Debug, Default)]
 pub struct Transitions {
     ready: BTreeMap<NetworkName, Duration>,
+    probe_interval: Duration,
 }
 
 impl Transitions {
+    /// Prolongs [`SETTLE`] for slow probes, which can take four intervals to notice a lost route.
+    pub fn set_probe_interval(&mut self, interval: Option<Duration>) {
+        self.probe_interval = interval.unwrap_or_default();
+    }
+
     /// Takes at most one step for each network. `default` is the default network's requested transport. `now` must not decrease,
     /// and should count from 1970, so that a new leader does not repeat a serial number.
     pub fn advance(
@@ -63,6 +71,7 @@ impl Transitions {
         now: Duration,
     ) -> BTreeMap<NetworkName, Outcome> {
         let before = std::mem::take(&mut self.ready);
+        let settle = SETTLE + (self.probe_interval * 4).saturating_sub(DETECTION);
         let mut outcomes = BTreeMap::new();
         for (name, running) in world
             .running
@@ -89,7 +98,7 @@ impl Transitions {
                 }
                 Next::Settled(transport, role) => {
                     let since = before.get(name).copied().unwrap_or(now);
-                    if now.saturating_sub(since) >= SETTLE {
+                    if now.saturating_sub(since) >= settle {
                         switch(&mut state, transport);
                         enter(&mut state, role, now);
                     } else {
@@ -97,7 +106,7 @@ impl Transitions {
                     }
                     Some(format!(
                         "all nodes must stay ready for {} s",
-                        SETTLE.as_secs()
+                        settle.as_secs()
                     ))
                 }
             };

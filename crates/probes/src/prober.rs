@@ -367,7 +367,7 @@ impl Prober {
         records.map(|record| record.probe.network.clone()).collect()
     }
 
-    /// The targets that lost a probe in the last two seconds and have not answered since.
+    /// The targets that recently lost a probe and have not answered since.
     pub fn losing(&self) -> impl Iterator<Item = (&NetworkName, Key)> {
         self.records.values().filter_map(|record| {
             let Probe {

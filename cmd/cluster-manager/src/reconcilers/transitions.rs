@@ -60,10 +60,9 @@ impl State {
 impl ClusterReconciler {
     pub(super) fn advance_transitions(&mut self, world: &World) -> Action {
         let (evidence, now) = (self.transition_evidence(), self.transitions.now());
-        let outcomes =
-            self.transitions
-                .transitions
-                .advance(world, self.in_force.requested, &evidence, now);
+        let transitions = &mut self.transitions.transitions;
+        transitions.set_probe_interval(self.settings.paths.probe_interval);
+        let outcomes = transitions.advance(world, self.in_force.requested, &evidence, now);
         let mut waiting = BTreeMap::new();
         for (network, outcome) in outcomes {
             let state = outcome.in_force;

@@ -131,6 +131,20 @@ fn each_step_needs_an_uninterrupted_confirmation_of_its_own() {
 }
 
 #[test]
+fn a_step_outlasts_the_time_that_slow_probes_need_to_fail() {
+    for (millis, seconds) in [(100, 10), (500, 10), (5000, 28)] {
+        let mut cluster = Cluster::new();
+        let interval = Duration::from_millis(millis);
+        cluster.transitions.set_probe_interval(Some(interval));
+        cluster.requested = Transport::Geneve;
+        cluster.run(1, MANAGED, PREFERRED);
+        cluster.report(None);
+        cluster.run(seconds, MANAGED, PREFERRED);
+        cluster.run(1, None, None);
+    }
+}
+
+#[test]
 fn unmanaged_routing_waits_for_an_advertisement_and_for_the_end_of_the_old_sessions() {
     let mut cluster = Cluster::new();
     cluster.requested = routed(Routing::Unmanaged);
