@@ -47,6 +47,9 @@ class Machines(Site):
     def up(self, is_released: bool) -> None:
         release = images.released(RELEASE) if is_released else None
         scenarios.install_for_e2e(cluster.boot(SETUPS[self.overlay]), self.overlay, release=release)
+        # Otherwise its neighbor advertisements lack the router flag, and the nodes forget every
+        # path MTU behind it within 30 seconds.
+        self.shell("outside", "sysctl -q net.ipv6.conf.all.forwarding=1")
 
     def down(self, has_failed: bool) -> None:
         if has_failed:
