@@ -155,11 +155,8 @@ def upload_for_e2e(machines: Machines, overlay: str, release: Path | None = None
     # Tests saturate the one CPU. Late upcalls would start the fallback, which adds to the load.
     probes = "[no-overlay]\nprobe-interval = 5000\n"
     machines[0].shell(f"cat >>manifests/overlays/{overlay}/noverlay.conf", stdin=probes)
-    # A pod can take half a minute to start, and saving the flows as long again.
-    edits = (
-        "s/cpu: .*m,/cpu: 250m,/; s/GracePeriodSeconds: 60/GracePeriodSeconds: 180/;"
-        "/- --node=/{p;s/--node=.*/--successor-timeout=60/}"
-    )
+    # A pod can take half a minute to start.
+    edits = "s/cpu: .*m,/cpu: 250m,/;/- --node=/{p;s/--node=.*/--successor-timeout=60/}"
     machines[0].shell(f"sed -i '{edits}' manifests/overlays/cni*/openvswitch.yaml")
 
 

@@ -20,7 +20,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       hostNetwork: true
-      terminationGracePeriodSeconds: 60
+      # Saving the flows of a large node can take two minutes.
+      terminationGracePeriodSeconds: 180
       priorityClassName: system-node-critical
       nodeSelector:
         kubernetes.io/os: linux
