@@ -25,6 +25,8 @@ use crate::world::World;
 pub const SETTLE: Duration = Duration::from_secs(10);
 /// The part of [`SETTLE`] that probes need at the default interval.
 const DETECTION: Duration = Duration::from_secs(2);
+/// A node sends at most 50 probes a second, and up to two to each subnet in a round.
+const PROBED_SUBNETS_PER_SECOND: usize = 25;
 
 /// The type of the condition on ClusterUserDefinedNetworks, and its reason if it is True.
 pub const CONDITION: &str = "TransportInForce";
@@ -56,9 +58,20 @@ pub struct Transitions {
 }
 
 impl Transitions {
-    /// Prolongs [`SETTLE`] for slow probes, which can take four intervals to notice a lost route.
+    /// Prolongs [`SETTLE`] by the time that probes at this interval need to notice a lost route.
     pub fn set_probe_interval(&mut self, interval: Option<Duration>) {
         self.probe_interval = interval.unwrap_or_default();
+    }
+
+    /// A lost route can go unnoticed for four intervals, plus one round of all networks' probes at the rate limit.
+    fn settle_time(&self, world: &World) -> Duration {
+        if self.probe_interval.is_zero() {
+            return SETTLE;
+        }
+        let nodes = world.nodes.values().filter_map(|node| node.subnets.known());
+        let subnets: usize = nodes.flat_map(|all| all.values()).map(Vec::len).sum();
+        let round = Duration::from_secs((subnets / PROBED_SUBNETS_PER_SECOND) as u64);
+        SETTLE + (self.probe_interval * 4).saturating_sub(DETECTION) + round
     }
 
     /// Takes at most one step for each network. `default` is the default network's requested transport. `now` must not decrease,
@@ -71,7 +84,7 @@ impl Transitions {
         now: Duration,
     ) -> BTreeMap<NetworkName, Outcome> {
         let before = std::mem::take(&mut self.ready);
-        let settle = SETTLE + (self.probe_interval * 4).saturating_sub(DETECTION);
+        let mut settle = None;
         let mut outcomes = BTreeMap::new();
         for (name, running) in world
             .running
@@ -97,6 +110,7 @@ impl Transitions {
                     target.map(|_| "the nodes are moving to the tunnels".to_owned())
                 }
                 Next::Settled(transport, role) => {
+                    let settle = *settle.get_or_insert_with(|| self.settle_time(world));
                     let since = before.get(name).copied().unwrap_or(now);
                     if now.saturating_sub(since) >= settle {
                         switch(&mut state, transport);

@@ -145,6 +145,26 @@ fn a_step_outlasts_the_time_that_slow_probes_need_to_fail() {
 }
 
 #[test]
+fn tunnels_stay_until_rate_limited_probes_have_covered_every_subnet() {
+    let mut cluster = Cluster::new();
+    let interval = Duration::from_millis(500);
+    cluster.transitions.set_probe_interval(Some(interval));
+    let mut node = cluster.world.nodes.pop_first().unwrap().1;
+    let subnets = node.subnets.known().unwrap().values().flatten().count();
+    cluster.world.nodes.clear();
+    for index in 0..1000 / subnets {
+        node.name = format!("n{index}").as_str().into();
+        cluster.world.nodes.insert(node.name.clone(), node.clone());
+    }
+    cluster.evidence.has_fallback = true;
+    cluster.run(1, MANAGED, STANDBY);
+    cluster.evidence.has_fallback = false;
+    cluster.report(None);
+    assert!(cluster.run(50, MANAGED, STANDBY).contains("ready for 50 s"));
+    cluster.run(1, MANAGED, None);
+}
+
+#[test]
 fn unmanaged_routing_waits_for_an_advertisement_and_for_the_end_of_the_old_sessions() {
     let mut cluster = Cluster::new();
     cluster.requested = routed(Routing::Unmanaged);
