@@ -27,9 +27,12 @@ def respond(query: bytes) -> bytes:
     end = query.index(0, 12) + 5
     label, kind = query[13 : 13 + query[12]], query[end - 3]
     offsets = [next(OFFSETS) for _ in range(150 if label == b"many" else 1)]
+    # The nodes resolve this name themselves and keep its addresses for an hour. With a short TTL,
+    # the constant flow changes would take CPU time from all later steps.
+    ttl = 3600 if label == b"denied" else 1
 
     def record(owner: int, kind: int, data: bytes) -> bytes:
-        return struct.pack("!HHHIH", 0xC000 | owner, kind, 1, 1, len(data)) + data
+        return struct.pack("!HHHIH", 0xC000 | owner, kind, 1, ttl, len(data)) + data
 
     records = [record(12, CNAME, b"\4edge\7example\0")]
     for offset in [FIXED] if label == b"fixed" else offsets:
