@@ -1,7 +1,8 @@
 """The client and server that runs in each pod, host and external machine.
 
 probe.py DIRECTORY NAME [ADDRESS...]  serves, and takes requests on DIRECTORY/NAME.sock
-probe.py DIRECTORY                    passes on {NAME: [METHOD, ARGUMENT]} from standard input
+probe.py DIRECTORY                    passes on {NAME: [METHOD, ARGUMENT]} from standard input,
+                                      to at most $AT_ONCE probes at a time
 
 Servers record each arrival, so a datagram counts even if its reply is dropped. That record and the
 watched connections are files, so that a pod resumes with its first packet after a reboot.
@@ -11,6 +12,7 @@ import asyncio
 import ctypes
 import errno
 import json
+import os
 import socket
 import struct
 import sys
@@ -257,11 +259,12 @@ class Probe:
             writer.close()
 
 
-async def relay(path: str, request: object) -> object:
-    reader, writer = await asyncio.open_unix_connection(path)
-    writer.write(json.dumps(request).encode())
-    writer.write_eof()
-    return json.loads(await reader.read())
+async def relay(path: str, request: object, turns: asyncio.Semaphore) -> object:
+    async with turns:
+        reader, writer = await asyncio.open_unix_connection(path)
+        writer.write(json.dumps(request).encode())
+        writer.write_eof()
+        return json.loads(await reader.read())
 
 
 async def main(directory: str, name: str = "", *addresses: str) -> None:
@@ -270,7 +273,8 @@ async def main(directory: str, name: str = "", *addresses: str) -> None:
         server = await asyncio.start_unix_server(probe.control, f"{directory}/{name}.sock")
         await server.serve_forever()
     requests = json.load(sys.stdin)
-    calls = (relay(f"{directory}/{to}.sock", request) for to, request in requests.items())
+    turns = asyncio.Semaphore(int(os.environ.get("AT_ONCE", len(requests))))
+    calls = (relay(f"{directory}/{to}.sock", request, turns) for to, request in requests.items())
     print(json.dumps(dict(zip(requests, await asyncio.gather(*calls), strict=True))))
 
 

@@ -21,6 +21,9 @@ RELEASE = "5b75187"
 PROBE = Path(__file__).with_name("probe.py")
 KINDS = ("Pod", "Service", "EndpointSlice", "EgressIP", *policies.KINDS)
 NETWORKS = ("UserDefinedNetwork", "ClusterUserDefinedNetwork")
+# The concurrent clients of a node without hardware virtualization. More would queue upcalls until
+# Open vSwitch drops them with "no recirculation data".
+CLIENTS = 3
 # ICMP errors are results here, so none may be suppressed.
 NO_RATE_LIMIT = "sysctl -q net.ipv4.icmp_ratemask=0 net.ipv6.icmp.ratemask=0"
 
@@ -141,6 +144,8 @@ class Site(ABC):
         def relay(node: str) -> Object:
             own = {to: (method, a) for to, a in arguments.items() if world.ends[to].node == node}
             script = self.probe_command(node or "outside")
+            if self.is_kernel and method == "ask":
+                script = f"AT_ONCE={CLIENTS} {script}"
             return dict(json.loads(self.shell(node or "outside", script, json.dumps(own))))
 
         results = host.each(relay, {world.ends[name].node for name in arguments})
