@@ -150,7 +150,7 @@ def _restart_frr(lab: Lab) -> None:
 def _faults_are_named(lab: Lab, router: Vtep) -> None:
     def is_named(cause: str, ends: str) -> None:
         reports(lab, cause)
-        lab.eventually(cause, lambda: cause in lab.noverlay(f"why {ends} -o json"), True)
+        reports(lab, cause, command=f"why {ends} -o json")
 
     target, family = "route-target export 65000:9", "neighbor nodes activate"
     for vrf, wrong, right, cause in (

@@ -164,12 +164,12 @@ def completes(lab: Lab, word: str) -> None:
     uses(lab, "tunnel" if word == "geneve" else "underlay")
 
 
-def reports(lab: Lab, *texts: str) -> None:
+def reports(lab: Lab, *texts: str, command: str = "status") -> None:
     def missing() -> str:
-        output = lab.noverlay("status")
-        return "" if all(text in output for text in texts) else output
+        output = lab.noverlay(command)
+        return "" if all(text in output for text in texts) else output or "no output"
 
-    lab.eventually(f"status has {texts}", missing, "")
+    lab.eventually(f"{command} has {texts}", missing, "")
 
 
 def has_no_tunnels(lab: Lab) -> None:

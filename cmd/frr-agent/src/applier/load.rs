@@ -1,9 +1,11 @@
 //! Loads frr.conf into FRR's daemons, and records the result.
 
+use std::time::Duration;
+
 use frr::compare::compare;
 use frr::config::NodeConfig;
-use frr_edge::ReloadError;
 use frr_edge::show::Running;
+use frr_edge::{Frr, ReloadError};
 use model::hash;
 use telemetry::Chain;
 
@@ -13,6 +15,16 @@ use super::{Applier, Outcome, attributed};
 
 /// How often one load repeats its reload while the result keeps changing.
 const REPEATED_RELOADS: usize = 3;
+/// Less than a new FRR needs between the starts of zebra and bgpd.
+const RESTART_POLL: Duration = Duration::from_millis(50);
+
+/// Returns when zebra or bgpd is no longer the one in `daemons`.
+async fn restart(frr: Frr, daemons: &str) {
+    let is_routing = |name: &str| matches!(name, "zebra" | "bgpd");
+    while !fresh(daemons, &frr.daemons()).into_iter().any(is_routing) {
+        tokio::time::sleep(RESTART_POLL).await;
+    }
+}
 
 impl Applier {
     /// Brings frr.conf, which holds `text`, into the daemons. They run `loaded`, if that is known.
@@ -107,7 +119,15 @@ impl Applier {
             return Outcome::Holds;
         }
         let timer = self.metrics.reload_seconds.start_timer();
-        let outcome = self.reload(text, loaded, &daemons).await;
+        let outcome = tokio::select! {
+            // The reload tool would give new daemons their VNIs too late and no time to learn routes. They would then delete
+            // the forwarding entries of their predecessors.
+            () = restart(self.frr.clone(), &daemons) => {
+                let why = "FRR restarted during the reload".to_owned();
+                return remember(&mut self.unloaded, digest, daemons, why, false);
+            }
+            outcome = self.reload(text, loaded, &daemons) => outcome,
+        };
         let seconds = timer.stop_and_record();
         // What FRR took may be another's text.
         let ours = self.frr.config().is_some_and(|t| t == text);

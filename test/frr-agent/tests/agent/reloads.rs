@@ -190,6 +190,36 @@ os.rename(path + '.real', path)"
 }
 
 #[test]
+fn a_restart_of_frr_cancels_a_running_reload() {
+    if lacks_tools() {
+        return;
+    }
+    let mut fixture = Fixture::start("");
+    fixture.own_tool();
+    fixture.start_agent();
+    advertise(&fixture, "10.2.0.0/24");
+    fixture.loads("network 10.2.0.0/24");
+
+    // The tool's next run never ends, and its output prevents a timeout.
+    let started = fixture.frr.dir().join("started");
+    fixture.tool_after(&format!(
+        "import os, time
+if not os.path.exists({started:?}):
+    open({started:?}, 'w').close()
+    while True:
+        print(time.time(), flush=True)
+        time.sleep(1)"
+    ));
+    advertise(&fixture, "10.1.0.0/24");
+    until("the tool runs", 30, || {
+        std::fs::metadata(&started).map_err(|error| error.to_string())
+    });
+    fixture.frr.signal("bgpd", "KILL").unwrap();
+    peer_learns(&fixture, "10.1.0.0/24");
+    fixture.state_says("lastReloadResult", "success", 30);
+}
+
+#[test]
 fn frr_of_another_release_is_reported_and_left_unchanged() {
     if lacks_tools() {
         return;
