@@ -115,6 +115,8 @@ fn connect(lab: &Lab, node: &Node) -> Result<()> {
     netns::add(&namespace, lab.values.has(Family::V6))?;
     let (port, mtu) = (link::underlay_port(node), lab.outward.underlay_mtu);
     let addresses = link::addresses(lab, node.index, UPLINK);
+    // The checks recognize a node by its link-local address.
+    let mac = crate::values::mac(lab.address(node));
     let routers = lab.values.default_routers(node.index).into_iter();
     let routes: String = routers
         .map(|router| format!("\nroute add default via {router}"))
@@ -123,7 +125,7 @@ fn connect(lab: &Lab, node: &Node) -> Result<()> {
         &namespace,
         &format!(
             "link add {UPLINK} mtu {mtu} type veth peer name {port} netns {underlay} mtu {mtu}
-             {addresses}link set {UPLINK} up{routes}"
+             {addresses}link set {UPLINK} address {mac} up{routes}"
         ),
     )?;
     let segment = lab.values.segment(node.index);

@@ -52,7 +52,8 @@ fn an_egress_ip_moves_between_racks_with_different_as_numbers() {
     if !able() {
         return;
     }
-    let lab = up("--racks 2 --pod-network --gateway-mode local --no-uplink");
+    // On the userspace datapath, the tunnel to the egress node needs an uplink.
+    let lab = up("--racks 2 --pod-network --gateway-mode local");
     patch(
         "frrconfiguration/rack-2",
         "/spec/bgp/routers/0/asn",
