@@ -384,7 +384,8 @@ pub(crate) fn run() -> Result<bool> {
             let values = Values { layout, ..values }.with_underlay(underlay)?;
             let mut outward = outward;
             outward.adopt |= ovn_kubernetes.is_some();
-            outward.pod_network |= outward.kubelets || outward.settings.is_some();
+            outward.pod_network |=
+                (outward.kubelets && !outward.adopt) || outward.settings.is_some();
             outward.no_uplink |= outward.settings.as_deref() == Some("cni-routed");
             let places = places(outward.kubelets)?;
             networks::check(&network, &values, outward.adopt)?;

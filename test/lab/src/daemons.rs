@@ -99,12 +99,13 @@ pub(crate) struct Outward {
     #[arg(long, conflicts_with_all = ["adopt", "ovn_kubernetes"])]
     #[serde(default)]
     pub(crate) pod_network: bool,
-    /// Run real pods: kubelet and containerd on each node, the scheduler, the controller manager and CoreDNS. Implies --pod-network.
-    #[arg(long, conflicts_with_all = ["adopt", "ovn_kubernetes", "network"])]
+    /// Run real pods: kubelet and containerd on each node, the scheduler, the controller manager and CoreDNS. Implies --pod-network,
+    /// except with --ovn-kubernetes.
+    #[arg(long, conflicts_with_all = ["adopt", "network"])]
     #[serde(default)]
     pub(crate) kubelets: bool,
     /// Start the nodes with a plain NIC, and install the whole pod network with `kubectl apply -k` of this overlay.
-    #[arg(long, value_parser = ["cni", "cni-routed"], requires = "kubelets", conflicts_with_all = ["seed", "without", "example", "frr_k8s",
+    #[arg(long, value_parser = ["cni", "cni-routed"], requires = "kubelets", conflicts_with_all = ["seed", "without", "example", "frr_k8s", "ovn_kubernetes",
         "profile", "topology", "auto_reflectors_above", "auto_full_mesh_below", "transport", "outbound_snat", "isolation", "datapath"])]
     #[serde(default)]
     pub(crate) overlay: Option<String>,

@@ -6,6 +6,7 @@
 pub(crate) mod cgroups;
 mod config;
 mod machine;
+mod ovn_plugin;
 mod pods;
 
 use std::fs::File;
@@ -177,6 +178,9 @@ pub(crate) fn load_image_everywhere(lab: &Lab, archive: &Path) -> Result<()> {
 
 /// Installs the CNI plugin and its network configuration on a node.
 fn install_plugin(lab: &Lab, node: &str) -> Result<()> {
+    if let Some(directory) = &lab.ovn_kubernetes {
+        return ovn_plugin::install(lab, node, directory);
+    }
     let plugin = lab.places.daemons.join("noverlay-cni");
     std::fs::copy(&plugin, node_path(lab, node, "/opt/cni/bin/noverlay-cni")?)
         .with_context(|| format!("copying {}", plugin.display()))?;

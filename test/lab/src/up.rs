@@ -359,7 +359,7 @@ pub(crate) fn attach(lab: &Lab, nodes: &[Node], wait: Duration, steps: Steps) ->
             is_ready && subnets.contains_key(&node.name) && pods::has_switch(lab, &node.name)
         });
         for attached in each(&ready, |node| match subnets.get(&node.name) {
-            Some(_) if lab.ovn_kubernetes.is_some() => {
+            Some(_) if lab.ovn_kubernetes.is_some() && !lab.outward.kubelets => {
                 let inner = lab.pod_namespace(&node.name);
                 ovn_kubernetes::cni::attach(lab, node, "default", &inner, "pod.json").map(drop)
             }
