@@ -1,6 +1,6 @@
 //! `frr-agent`: arguments in, exit status out; everything else is wired in `lib.rs`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Parser;
 use frr_agent::Arguments;
@@ -22,19 +22,35 @@ struct CommandLine {
     api_server_address_only: bool,
 }
 
+/// This runs alongside the host's frr-agent, which `daemon::run` would forbid.
+fn hold_address(config: &Path, file: PathBuf, node: &str) -> anyhow::Result<()> {
+    let settings = settings::load(config, settings::Daemon::FrrAgent)?;
+    // The client would log each refused connection.
+    let filter = format!("{},kube_client=off", settings.logging.level);
+    telemetry::init_logging(&filter, settings.logging.text);
+    let saved = settings
+        .frr
+        .config_file
+        .with_file_name("api-server-address");
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    runtime.block_on(frr_agent::hold_api_server_address(file, &saved, node))
+}
+
 fn run(line: CommandLine) -> anyhow::Result<()> {
     let Arguments { config, node } = line.arguments;
     let (file, exits) = (line.bootstrap_file, line.bootstrap_only);
+    if line.api_server_address_only
+        && let Some(file) = file
+    {
+        return hold_address(&config, file, &node);
+    }
     daemon::run(
         &config,
         settings::Daemon::FrrAgent,
         |configuration| async move {
             match file {
-                Some(file) if line.api_server_address_only => {
-                    let frr = configuration.now().settings.frr.clone();
-                    let saved = frr.config_file.with_file_name("api-server-address");
-                    frr_agent::hold_api_server_address(file, &saved, &node).await
-                }
                 Some(file) if exits => {
                     let paths = configuration.now().settings.frr.clone();
                     frr_agent::save_bootstrap(
