@@ -93,7 +93,9 @@ def main(stack: ExitStack) -> bool:
         neighbor = variants.start_kube_proxy(lab, options.kube_proxy, stack)
     else:
         neighbor = lab.add_pod("neighbor", "n1")
-    prepare(lab)
+    # Dual-homed nodes share no segment with the external host.
+    if options.only != [evpn_dual_homed.__name__]:
+        prepare(lab)
     steps = [*STEPS] if options.no_table else ["table", *STEPS]
     for name in options.only or (["table"] if options.kube_proxy else steps):
         if name == "table":
