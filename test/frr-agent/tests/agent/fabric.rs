@@ -19,7 +19,7 @@ fn client(address: &str, accepted: &str) -> Value {
          router bgp 64512\n address-family {family} unicast\n  neighbor {address} route-reflector-client\n exit-address-family\nexit\n"
     );
     json!({"apiVersion": "frrk8s.metallb.io/v1beta1", "kind": "FRRConfiguration",
-        "metadata": {"name": address, "namespace": "frr-k8s-system", "labels": {"noverlay.io/audience": "route-reflector"}},
+        "metadata": {"name": address.replace(':', "-"), "namespace": "frr-k8s-system", "labels": {"noverlay.io/audience": "route-reflector"}},
         "spec": {"bgp": {"routers": [{"asn": 64512, "neighbors": [neighbor]}]}, "raw": {"priority": 20, "rawConfig": raw}}})
 }
 
@@ -60,8 +60,10 @@ fn reflects(fixture: &Fixture, is_expected: bool) -> Value {
             .ask("bgpd", "show bgp ipv4 10.128.11.0/24 json")
             .unwrap_or_default();
         let route: Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
-        (route["paths"].is_array() == is_expected)
-            .then(|| route["paths"][0]["version"].clone())
+        // A received route has version 0 until bgpd has selected it.
+        let version = &route["paths"][0]["version"];
+        (route["paths"].is_array() == is_expected && *version != 0)
+            .then(|| version.clone())
             .ok_or(text)
     })
 }
