@@ -423,17 +423,20 @@ fn what_the_operator_object_said_is_waited_for_where_it_may_not_be_read() {
     drop(daemon);
     // The object and its kind go, and so does the right to read what was made of it.
     api.delete_crd("networks.operator.openshift.io");
-    let role = [
-        "patch",
-        "role",
-        "noverlay-leader",
-        "-n",
-        "noverlay-system",
-        "--type=json",
-        "-p",
-    ];
-    let take = r#"[{"op":"replace","path":"/rules/1/verbs","value":["create","patch"]}]"#;
-    api.kubectl(&[role.as_slice(), &[take]].concat());
+    let role = ["role", "noverlay-leader", "-n", "noverlay-system"];
+    let shown = api.output(&[&["get"], role.as_slice(), &["-o", "jsonpath={.rules}"]].concat());
+    let rules: Vec<serde_json::Value> = serde_json::from_str(&shown).unwrap();
+    let set_rules = |rules: &[serde_json::Value]| {
+        let patch = serde_json::json!({ "rules": rules }).to_string();
+        api.kubectl(&[&["patch"], role.as_slice(), &["--type=merge", "-p", &patch]].concat());
+    };
+    let mut write_only = rules.clone();
+    for rule in &mut write_only {
+        if rule["resources"][0] == "configmaps" {
+            rule["verbs"] = serde_json::json!(["create", "patch"]);
+        }
+    }
+    set_rules(&write_only);
     let daemon = Daemon::start(&api, "b", &account, &text);
     until("it asks for what was kept", 40, || {
         let said = daemon.said();
@@ -445,8 +448,7 @@ fn what_the_operator_object_said_is_waited_for_where_it_may_not_be_read() {
         (versions(&api), api.output(&map)),
         (before.clone(), kept.clone())
     );
-    let give = r#"[{"op":"replace","path":"/rules/1/verbs","value":["get","list","watch","create","patch"]}]"#;
-    api.kubectl(&[role.as_slice(), &[give]].concat());
+    set_rules(&rules);
     until("it works", 60, || {
         let (line, body) = daemon.get("/readyz")?;
         line.contains(" 200 ").then_some(()).ok_or(body)
