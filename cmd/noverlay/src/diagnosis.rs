@@ -123,7 +123,7 @@ impl<'a> Diagnosis<'a> {
             )
         });
         Self {
-            verdict: verdict::of_cluster(&evidence, !outage.is_empty(), findings),
+            verdict: verdict::of_cluster(&evidence, &report.networks, !outage.is_empty(), findings),
             evidence,
             report,
             states,

@@ -12,6 +12,7 @@ use serde_json::json;
 
 use super::State::{Broken, Degraded, Healthy, Unknown};
 use super::{Diagnosis, NodeState, State, Verdict};
+use crate::why::tests::add_blue;
 use crate::why::tests::cluster::{Cluster, ROUTER};
 
 const NO_ROUTE: &str = "neither in kernel nor in OVN";
@@ -208,6 +209,18 @@ fn without_probes_or_leases_the_verdict_says_what_it_does_not_know() {
     assert!(quiet.message.ends_with(unknown), "{quiet:?}");
     sessions_down(&mut cluster);
     assert_eq!(verdict(&cluster).state, Unknown);
+}
+
+#[test]
+fn the_verdict_names_the_geneve_networks_that_probes_do_not_cover() {
+    let mut cluster = Cluster::managed("build");
+    assert!(!verdict(&cluster).message.contains("Geneve"));
+    add_blue(&mut cluster);
+    let message = verdict(&cluster).message;
+    assert!(
+        message.ends_with("; Geneve networks are not probed (blue)"),
+        "{message}"
+    );
 }
 
 #[test]

@@ -5,14 +5,17 @@
 
 use std::collections::BTreeSet;
 
+use api::cluster_user_defined_network::Transport;
 use model::Cause;
 
 use super::{
     Diagnosis, Evidence, Finding, Freshness, NodeEvidence, NodeState, State, Verdict, list,
 };
+use crate::facts::NetworkLine;
 
 pub(super) fn of_cluster(
     evidence: &Evidence<'_>,
+    networks: &[NetworkLine],
     has_outage: bool,
     findings: Vec<Finding>,
 ) -> Verdict {
@@ -21,10 +24,11 @@ pub(super) fn of_cluster(
     // A probe needs both directions, so the peers of one silent node vouch for it.
     let is_probed = unprobed <= 1 && unprobed < with_pods.count();
     let state = state(&findings, has_outage, is_probed);
-    let message = match state {
+    let mut message = match state {
         State::Healthy => healthy(&evidence.nodes().collect::<Vec<_>>()),
         State::Degraded | State::Broken | State::Unknown => unhealthy(state, &findings),
     };
+    message.extend(geneve_note(state, networks));
     Verdict {
         state,
         message,
@@ -56,19 +60,30 @@ impl Diagnosis<'_> {
         let findings: Vec<Finding> = findings.cloned().collect();
         let is_probed = node.is_probed() || self.verdict.state == State::Degraded;
         let state = state(&findings, has_outage, is_probed);
-        let message = match (state, self.verdict.state) {
+        let mut message = match (state, self.verdict.state) {
             (State::Healthy, State::Healthy) => healthy(&[node]),
             (State::Healthy, cluster) => {
                 format!("{}; the cluster is {cluster:?}", healthy(&[node]))
             }
             _ => unhealthy(state, &findings),
         };
+        message.extend(geneve_note(state, &self.report.networks));
         Verdict {
             state,
             message,
             findings,
         }
     }
+}
+
+/// Limits a verdict that pods reach each other to the networks that probes cover.
+fn geneve_note(state: State, networks: &[NetworkLine]) -> Option<String> {
+    let geneve = networks
+        .iter()
+        .filter(|line| line.transport == Some(Transport::Geneve));
+    let names: Vec<&str> = geneve.map(|line| line.name.as_str()).collect();
+    (matches!(state, State::Healthy | State::Degraded) && !names.is_empty())
+        .then(|| format!("; Geneve networks are not probed ({})", list(&names)))
 }
 
 fn has_subnets(node: &NodeEvidence<'_>) -> bool {

@@ -265,12 +265,24 @@ impl<'a> Walk<'a> {
             (_, None) if self.from.report.is_some() => format!("{from} does not probe the network"),
             (_, None) => self.from.without_routes(),
         };
+        self.unknown_probe(reason)
+    }
+
+    /// The step without a probe result, with a way to test the path by hand.
+    fn unknown_probe(&self, reason: String) -> Step {
+        let (from, to) = (self.from.name, self.to.name);
         let target = self.to.endpoint.addresses.first().copied();
         let router = || model::path::probe_target(*self.to.subnets.first()?);
         let target = target.or_else(router).map(|ip| ip.to_string());
         let target = target.unwrap_or_else(|| "POD_IP".to_owned());
-        STEP.unknown(reason)
-            .fix(format!("In a pod on {from}, run: ping -c 3 {target}"))
+        let ping = format!("In a pod on {from}, run: ping -c 3 {target}");
+        let network = &self.context.network;
+        if network.carrier == Carrier::Overlay && network.evpn.is_none() {
+            let reason = format!("no probe tests the Geneve tunnel between {from} and {to}");
+            let fix = format!("{ping}. If that fails, allow UDP 6081 between the nodes.");
+            return STEP.unknown(reason).fix(fix);
+        }
+        STEP.unknown(reason).fix(ping)
     }
 
     /// A probe is a round trip, so either node's result counts for both directions.

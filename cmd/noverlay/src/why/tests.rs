@@ -40,7 +40,7 @@ fn unmanaged(mode: &str) -> Cluster {
 }
 
 /// Adds the Geneve network `blue`, with the pods `app/b1` and `app/b2`.
-fn add_blue(cluster: &mut Cluster) {
+pub(crate) fn add_blue(cluster: &mut Cluster) {
     cluster.objects.push(json!({
         "kind": "ClusterUserDefinedNetwork", "metadata": {"name": "blue", "labels": {"color": "blue"}},
         "spec": {"namespaceSelector": {}, "network": {"topology": "Layer3", "layer3": {"role": "Primary", "subnets": [{"cidr": "10.150.0.0/16", "hostSubnet": 24}]}}},
@@ -192,6 +192,8 @@ fn user_defined_networks_are_isolated_and_have_their_own_transport() {
     let answer = ask(&cluster, "app/b1", "app/b2");
     assert_eq!((answer.state, &*states(&answer, 0)), (Unknown, "PSSSSSUU"));
     assert!(answer.message.contains("the network is an overlay"));
+    let fixes = Vec::from_iter(answer.directions[0].steps.iter().flat_map(|s| &s.fix));
+    assert!(fixes.last().unwrap().contains("UDP 6081"), "{fixes:?}");
     for source in ["app/p2", "172.30.0.2"] {
         let answer = ask(&cluster, source, "app/b1");
         assert_eq!(
