@@ -237,6 +237,16 @@ def fallback(check: Checker) -> None:
         check.status("Healthy")
 
 
+def tunnels(check: Checker) -> None:
+    """The tenant's network uses Geneve, so its pods lose each other."""
+    if "tenant" not in check.population.namespaces:
+        return
+    with check.guarded("a loss of Geneve"):
+        with _switch_rules(check.site, "geneve", "udp dport 6081 drop;"):
+            check.status("Broken", "TunnelDown", "Geneve networks")
+        check.status("Healthy")
+
+
 def _change_red(check: Checker, value: str) -> None:
     if "red" in check.population.namespaces:
         check.site.kubectl(f"annotate --overwrite cudn red 'noverlay.io/no-overlay{value}'")
@@ -250,7 +260,7 @@ def transport(check: Checker) -> None:
             check.site.configure(f"[default]\ntransport = {name}\n")
             _streams_use(check, path)
             check.site.surroundings.has_fabric |= name == "no-overlay"
-            # Geneve has no probes, so `status` cannot know whether packets pass.
+            # Without a no-overlay network, `status` does not report Healthy.
             is_unprobed = name == "geneve" and not check.population.has_evpn
             state = ("Unknown", "AllNetworksUseGeneve") if is_unprobed else ()
             with _narrow_tunnels(check) if path == "tunnel" else nullcontext():
@@ -304,6 +314,7 @@ EVENTS: dict[str, Callable[[Checker], None]] = {
     "policies": new_policies,
     "mistakes": mistakes,
     "fallback": fallback,
+    "tunnels": tunnels,
     "transport": transport,
     "reboot": reboot,
     "no-snat": no_snat,

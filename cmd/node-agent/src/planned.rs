@@ -78,6 +78,10 @@ pub(crate) struct Planned {
     pub(crate) host: Option<Arc<crate::host_needs::HostNeeds>>,
     /// The input of the EVPN component.
     pub(crate) evpn: Option<Arc<plan_node::evpn::Site>>,
+    /// Build mode: the input of the tunnel probes.
+    pub(crate) tunnel_probes: Option<Arc<plan_node::probing::TunnelProbes>>,
+    /// Whether the node or its networks are still being read, as after every start.
+    pub(crate) awaits_lists: bool,
     /// The input of the fast path.
     pub(crate) fast_path: Option<Arc<crate::fast_path::scope::Scope>>,
 }

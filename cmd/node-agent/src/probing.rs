@@ -9,6 +9,7 @@ mod protocols;
 mod results;
 pub(crate) mod socket;
 mod targets;
+mod tunnels;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
@@ -58,6 +59,14 @@ pub(crate) fn start(
     let (answers, confirmed) = watch::channel(Confirmed::default());
     let confirmations = confirmation::run(sources.frr(), requested, answers);
     daemon.spawn_source("route confirmations", confirmations);
+    let tunnels = tunnels::Task {
+        configuration: sources.configuration.clone(),
+        planned: planned.clone(),
+        results: sources.probes.clone(),
+        queues: sources.queues.clone(),
+        faults: daemon.readiness.faults().clone(),
+    };
+    daemon.spawn_source("tunnel probes", tunnels.run());
     let context = Context {
         configuration: sources.configuration.clone(),
         planned,

@@ -21,6 +21,7 @@ use netlink::dump;
 use ovsdb::Client;
 use plan_node::check::{Severity, Violation};
 use plan_node::paths::Paths;
+use plan_node::probing::TunnelProbes;
 use plan_node::{Declared, Facts, Memory, NodeConfig, NotYet, Plan, Snapshot, Unbuilt, Undeclared};
 use settings::{OvnTopology, Settings};
 use telemetry::{Chain, WarnOnce};
@@ -320,6 +321,8 @@ impl World {
         Planned {
             has_address_reuse: self.has_address_reuse(snapshot),
             fast_path: crate::fast_path::scope::Scope::of(snapshot, &plan).map(Arc::new),
+            tunnel_probes: self.tunnel_probes(snapshot, &unbuilt),
+            awaits_lists: snapshot.node.is_none() || snapshot.unlisted || snapshot.awaits_lists(),
             plan,
             stale: stale.clone(),
             unbuilt,
@@ -352,6 +355,16 @@ impl World {
         declared: &Declared,
     ) -> Option<Arc<plan_node::evpn::Site>> {
         plan_node::evpn::Site::of(snapshot, declared, &self.networks.evpn, &self.own()?.vteps)
+            .map(Arc::new)
+    }
+
+    fn tunnel_probes(
+        &self,
+        snapshot: &Snapshot,
+        unbuilt: &BTreeMap<NetworkName, Unbuilt>,
+    ) -> Option<Arc<TunnelProbes>> {
+        (self.settings.ovn.topology == settings::OvnTopology::Build)
+            .then(|| TunnelProbes::of(snapshot, |name| !unbuilt.contains_key(name)))?
             .map(Arc::new)
     }
 

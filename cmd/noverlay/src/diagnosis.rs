@@ -117,7 +117,8 @@ impl<'a> Diagnosis<'a> {
             let peers = finding.nodes().map(|n| outage.get(n).copied().unwrap_or(0));
             let weight = peers.min().unwrap_or(most);
             (
-                finding.kind() == Cause::MigrationInProgress,
+                finding.kind() == Cause::MigrationInProgress
+                    || (finding.kind() == Cause::AllNetworksUseGeneve && most > 0),
                 Reverse(weight),
                 finding.kind(),
             )
@@ -245,6 +246,7 @@ fn outage<'a>(
     lost: &BTreeSet<&'a str>,
 ) -> BTreeMap<&'a str, usize> {
     let unreachable = symptoms.of_kind(Kind::Unreachable);
+    let unreachable = unreachable.chain(symptoms.of_kind(Kind::Overlay));
     let mut outage = blame::degrees(unreachable.map(|symptom| symptom.pair()));
     for node in evidence
         .nodes()

@@ -30,6 +30,7 @@ mod service;
 mod sessions;
 mod strays;
 mod text;
+mod tunnels;
 mod walk;
 
 use std::path::PathBuf;

@@ -148,7 +148,7 @@ fn open(link: &LinkFact, family: Family) -> io::Result<Socket> {
 }
 
 /// A nonblocking socket for the link's frames of one EtherType.
-pub(crate) fn packet_socket(link: &LinkFact, ether_type: u16) -> io::Result<Socket> {
+fn packet_socket(link: &LinkFact, ether_type: u16) -> io::Result<Socket> {
     let mut links = getifaddrs()?.filter_map(|found| found.address?.as_link_addr().copied());
     let address = links.find(|found| u32::try_from(found.ifindex()) == Ok(link.index));
     let socket = Socket::new(

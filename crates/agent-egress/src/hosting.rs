@@ -25,7 +25,6 @@ use crate::devices::Devices;
 use crate::error::{Error, Outcomes, waiting};
 use crate::inputs::Inputs;
 use crate::survey;
-use crate::tunnels::Prober;
 
 /// How often the host is checked and repaired, and the addresses are announced.
 const PERIOD: Duration = Duration::from_secs(5);
@@ -36,7 +35,6 @@ pub(crate) async fn run(context: &Context, mut inputs: Inputs, check: Check) {
         context,
         devices: Devices::new(context.switch.clone(), context.transactions.clone()),
         claiming: Claiming::new(),
-        prober: Prober::default(),
         label: None,
         relabeled: Arc::default(),
         assigned: BTreeSet::new(),
@@ -59,7 +57,6 @@ pub(crate) async fn run(context: &Context, mut inputs: Inputs, check: Check) {
             tokio::select! {
                 biased;
                 () = node.claiming.changed() => break,
-                () = node.prober.changed() => break,
                 () = &mut due, if pause.is_some() => break,
                 () = node.devices.keeper.disturbed() => {
                     node.is_clean = false;
@@ -90,7 +87,6 @@ struct EgressNode<'a> {
     context: &'a Context,
     devices: Devices,
     claiming: Claiming,
-    prober: Prober,
     /// Whether the Node has the label. `None` without EgressIPs.
     label: Option<Cache<bool>>,
     relabeled: Arc<Notify>,
@@ -167,7 +163,6 @@ impl EgressNode<'_> {
         } else {
             survey::read(&wanted.site, &wanted.flows).await?
         };
-        self.prober.follow(wanted.site.tunnels(), &host.links);
         let mut usable = wanted.addresses.clone();
         usable.retain(|address, _| host.refusal(&wanted.site, *address).is_none());
         let mut claimed = usable.clone();
@@ -229,9 +224,7 @@ impl EgressNode<'_> {
             .filter(|(_, service)| **service != Service::Served)
             .map(|(address, _)| *address)
             .collect();
-        let mut conditions = report::conditions(services, Condition::new);
-        let lost = self.prober.lost();
-        conditions.extend(lost.map(|lost| report::tunnels(&lost, Condition::new)));
+        let conditions = report::conditions(services, Condition::new);
         self.context
             .readiness
             .faults()

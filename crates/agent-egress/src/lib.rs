@@ -17,7 +17,6 @@ mod removal;
 mod steering;
 mod survey;
 mod switch;
-mod tunnels;
 
 use std::sync::Arc;
 

@@ -7,6 +7,7 @@ pub mod egress;
 mod frr;
 pub mod host;
 mod routes;
+pub mod tunnels;
 
 pub use frr::{FrrFault, frr_faults, peer_address};
 pub use routes::{Narrow, condition, gaps, narrow_paths, readiness_causes, unused_direct_path};

@@ -16,6 +16,5 @@ mod site;
 pub mod steering;
 #[cfg(test)]
 mod tests;
-pub mod tunnels;
 
 pub use site::Site;

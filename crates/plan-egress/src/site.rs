@@ -9,7 +9,6 @@ use model::{Family, InterfaceAddr, NetworkName, NodeName, Prefix};
 use plan_node::{NetworkView, Snapshot};
 
 use crate::claims::State;
-use crate::tunnels::Targets;
 
 /// Node-local services, such as a DNS cache, use this range.
 const LINK_LOCAL: &str = "169.254.0.0/16";
@@ -26,7 +25,6 @@ pub struct Site {
     pub(crate) api_servers: BTreeSet<IpAddr>,
     /// The gateway's next hops, without the placeholder of a node that has no router.
     next_hops: Vec<IpAddr>,
-    tunnels: Option<Targets>,
     /// The networks that must be left unchanged.
     pub unknown: BTreeSet<NetworkName>,
 }
@@ -67,7 +65,6 @@ impl Site {
         });
         Some(Self {
             next_hops,
-            tunnels: snapshot.here().find_map(|(_, view)| Targets::of(view)),
             node: node.name.clone(),
             chassis: node
                 .remotes
@@ -103,12 +100,6 @@ impl Site {
             .copied()
             .filter(|hop| !routed.contains(&Family::of(*hop)))
             .collect()
-    }
-
-    /// The tunnels that this node probes if it is an egress node.
-    #[must_use]
-    pub fn tunnels(&self) -> Option<&Targets> {
-        self.tunnels.as_ref()
     }
 
     /// A network's subnets. `None` if its rows cannot be planned.

@@ -3,6 +3,8 @@
 //! Invariant: a probe starts at the network's management port and is addressed to the cluster router, like a pod's packet.
 //! Not here: which peers adopt mode probes (`adopt::selection`), and the probes themselves (`probes`).
 
+mod tunnels;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -11,6 +13,7 @@ use model::names::{NetworkName, NodeName, management_device};
 use model::path::{PathPreference, PodPath};
 use probes::Target;
 
+pub use self::tunnels::TunnelProbes;
 use crate::adopt::signs::Forwarding;
 use crate::datapath::Exit;
 use crate::snapshot::{NetworkView, Snapshot, mac_of};
@@ -123,6 +126,21 @@ pub struct Port {
     pub mtu: u16,
 }
 
+impl Port {
+    /// `None` unless the network's management port exists and is up.
+    fn of(snapshot: &Snapshot, view: NetworkView<'_>) -> Option<Self> {
+        let device = management_device(view.share.network.id);
+        let mut links = snapshot.machine.links.iter().flatten();
+        let link = links.find(|link| link.name == device && link.up)?;
+        Some(Self {
+            index: link.index,
+            mac: link.mac?,
+            router_mac: mac_of(&view.subnet_gateways())?,
+            mtu: u16::try_from(view.share.mtu.min(link.mtu)).unwrap_or(u16::MAX),
+        })
+    }
+}
+
 impl NetworkProbes {
     pub(crate) fn new(
         snapshot: &Snapshot,
@@ -134,16 +152,7 @@ impl NetworkProbes {
         let (network, subnets) = (&view.share.network, &view.share.host_subnets);
         peers.retain(|(peer, _), _| subnets.iter().any(|own| own.family() == peer.family()));
         let device = management_device(network.id);
-        let mut links = snapshot.machine.links.iter().flatten();
-        let link = links.find(|link| link.name == device && link.up);
-        let port = link.and_then(|link| {
-            Some(Port {
-                index: link.index,
-                mac: link.mac?,
-                router_mac: mac_of(&view.subnet_gateways())?,
-                mtu: u16::try_from(view.share.mtu.min(link.mtu)).unwrap_or(u16::MAX),
-            })
-        });
+        let port = Port::of(snapshot, view);
         let bridge = snapshot.machine.node_link();
         let bridge = bridge.filter(|_| !network.advertised.own_vrf || network.name.is_default());
         Arc::new(Self {

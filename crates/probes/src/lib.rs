@@ -9,6 +9,7 @@ mod prober;
 pub mod protocols;
 pub mod reach;
 pub mod summary;
+pub mod tunnels;
 
 use std::collections::BTreeMap;
 

@@ -94,7 +94,6 @@ const ARROWS: &[(&str, &[&str])] = &[
             "netlink",
             "ovsdb",
             "plan-egress",
-            "probes",
             "reconcile",
             "telemetry",
         ],

@@ -97,7 +97,8 @@ pub(super) fn report(object: &DynamicObject) -> NodeReport {
     let agent = failed(AGENT_READY).filter(|c| c.reason != NOT_READY || is_unprogrammed);
     let mut report = NodeReport::default();
     report.addresses = reports::egress::services(&status);
-    report.lost_tunnels = reports::egress::lost_tunnels(&status);
+    let tunnels = reports::tunnels::Report::decode(&status);
+    (report.probed_network, report.lost_tunnels) = tunnels.map(|t| (t.network, t.lost)).unzip();
     // This is also how a stopped ovs-vswitchd appears.
     report.broken = failed(OVN_APPLIED)
         .filter(|c| c.reason == CONTROLLER_STALLED)

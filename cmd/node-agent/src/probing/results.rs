@@ -23,6 +23,8 @@ const LOGGED: usize = 10;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Results {
     pub(crate) networks: BTreeMap<NetworkName, NetworkResults>,
+    /// Build mode: the results of the Geneve networks' tunnel probes.
+    pub(crate) tunnels: Option<api::reports::tunnels::Report>,
 }
 
 impl Results {

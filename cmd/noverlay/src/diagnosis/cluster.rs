@@ -39,7 +39,8 @@ pub(super) fn blockers(
     }
     let is_geneve = |line: &NetworkLine| line.transport == Some(Transport::Geneve);
     if report.route_advertisements.is_empty() && report.networks.iter().all(is_geneve) {
-        let message = "all networks use Geneve and nothing is advertised, so no routes or packets were checked";
+        let message =
+            "all networks use Geneve and nothing is advertised, so no routes were checked";
         findings.push(Finding::new(Cause::AllNetworksUseGeneve, message));
     } else if report.route_advertisements.is_empty() {
         let message = "no RouteAdvertisements: nothing is advertised";

@@ -107,6 +107,8 @@ pub(crate) struct NodeEvidence<'a> {
     pub(crate) frr_agent_pod: Option<String>,
     /// The error with which its openvswitch pod keeps exiting.
     pub(crate) setup_failure: Option<String>,
+    /// The results of its tunnel probes, even if they are stale.
+    tunnels: Option<reports::tunnels::Report>,
 }
 
 impl<'a> NodeEvidence<'a> {
@@ -158,6 +160,23 @@ impl<'a> NodeEvidence<'a> {
     pub(crate) fn failed(&self, kind: &str) -> Option<&'a Condition> {
         let status = self.routes.filter(|_| !self.routes_are_stale())?;
         reports::condition(&status.conditions, kind, "False")
+    }
+
+    /// The current results of its tunnel probes in Geneve networks.
+    pub(crate) fn tunnels(&self) -> Option<&reports::tunnels::Report> {
+        self.tunnels.as_ref().filter(|_| !self.routes_are_stale())
+    }
+
+    /// Whether the peer can answer its tunnel probes. If it probes another network or none, it may not have built this one.
+    pub(crate) fn probes_tunnel_to(&self, peer: &Self) -> bool {
+        let both = self.tunnels().zip(peer.tunnels.as_ref());
+        both.is_some_and(|(own, theirs)| own.network == theirs.network)
+    }
+
+    /// Whether its current report shows that the tunnel to the peer is down.
+    pub(crate) fn has_lost_tunnel_to(&self, peer: &Self) -> bool {
+        let is_named = |own: &reports::tunnels::Report| own.lost.contains(&peer.name.into());
+        self.probes_tunnel_to(peer) && self.tunnels().is_some_and(is_named)
     }
 
     /// The current condition of each of its EVPN networks.
@@ -277,6 +296,7 @@ impl<'a> Evidence<'a> {
                 frr,
                 bootstrap: frr.map_or_else(Vec::new, bootstrap_objects),
                 sessions: Vec::new(),
+                tunnels: routes.and_then(reports::tunnels::Report::decode),
                 agent: freshness(NODE_AGENT, is_older),
                 frr_agent: freshness(FRR_AGENT, is_older || uses_frr_k8s),
                 mode: routes.and_then(mode).or(configured),

@@ -17,20 +17,15 @@ struct Votes {
 }
 
 pub(super) fn nodes<'a>(evidence: &Evidence<'a>, symptoms: &Symptoms<'a>) -> BTreeSet<&'a str> {
-    // Without probes, a missing route is the best evidence.
     let witnesses: BTreeMap<&str, Kind> = (evidence.nodes())
-        .filter(|node| node.current_networks().iter().any(|n| n.expected > 0))
-        .map(|node| match node.is_probed() {
-            true => (node.name, Kind::Unreachable),
-            false => (node.name, Kind::KernelRoute),
-        })
+        .filter_map(|node| Some((node.name, testimony(node)?)))
         .collect();
     let complete: BTreeSet<&str> = (witnesses.iter())
         .filter(|(name, kind)| symptoms.extent(**kind, name).is_none())
         .map(|(name, _)| *name)
         .collect();
     let mut votes: BTreeMap<&str, Votes> = BTreeMap::new();
-    for kind in [Kind::Unreachable, Kind::KernelRoute] {
+    for kind in [Kind::Unreachable, Kind::KernelRoute, Kind::Overlay] {
         for symptom in symptoms.of_kind(kind) {
             let answers = symptoms.has(Kind::LargeProbe, symptom.reporter, symptom.peer);
             if witnesses.get(symptom.reporter) == Some(&kind) && !answers {
@@ -56,6 +51,17 @@ pub(super) fn nodes<'a>(evidence: &Evidence<'a>, symptoms: &Symptoms<'a>) -> BTr
         }
     };
     evidence.nodes().filter(is_lost).map(|n| n.name).collect()
+}
+
+/// The kind of symptom by which the node shows that it has lost a peer. Without probes, a missing route is the best evidence.
+fn testimony(node: &NodeEvidence<'_>) -> Option<Kind> {
+    if !node.current_networks().iter().any(|n| n.expected > 0) {
+        node.tunnels().map(|_| Kind::Overlay)
+    } else if node.is_probed() {
+        Some(Kind::Unreachable)
+    } else {
+        Some(Kind::KernelRoute)
+    }
 }
 
 /// A node that reports no trouble while its peers have lost it has stopped reporting, even if it has no expired Lease.

@@ -213,6 +213,12 @@ fn message(
             },
             format!("probes between the pod subnets of {between} get no reply"),
         ),
+        Kind::Overlay => (
+            Cause::TunnelDown,
+            format!(
+                "Geneve is down between {between}, so Geneve networks and EgressIPs lose traffic"
+            ),
+        ),
         Kind::Tunnel => (
             Cause::TunnelDown,
             format!("Geneve is down between {between}, so hosts do not reach remote pods"),

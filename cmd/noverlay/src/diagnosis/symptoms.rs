@@ -36,6 +36,8 @@ pub(super) enum Kind {
     /// Adopt mode: a subnet with a kernel route is not steered, which follows from failed probes.
     Steering,
     Unreachable,
+    /// Build mode: the tunnel fails while Geneve networks depend on it.
+    Overlay,
     /// Adopt mode: only the tunnel fails.
     Tunnel,
 }
@@ -107,8 +109,30 @@ impl<'a> Symptoms<'a> {
             for network in node.current_networks() {
                 all.add_network(node, network);
             }
+            all.add_tunnels(evidence, node);
         }
         all
+    }
+
+    fn add_tunnels(&mut self, evidence: &Evidence<'a>, node: &NodeEvidence<'a>) {
+        let Some(report) = node.tunnels() else {
+            return;
+        };
+        let peers = report.lost.iter();
+        let peers = peers.filter_map(|name| evidence.node(name.as_str()));
+        for peer in peers.filter(|peer| node.probes_tunnel_to(peer)) {
+            let symptom = Symptom {
+                reporter: node.name,
+                peer: peer.name,
+                network: None,
+                detail: Detail::None,
+            };
+            self.add(Kind::Overlay, symptom);
+        }
+        if report.unnamed > 0 {
+            let extent = report.lost.len() + report.unnamed;
+            self.extents.insert((Kind::Overlay, node.name), extent);
+        }
     }
 
     fn add_network(&mut self, node: &NodeEvidence<'a>, network: &'a NetworkRoutes) {

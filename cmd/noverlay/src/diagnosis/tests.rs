@@ -221,6 +221,27 @@ fn the_verdict_names_the_geneve_networks_that_probes_do_not_cover() {
         message.ends_with("; Geneve networks are not probed (blue)"),
         "{message}"
     );
+    cluster.tunnels(1, "cluster_udn_blue", &[]);
+    assert!(!verdict(&cluster).message.contains("Geneve"));
+}
+
+#[test]
+fn a_lost_tunnel_is_an_outage_if_both_nodes_have_the_probed_network() {
+    let mut cluster = Cluster::managed("build");
+    for n in [2, 3] {
+        cluster.tunnels(n, "shop_net", &["n1"]);
+    }
+    assert_eq!(verdict(&cluster).state, Healthy);
+    cluster.tunnels(1, "other_net", &["n2", "n3"]);
+    assert_eq!(verdict(&cluster).state, Healthy);
+    cluster.tunnels(1, "shop_net", &["n2", "n3"]);
+    let found = verdict(&cluster);
+    let expected = "TunnelDown on n1; some pods cannot reach each other";
+    assert_eq!((found.state, &*found.message), (Broken, expected));
+    // A fault of all paths needs no second finding.
+    cluster.around_n1(|c, n, peer| c.probes_fail(n, peer, "NoReply"));
+    let causes = Vec::from_iter(verdict(&cluster).findings.into_iter().map(|f| f.cause));
+    assert_eq!(causes, ["NoPeerReplies"]);
 }
 
 #[test]

@@ -28,7 +28,7 @@ pub(super) fn of_cluster(
         State::Healthy => healthy(&evidence.nodes().collect::<Vec<_>>()),
         State::Degraded | State::Broken | State::Unknown => unhealthy(state, &findings),
     };
-    message.extend(geneve_note(state, networks));
+    message.extend(geneve_note(state, evidence, networks));
     Verdict {
         state,
         message,
@@ -67,7 +67,7 @@ impl Diagnosis<'_> {
             }
             _ => unhealthy(state, &findings),
         };
-        message.extend(geneve_note(state, &self.report.networks));
+        message.extend(geneve_note(state, &self.evidence, &self.report.networks));
         Verdict {
             state,
             message,
@@ -77,7 +77,10 @@ impl Diagnosis<'_> {
 }
 
 /// Limits a verdict that pods reach each other to the networks that probes cover.
-fn geneve_note(state: State, networks: &[NetworkLine]) -> Option<String> {
+fn geneve_note(state: State, evidence: &Evidence<'_>, networks: &[NetworkLine]) -> Option<String> {
+    if evidence.nodes().any(|node| node.tunnels().is_some()) {
+        return None;
+    }
     let geneve = networks
         .iter()
         .filter(|line| line.transport == Some(Transport::Geneve));

@@ -30,8 +30,12 @@ impl Context<'_> {
         };
         let accepted = listed(is(Some(true)).map(|ra| ra.name_any()));
         if !accepted.is_empty() {
+            let verbs = match is(Some(true)).count() {
+                1 => "is accepted and advertises",
+                _ => "are accepted and advertise",
+            };
             return step.passed(format!(
-                "RouteAdvertisements {accepted} is accepted and advertises network {network}"
+                "RouteAdvertisements {accepted} {verbs} network {network}"
             ));
         }
         if let Some(object) = is(Some(false)).next() {

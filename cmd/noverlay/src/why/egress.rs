@@ -85,14 +85,31 @@ impl Context<'_> {
         Some(self.egress_node(end, name, exit))
     }
 
+    /// The node that routes the pod's external traffic if an EgressIP or EgressService selects it.
+    pub(super) fn exit_node(&self, end: &End<'_>) -> Option<&str> {
+        let requests = self.snapshot.egress_ips.as_ref();
+        let requests = requests.filter(|_| !self.is_inbound)?;
+        let pod = self.labeled_pod(end)?;
+        let (_, exit) = pod.exit(requests, *self.families.first()?)?;
+        Some(exit?.node.as_str())
+    }
+
     fn egress_node(&self, end: &End<'_>, name: &str, exit: Exit<'_>) -> Step {
         let step = StepName::Snat;
-        let evidence = format!(
+        let mut evidence = format!(
             "{} selects the pod, so its traffic leaves from {} as {}",
             title(name),
             exit.node,
             exit.address
         );
+        if exit.node.as_str() != end.name {
+            evidence += &format!(", after the Geneve tunnel from {}", end.name);
+        }
+        let holder = self.diagnosis.evidence.node(exit.node.as_str());
+        if holder.is_some_and(|holder| super::tunnels::is_down(end.node, holder)) {
+            let evidence = format!("{evidence}; but that tunnel is down");
+            return step.failed(Cause::TunnelDown.name(), evidence);
+        }
         let faults = self.snapshot.egress_faults.get(name);
         match faults.and_then(|all| all.get(&exit.address)) {
             Some((cause @ Cause::EgressIpNotServed, why)) => {

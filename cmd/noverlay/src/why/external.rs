@@ -38,7 +38,7 @@ impl Context<'_> {
         let route = StepName::KernelRoute.unknown("NodeRoutes covers only pod subnets");
         let router = format!("GR_{}{name}", self.network.name.scope());
         let probe = StepName::Probe.unknown("no probe leaves the cluster");
-        let egress = self.egress_ip(end);
+        let (egress, exit) = (self.egress_ip(end), self.exit_node(end));
         let sent = egress
             .as_ref()
             .filter(|step| step.has_failed())
@@ -52,8 +52,14 @@ impl Context<'_> {
         };
         let outbound = [
             network.clone(),
-            route.run_on(name, &format!("ip route {lookup} {address}")),
-            self.external_route_in_ovn(name, &router),
+            route.run_on(
+                exit.unwrap_or(name),
+                &format!("ip route {lookup} {address}"),
+            ),
+            match exit {
+                Some(exit) => StepName::OvnRoute.skipped(format!("the host of {exit} routes it")),
+                None => self.external_route_in_ovn(name, &router),
+            },
             egress
                 .clone()
                 .unwrap_or_else(|| self.outbound_snat(end, &router)),

@@ -186,6 +186,28 @@ fn a_host_needs_routes_only_towards_the_pod() {
 }
 
 #[test]
+fn tunnel_probes_decide_a_geneve_network_and_no_other() {
+    let mut cluster = Cluster::managed("build");
+    add_blue(&mut cluster);
+    cluster.tunnels(1, "shop_net", &[]);
+    assert_eq!(ask(&cluster, "app/b1", "app/b2").state, Unknown);
+    cluster.tunnels(2, "shop_net", &[]);
+    let answer = ask(&cluster, "app/b1", "app/b2");
+    assert_eq!((answer.state, &*states(&answer, 0)), (Healthy, "PSSSSSPP"));
+    cluster.tunnels(2, "shop_net", &["n1"]);
+    let answer = ask(&cluster, "app/b1", "app/b2");
+    assert_eq!((answer.state, cause(&answer, 0)), (Broken, "TunnelDown"));
+    assert!(
+        answer.directions[0].steps[7]
+            .fix
+            .as_ref()
+            .unwrap()
+            .contains("6081")
+    );
+    assert_eq!(ask(&cluster, "app/p1", "app/p2").state, Healthy);
+}
+
+#[test]
 fn user_defined_networks_are_isolated_and_have_their_own_transport() {
     let mut cluster = Cluster::managed("adopt");
     add_blue(&mut cluster);

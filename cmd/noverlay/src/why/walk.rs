@@ -99,6 +99,11 @@ impl<'a> End<'a> {
         conditions.find(|c| c.type_ == kind && c.status == "False")
     }
 
+    /// Whether the node reports no problem with building the network.
+    pub(super) fn is_built(&self) -> bool {
+        !self.is_lost && self.failing(BUILT).is_none()
+    }
+
     /// Why the node's route counts cannot be used.
     pub(super) fn without_routes(&self) -> String {
         let name = self.name;
@@ -141,12 +146,15 @@ impl Walk<'_> {
             let otherwise = format!("the packets do not leave {}", self.from.name);
             (vec![network], otherwise, self.local_delivery())
         } else if !self.context.network.uses_bgp() {
-            let mut steps = vec![network, self.snat(), self.probe()];
+            let (probe, delivery) = self
+                .tunnel()
+                .unwrap_or_else(|| (self.probe(), self.delivery()));
+            let mut steps = vec![network, self.snat(), probe];
             if self.context.network.carrier == Carrier::Unknown {
                 steps.push(self.context.diagnosed_advertisement());
             }
             let otherwise = "an overlay needs no BGP routes between nodes".to_owned();
-            (steps, otherwise, self.delivery())
+            (steps, otherwise, delivery)
         } else if self.to.endpoint.is_host() {
             let steps = vec![network, self.snat()];
             let otherwise = "the underlay carries packets to a node's own address".to_owned();
@@ -222,7 +230,10 @@ impl Walk<'_> {
 
     fn snat(&self) -> Step {
         let (from, name) = (self.from.name, &self.context.network.name);
-        if self.from.report.is_none() {
+        // A node reports on a Geneve network only if it is advertised or has a problem.
+        let is_plain_overlay =
+            self.context.network.carrier == Carrier::Overlay && self.from.node.tunnels().is_some();
+        if self.from.report.is_none() && !is_plain_overlay {
             let command = format!("ovn-nbctl lr-nat-list GR_{}{from}", name.scope());
             let step = StepName::Snat.unknown(self.from.without_routes());
             return step.run_on(from, &command);

@@ -1,10 +1,10 @@
 //! The node conditions by which a node-agent reports on egress addresses, one for each address.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use model::Cause;
 use model::egress::Service;
-use model::{Cause, NodeName};
 
 use crate::node_routes::NodeRoutesStatus;
 
@@ -14,12 +14,6 @@ pub const PREFIX: &str = "Egress";
 const REPORTED: &str = "EgressReported";
 /// Keeps the object well below the API server's size limit.
 const MOST: usize = 2048;
-/// The result of an egress node's own tunnel probes.
-const TUNNELS: &str = "EgressTunnelsUp";
-/// Precedes the nodes' names in its message.
-const LOST: &str = "no reply from:";
-/// Kubernetes' limit for a condition's message, in bytes.
-const LONGEST_MESSAGE: usize = 32_768;
 
 /// Encodes a report. `new` takes the type, status, reason and message.
 pub fn conditions<C>(
@@ -66,29 +60,4 @@ pub fn services(status: &NodeRoutesStatus) -> Option<BTreeMap<IpAddr, Service>> 
         Some((address.replace('_', ":").parse().ok()?, service))
     });
     Some(all.collect())
-}
-
-/// Encodes the nodes that do not answer through their tunnels. `new` is as for [`conditions`].
-pub fn tunnels<C>(
-    lost: &BTreeSet<NodeName>,
-    new: impl Fn(&str, bool, &'static str, String) -> C,
-) -> C {
-    if lost.is_empty() {
-        return new(TUNNELS, true, TUNNELS, "no tunnel is down".to_owned());
-    }
-    let mut message = LOST.to_owned();
-    for node in lost {
-        if message.len() + node.as_str().len() < LONGEST_MESSAGE {
-            message.extend([" ", node.as_str()]);
-        }
-    }
-    new(TUNNELS, false, Cause::TunnelDown.name(), message)
-}
-
-/// Decodes [`tunnels`]. `None` if the node sends no such probes.
-#[must_use]
-pub fn lost_tunnels(status: &NodeRoutesStatus) -> Option<BTreeSet<NodeName>> {
-    let condition = status.conditions.iter().find(|c| c.type_ == TUNNELS)?;
-    let names = condition.message.strip_prefix(LOST).unwrap_or_default();
-    Some(names.split_whitespace().map(NodeName::from).collect())
 }

@@ -265,7 +265,7 @@ catalog! {
     PeersUnreachable = "PeersUnreachable", Pair, Probe, Routing, LOST,
         "Run noverlay why for the two nodes. In adopt mode, also allow Geneve (UDP port 6081).";
     TunnelDown = "TunnelDown", Pair, Probe, Routing, LOST,
-        "Allow Geneve (UDP port 6081) between the nodes. Adopt mode and the fallback need it even while pods use the underlay.";
+        "Allow Geneve (UDP port 6081) between the nodes. Geneve networks, EgressIPs, the fallback and adopt mode need it.";
     BfdDown = "BfdDown", Pair, Session, Routing, SESSIONS,
         "Allow UDP port 3784 between the peers, and check that bfdd runs. If zebra was restarted, restart bgpd too.";
     NetworkNotReady = "NetworkNotReady", Node, Network, Routing, START,

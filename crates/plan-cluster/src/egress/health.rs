@@ -63,12 +63,11 @@ impl<'a> Health<'a> {
         health.live = live.map(|node| &node.name).collect();
         let reports = observed.into_iter().flat_map(|observed| &observed.reports);
         for (node, report) in reports.filter(|(node, _)| health.live.contains(node)) {
-            for peer in report
-                .lost_peers
-                .iter()
-                .chain(&report.lost_tunnels)
-                .flatten()
-            {
+            let lost = report.lost_tunnels.iter().flatten().filter(|peer| {
+                let theirs = observed.and_then(|observed| observed.reports.get(*peer));
+                theirs.is_some_and(|theirs| theirs.probed_network == report.probed_network)
+            });
+            for peer in report.lost_peers.iter().flatten().chain(lost) {
                 health.lost_peers.entry(peer).or_default().insert(node);
                 health
                     .lost_peers

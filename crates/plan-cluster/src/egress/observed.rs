@@ -18,8 +18,10 @@ pub struct NodeReport {
     pub frozen: Option<String>,
     /// The nodes that its tunnels do not reach. `None` without probes.
     pub lost_peers: Option<BTreeSet<NodeName>>,
-    /// The same on a Geneve network, where only egress nodes probe.
+    /// The same on a Geneve network.
     pub lost_tunnels: Option<BTreeSet<NodeName>>,
+    /// That network. A peer that reports another one may not have built it, and then cannot answer.
+    pub probed_network: Option<model::NetworkName>,
     /// Whether it has lost all BGP routes to other nodes' pods.
     pub has_lost_routes: bool,
 }

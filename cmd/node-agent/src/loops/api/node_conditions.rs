@@ -54,10 +54,11 @@ pub(super) fn conditions(
         .collect()
 }
 
-/// Until a restarted agent is ready, the conditions of a component that has not reported stay as they are.
+/// Until a restarted agent is ready, the conditions of a component that has not reported stay as they are. The tunnel probes can
+/// take longer, and always report.
 fn of_components(health: &Health, existing: &[Condition]) -> Vec<Condition> {
     let kept = existing.iter().filter(|c| {
-        health.agent != Some(AgentState::Ready)
+        (health.agent != Some(AgentState::Ready) || c.type_ == api::reports::tunnels::CONDITION)
             && ![AGENT_READY, OVN_APPLIED, PODS_ATTACHABLE, READY].contains(&c.type_.as_str())
             && !health
                 .conditions

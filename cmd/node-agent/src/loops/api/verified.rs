@@ -48,6 +48,11 @@ impl ApiReconciler {
                 *failures.entry(labels).or_default() += 1;
             }
         }
+        if let Some(tunnels) = &results.tunnels {
+            let lost = i64::try_from(tunnels.lost.len()).unwrap_or(i64::MAX);
+            let labels = vec![tunnels.network.to_string()];
+            unreachable.entry(labels).or_insert(lost);
+        }
         self.inputs.probe_metrics.subnets.replace(subnets);
         self.inputs.probe_metrics.failures.replace(failures);
         self.inputs.probe_metrics.unreachable.replace(unreachable);

@@ -76,6 +76,8 @@ fn mk_planned(missing: Option<NotYet>, both: bool) -> Arc<Planned> {
         egress: None,
         host: None,
         fast_path: None,
+        tunnel_probes: None,
+        awaits_lists: false,
         has_address_reuse: false,
         services: None,
         underlay: None,

@@ -256,6 +256,25 @@ impl Cluster {
         push(conditions, condition(kind, "False", reason, "details"));
     }
 
+    /// Sets the node's results of tunnel probes.
+    pub(crate) fn tunnels(&mut self, n: u8, network: &str, lost: &[&str]) {
+        let lost = lost.iter().map(|node| (*node).into()).collect();
+        let report = api::reports::tunnels::Report::new(network.into(), lost);
+        let new = report.encode(|kind, is_true, reason, message| {
+            condition(
+                kind,
+                if is_true { "True" } else { "False" },
+                reason,
+                &message,
+            )
+        });
+        let conditions = &mut self.get("NodeRoutes", &format!("n{n}"))["status"]["conditions"];
+        if let Some(list) = conditions.as_array_mut() {
+            list.retain(|condition| condition["type"] != new["type"]);
+        }
+        push(conditions, new);
+    }
+
     pub(crate) fn network_fails(&mut self, n: u8, kind: &str, reason: &str) {
         let conditions = &mut self.report(n)["conditions"];
         let list = conditions.as_array_mut().unwrap();

@@ -230,3 +230,15 @@ fn an_egress_nodes_own_probes_move_the_address() {
     cluster.report("n2").lost_tunnels = Some(["n1".into()].into());
     assert_eq!(cluster.settle(), "n2");
 }
+
+#[test]
+fn a_node_that_lacks_the_probed_network_keeps_its_address() {
+    let mut cluster = Cluster::served_by_n1(ON_LINK);
+    for node in ["n2", "n3"] {
+        cluster.report(node).lost_tunnels = Some(["n1".into()].into());
+        cluster.report(node).probed_network = Some("shop_net".into());
+    }
+    assert_eq!(cluster.settle(), "n1");
+    cluster.report("n1").probed_network = Some("shop_net".into());
+    assert_eq!(cluster.settle(), "n2");
+}
