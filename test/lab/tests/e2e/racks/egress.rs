@@ -99,7 +99,8 @@ fn an_egress_ip_moves_between_racks_with_different_as_numbers() {
     must(&["label", "node", "n1", "k8s.ovn.org/egress-assignable="]);
     shell(&lab, "underlay", "ip link set up2 down");
     assert!(connects("n3-pod") && connects("n1-pod"));
-    assert!(spine_has_path(&lab, ADDRESS, " 64512"));
+    // The spine uses both racks until the leaf's BFD session with n2 expires.
+    assert!(wait(LIMIT, || spine_has_path(&lab, ADDRESS, " 64512")));
     shell(&lab, "underlay", "ip link set up2 up");
     assert!(connects("n2-pod"));
     assert_healthy();
