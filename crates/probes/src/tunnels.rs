@@ -10,7 +10,7 @@ const MISSES: u8 = 4;
 /// The same for a node that has joined and never answered, because it is still building its networks.
 const JOINING_MISSES: u8 = 90;
 /// The most probes of one round. Their replies must fit into a socket's buffer.
-const BATCH: usize = 100;
+pub const BATCH: usize = 100;
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Phase {

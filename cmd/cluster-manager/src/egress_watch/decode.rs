@@ -98,6 +98,7 @@ pub(super) fn report(object: &DynamicObject) -> NodeReport {
     let mut report = NodeReport::default();
     report.addresses = reports::egress::services(&status);
     let tunnels = reports::tunnels::Report::decode(&status);
+    report.unnamed_tunnels = tunnels.as_ref().map_or(0, |tunnels| tunnels.unnamed);
     (report.probed_network, report.lost_tunnels) = tunnels.map(|t| (t.network, t.lost)).unzip();
     // This is also how a stopped ovs-vswitchd appears.
     report.broken = failed(OVN_APPLIED)

@@ -3,14 +3,17 @@
 //! Not here: the targets (`plan_node::probing`), and scheduling and verdicts (`probes::tunnels`).
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher, RandomState};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use api::reports::tunnels as report;
 use daemon::Configuration;
+use model::NodeName;
 use plan_node::probing::TunnelProbes;
 use probes::frame::{self, Echo, Request};
-use probes::tunnels::Tunnels;
+use probes::tunnels::{BATCH, Tunnels};
 use telemetry::{Condition, Faults, WarnOnce};
 use tokio::sync::watch;
 
@@ -20,7 +23,6 @@ use crate::keys::{ApiKey, Queues};
 use crate::planned::Planned;
 
 const INTERVAL: Duration = Duration::from_secs(2);
-const IDENTIFIER: u16 = 0x6567;
 
 /// The task's connections to the rest of the agent.
 pub(super) struct Task {
@@ -35,7 +37,13 @@ pub(super) struct Task {
 struct Session {
     plan: Arc<TunnelProbes>,
     socket: PacketSocket,
+    /// Random, like `offset`, so that a tenant's pods can neither forge replies nor fill the socket.
+    identifier: u16,
+    /// It is added to the sequence numbers.
+    offset: u64,
     tunnels: Tunnels,
+    /// The rounds since the node's own router first answered. Before that, OVN has not applied the network.
+    rounds: usize,
 }
 
 impl Task {
@@ -65,8 +73,7 @@ impl Task {
             };
             session = match Session::follow(session, Arc::clone(&plan)).await {
                 Ok(mut session) => {
-                    session.round();
-                    if let Some(lost) = session.tunnels.lost() {
+                    if let Some(lost) = session.round() {
                         self.publish(Some(report::Report::new(plan.network.clone(), lost)));
                     }
                     Some(session)
@@ -108,37 +115,53 @@ impl Session {
     /// Continues the session if its port and address are still those of the plan.
     async fn follow(before: Option<Self>, plan: Arc<TunnelProbes>) -> std::io::Result<Self> {
         let origin = |plan: &TunnelProbes| (plan.port.index, plan.source);
-        Ok(
-            match before.filter(|old| origin(&old.plan) == origin(&plan)) {
-                Some(old) => Self { plan, ..old },
-                None => Self {
-                    socket: PacketSocket::open(plan.port.index, IDENTIFIER).await?,
-                    tunnels: Tunnels::default(),
-                    plan,
-                },
-            },
-        )
+        if let Some(old) = before.filter(|old| origin(&old.plan) == origin(&plan)) {
+            return Ok(Self { plan, ..old });
+        }
+        let random = RandomState::new();
+        let [high, low, ..] = random.hash_one(0_u8).to_be_bytes();
+        let identifier = u16::from_be_bytes([high, low]);
+        Ok(Self {
+            socket: PacketSocket::open(plan.port.index, identifier).await?,
+            identifier,
+            offset: random.hash_one(1_u8),
+            tunnels: Tunnels::default(),
+            rounds: 0,
+            plan,
+        })
     }
 
-    fn round(&mut self) {
+    /// Returns the lost nodes, but only once for each pass over all peers, which limits the API writes of a large cluster.
+    fn round(&mut self) -> Option<BTreeSet<NodeName>> {
         let replies = self.socket.drain(|_| {}).filter_map(|echo| match echo {
-            Echo::Reply(sequence) => Some(sequence),
+            Echo::Reply(sequence) => Some(sequence.wrapping_sub(self.offset)),
             Echo::Request(_) => None,
         });
-        let replies = BTreeSet::from_iter(replies);
-        let (plan, socket) = (&self.plan, &self.socket);
-        self.tunnels
-            .advance(&plan.peers, &replies, |address, sequence| {
-                let request = Request {
-                    source: (plan.port.mac, plan.source),
-                    destination: (plan.port.router_mac, address),
-                    identifier: IDENTIFIER,
-                    sequence,
-                    size: frame::SMALL,
-                    ttl: frame::PODS_TTL,
-                };
-                let frame = request.encode();
-                frame.is_some_and(|frame| socket.send(&frame).unwrap_or(false))
-            });
+        let mut replies = BTreeSet::from_iter(replies);
+        if !replies.remove(&0) && self.rounds == 0 {
+            self.send(self.plan.router, 0);
+            return None;
+        }
+        let mut tunnels = std::mem::take(&mut self.tunnels);
+        let send = |address, sequence| self.send(address, sequence);
+        tunnels.advance(&self.plan.peers, &replies, send);
+        (self.tunnels, self.rounds) = (tunnels, self.rounds.saturating_add(1));
+        let pass = self.plan.peers.len().div_ceil(BATCH);
+        self.rounds
+            .is_multiple_of(pass)
+            .then(|| self.tunnels.lost())?
+    }
+
+    fn send(&self, address: IpAddr, sequence: u64) -> bool {
+        let request = Request {
+            source: (self.plan.port.mac, self.plan.source),
+            destination: (self.plan.port.router_mac, address),
+            identifier: self.identifier,
+            sequence: sequence.wrapping_add(self.offset),
+            size: frame::SMALL,
+            ttl: frame::PODS_TTL,
+        };
+        let frame = request.encode();
+        frame.is_some_and(|frame| self.socket.send(&frame).unwrap_or(false))
     }
 }

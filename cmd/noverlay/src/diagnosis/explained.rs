@@ -26,7 +26,8 @@ impl Effect {
         match self {
             Self::Routing => matches!(kind, Kind::Session | Kind::Bfd | Kind::KernelRoute),
             Self::Routes => matches!(kind, Kind::Import | Kind::KernelRoute | Kind::Steering),
-            Self::Traffic => !is_mtu && !matches!(kind, Kind::Session | Kind::Bfd),
+            // Tunnels need neither BGP nor the routes of a no-overlay network.
+            Self::Traffic => !is_mtu && !matches!(kind, Kind::Session | Kind::Bfd | Kind::Overlay),
             Self::Everything => true,
         }
     }
@@ -65,7 +66,9 @@ impl<'a> Explained<'a> {
 
 fn leads_to(earlier: Kind, later: Kind) -> bool {
     match (earlier, later) {
-        (Kind::LargeProbe, Kind::PathMtu) | (Kind::Session, Kind::Bfd) => true,
+        (Kind::LargeProbe, Kind::PathMtu)
+        | (Kind::Session, Kind::Bfd)
+        | (Kind::Probe | Kind::Unreachable, Kind::Overlay) => true,
         (Kind::Bfd, _) => false,
         _ => earlier < later && Effect::Traffic.covers(later),
     }

@@ -221,8 +221,28 @@ fn the_verdict_names_the_geneve_networks_that_probes_do_not_cover() {
         message.ends_with("; Geneve networks are not probed (blue)"),
         "{message}"
     );
-    cluster.tunnels(1, "cluster_udn_blue", &[]);
+    for n in 1..=3 {
+        cluster.tunnels(n, "cluster_udn_blue", &[]);
+        let message = verdict(&cluster).message;
+        assert_eq!(message.contains("between all nodes"), n < 3, "{message}");
+    }
     assert!(!verdict(&cluster).message.contains("Geneve"));
+}
+
+#[test]
+fn a_lost_tunnel_is_named_in_a_cluster_without_bgp() {
+    let mut cluster = Cluster::managed("build");
+    for kind in ["RouteAdvertisements", "BGPSessionState", "FRRConfiguration"] {
+        cluster.remove(kind);
+    }
+    for (n, lost) in [(1, &["n2", "n3"][..]), (2, &["n1"]), (3, &["n1"])] {
+        cluster.get("NodeRoutes", &format!("n{n}"))["status"]["networks"] = json!([]);
+        cluster.tunnels(n, "default", lost);
+    }
+    let found = verdict(&cluster);
+    let mut findings = found.findings.iter();
+    let is_named = findings.any(|f| f.cause == "TunnelDown" && f.node.as_deref() == Some("n1"));
+    assert!(found.state == Broken && is_named, "{found:#?}");
 }
 
 #[test]

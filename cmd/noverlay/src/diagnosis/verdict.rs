@@ -78,15 +78,22 @@ impl Diagnosis<'_> {
 
 /// Limits a verdict that pods reach each other to the networks that probes cover.
 fn geneve_note(state: State, evidence: &Evidence<'_>, networks: &[NetworkLine]) -> Option<String> {
-    if evidence.nodes().any(|node| node.tunnels().is_some()) {
-        return None;
-    }
+    let mut nodes = evidence.nodes().filter(|node| has_subnets(node));
+    let extent = match nodes.clone().find(|node| node.tunnels().is_some()) {
+        Some(first) if nodes.all(|node| first.probes_tunnel_to(node)) => return None,
+        Some(_) => " between all nodes",
+        None => "",
+    };
     let geneve = networks
         .iter()
         .filter(|line| line.transport == Some(Transport::Geneve));
     let names: Vec<&str> = geneve.map(|line| line.name.as_str()).collect();
-    (matches!(state, State::Healthy | State::Degraded) && !names.is_empty())
-        .then(|| format!("; Geneve networks are not probed ({})", list(&names)))
+    (matches!(state, State::Healthy | State::Degraded) && !names.is_empty()).then(|| {
+        format!(
+            "; Geneve networks are not probed{extent} ({})",
+            list(&names)
+        )
+    })
 }
 
 fn has_subnets(node: &NodeEvidence<'_>) -> bool {

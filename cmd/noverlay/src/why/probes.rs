@@ -278,7 +278,8 @@ impl<'a> Walk<'a> {
         let ping = format!("In a pod on {from}, run: ping -c 3 {target}");
         let network = &self.context.network;
         if network.carrier == Carrier::Overlay && network.evpn.is_none() {
-            let reason = format!("no probe tests this path through Geneve between {from} and {to}");
+            let reason =
+                format!("no current probe covers this path through Geneve between {from} and {to}");
             let fix = format!("{ping}. If that fails, allow UDP 6081 between the nodes.");
             return STEP.unknown(reason).fix(fix);
         }

@@ -194,6 +194,16 @@ fn tunnel_probes_decide_a_geneve_network_and_no_other() {
     cluster.tunnels(2, "shop_net", &[]);
     let answer = ask(&cluster, "app/b1", "app/b2");
     assert_eq!((answer.state, &*states(&answer, 0)), (Healthy, "PSSSSSPP"));
+    let healthy = cluster.get("NodeRoutes", "n1").clone();
+    let narrow = json!({"name": "cluster_udn_blue", "expected": 0, "inKernel": 0, "inOvn": 0, "imported": 0, "digest": "",
+        "conditions": [condition(api::node_routes::PATHS_CARRY_MTU, "False", "PathTooNarrow", "details")], "narrowPaths": {"count": 1, "nodes": ["n2"]}});
+    let networks = &mut cluster.get("NodeRoutes", "n1")["status"]["networks"];
+    networks.as_array_mut().unwrap().push(narrow);
+    assert_eq!(
+        cause(&ask(&cluster, "app/b1", "app/b2"), 0),
+        "PathTooNarrow"
+    );
+    *cluster.get("NodeRoutes", "n1") = healthy;
     cluster.tunnels(2, "shop_net", &["n1"]);
     let answer = ask(&cluster, "app/b1", "app/b2");
     assert_eq!((answer.state, cause(&answer, 0)), (Broken, "TunnelDown"));

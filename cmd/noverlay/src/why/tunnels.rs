@@ -35,6 +35,11 @@ impl Walk<'_> {
         let is_complete = own.network == theirs.network && own.unnamed + theirs.unnamed == 0;
         // The probed network says nothing about the ports of a Layer 2 network, or about a network that is not built.
         let is_alike = network.is_layer3 && self.ends().iter().all(|end| end.is_built());
+        // The probes are small.
+        let mut reports = self.ends().into_iter().filter_map(|end| end.report);
+        if reports.any(|report| api::reports::narrow_paths(report).is_some()) {
+            return None;
+        }
         let evidence = format!(
             "{} answers {} through the Geneve tunnel (probed in network {})",
             to.name, from.name, own.network

@@ -91,9 +91,13 @@ impl<'a> Health<'a> {
     /// One lost peer is more likely that peer's fault.
     fn is_cut_off(&self, node: &NodeName) -> bool {
         let others = self.live.len() - usize::from(self.live.contains(node));
+        let report = self
+            .observed
+            .and_then(|observed| observed.reports.get(node));
+        let unnamed = report.map_or(0, |report| report.unnamed_tunnels);
         self.lost_peers
             .get(node)
-            .is_some_and(|peers| peers.len() * 2 > others)
+            .is_some_and(|peers| (peers.len() + unnamed) * 2 > others)
     }
 
     /// A live node whose pods cannot reach this egress node, although its other tunnels work.

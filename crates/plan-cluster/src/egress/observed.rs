@@ -20,6 +20,8 @@ pub struct NodeReport {
     pub lost_peers: Option<BTreeSet<NodeName>>,
     /// The same on a Geneve network.
     pub lost_tunnels: Option<BTreeSet<NodeName>>,
+    /// How many more are lost, but not named.
+    pub unnamed_tunnels: usize,
     /// That network. A peer that reports another one may not have built it, and then cannot answer.
     pub probed_network: Option<model::NetworkName>,
     /// Whether it has lost all BGP routes to other nodes' pods.

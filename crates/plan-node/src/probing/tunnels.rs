@@ -3,7 +3,8 @@
 //! All networks share one tunnel to each node, so one network is probed. A Layer 2 network cannot be that one, because its router
 //! and its management port have the same addresses on every node.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use model::path::probe_target;
@@ -22,12 +23,14 @@ pub struct TunnelProbes {
     pub port: Port,
     /// The port's address.
     pub source: IpAddr,
-    /// The address that answers for each node.
+    /// The address of this node's own cluster router.
+    pub router: IpAddr,
+    /// The address that answers for each other node.
     pub peers: BTreeMap<NodeName, IpAddr>,
 }
 
 impl TunnelProbes {
-    /// Selects the Layer 3 Geneve network with the lowest ID among those that are built, so that all nodes select the same one.
+    /// Selects the Layer 3 Geneve network with the most nodes, and then the lowest ID, so that all nodes select the same one.
     #[must_use]
     pub fn of(snapshot: &Snapshot, is_built: impl Fn(&NetworkName) -> bool) -> Option<Self> {
         let views = snapshot.here().map(|(_, view)| view);
@@ -35,7 +38,13 @@ impl TunnelProbes {
             Vec::from_iter(views.filter(|view| {
                 view.is_overlay() && view.layer2().is_none() && is_built(view.name())
             }));
-        views.sort_by_key(|view| view.share.network.id);
+        views.sort_by_cached_key(|view| {
+            let nodes = view.share.remote_subnets.iter().map(|(_, node)| node);
+            (
+                Reverse(BTreeSet::from_iter(nodes).len()),
+                view.share.network.id,
+            )
+        });
         views
             .into_iter()
             .find_map(|view| Self::of_network(snapshot, view))
@@ -51,9 +60,11 @@ impl TunnelProbes {
             network: view.name().clone(),
             port: Port::of(snapshot, view)?,
             source,
+            router: view.subnet_gateways().iter().map(|own| own.ip).min()?,
             peers: remote
                 .filter_map(|(subnet, node)| Some((node.clone(), probe_target(*subnet)?)))
                 .collect(),
         })
+        .filter(|probes| !probes.peers.is_empty())
     }
 }
