@@ -22,7 +22,9 @@ use super::socket::PacketSocket;
 use crate::keys::{ApiKey, Queues};
 use crate::planned::Planned;
 
-const INTERVAL: Duration = Duration::from_secs(2);
+/// A round takes `probe-interval` within these limits, so that busy nodes can be given more time.
+const SHORTEST_ROUND: Duration = Duration::from_secs(2);
+const LONGEST_ROUND: Duration = Duration::from_secs(4);
 
 /// The task's connections to the rest of the agent.
 pub(super) struct Task {
@@ -52,16 +54,10 @@ impl Task {
         let (mut session, mut warned) = (None, WarnOnce::default());
         loop {
             let planned = self.planned.borrow_and_update().clone();
-            let is_enabled = self
-                .configuration
-                .now()
-                .settings
-                .paths
-                .probe_interval
-                .is_some();
+            let interval = self.configuration.now().settings.paths.probe_interval;
             let plan = planned.as_ref().and_then(|p| p.tunnel_probes.clone());
             let is_known = planned.is_some_and(|planned| !planned.awaits_lists);
-            let Some(plan) = plan.filter(|_| is_enabled) else {
+            let Some((plan, interval)) = plan.zip(interval) else {
                 session = None;
                 if is_known {
                     self.publish(None);
@@ -88,7 +84,7 @@ impl Task {
                     None
                 }
             };
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep(interval.clamp(SHORTEST_ROUND, LONGEST_ROUND)).await;
         }
     }
 
