@@ -200,7 +200,8 @@ impl Frr {
             };
             match shown {
                 Ok(text) => {
-                    let digest = model::hash::short(&forwarding::without(&text));
+                    let text = without_empty_vrfs(&forwarding::without(&text));
+                    let digest = model::hash::short(&text);
                     running.digests.insert(daemon.to_owned(), digest);
                 }
                 Err(error) => {
@@ -227,6 +228,16 @@ impl Frr {
         let answer = self.ask(daemon, "show version").await;
         matches!(answer, Err(VtyError::Deadline { .. }))
     }
+}
+
+/// In FRR 10.7, bgpd lists every VRF of the kernel. A new network therefore changes its output, but not its configuration.
+fn without_empty_vrfs(running: &str) -> String {
+    let is_empty_vrf = |block: &str| {
+        let lines = Vec::from_iter(block.lines());
+        matches!(lines[..], [first, "exit-vrf", "!"] if first.starts_with("vrf "))
+    };
+    let blocks = running.split_inclusive("\n!\n");
+    blocks.filter(|block| !is_empty_vrf(block)).collect()
 }
 
 /// vtysh's output without the warnings that follow the configuration's last line.
@@ -391,5 +402,15 @@ mod tests {
             "a session without state is not passed over"
         );
         assert!(read_sessions("nonsense").is_err());
+    }
+
+    #[test]
+    fn only_a_vrf_without_settings_is_no_part_of_the_configuration() {
+        let (start, end) = ("hostname a\n!\n", "vrf red\n vni 200\nexit-vrf\n!\nend\n");
+        let empty = "vrf blue\nexit-vrf\n!\nvrf green\nexit-vrf\n!\n";
+        assert_eq!(
+            super::without_empty_vrfs(&format!("{start}{empty}{end}")),
+            format!("{start}{end}")
+        );
     }
 }
