@@ -242,7 +242,7 @@ def tunnels(check: Checker) -> None:
     if "tenant" not in check.population.namespaces:
         return
     with check.guarded("a loss of Geneve"):
-        with _switch_rules(check.site, "geneve", "udp dport 6081 drop;"):
+        with _switch_rules(check.site, "blocked", "udp dport 6081 drop;"):
             check.status("Broken", "TunnelDown", "Geneve networks")
         check.status("Healthy")
 
@@ -253,6 +253,12 @@ def _change_red(check: Checker, value: str) -> None:
 
 
 def transport(check: Checker) -> None:
+    # The administrator's BGP objects stay while the network uses Geneve.
+    advertisements = check.site.get("routeadvertisements")
+    is_unmanaged = check.site.is_adopted and not any(
+        item["metadata"]["name"].startswith("ovnk-managed-") for item in advertisements
+    )
+    geneve_cause = "AdvertisementIncomplete" if is_unmanaged else "AllNetworksUseGeneve"
     check.site.surroundings.has_fabric = not check.site.is_adopted
     with check.guarded("transport changes"), check.streaming("transport changes"):
         for name, red, path in (("geneve", "=disabled", "tunnel"), ("no-overlay", "-", "underlay")):
@@ -262,7 +268,7 @@ def transport(check: Checker) -> None:
             check.site.surroundings.has_fabric |= name == "no-overlay"
             # Without a no-overlay network, `status` does not report Healthy.
             is_unprobed = name == "geneve" and not check.population.has_evpn
-            state = ("Unknown", "AllNetworksUseGeneve") if is_unprobed else ()
+            state = ("Unknown", geneve_cause) if is_unprobed else ()
             with _narrow_tunnels(check) if path == "tunnel" else nullcontext():
                 check.converges(f"the change to {name}", *state)
 

@@ -60,8 +60,12 @@ impl Report {
             &nodes,
             mode,
         ));
+        let is_unrouted = mode.is_some()
+            && all
+                .iter()
+                .all(|line| line.transport == Some(Transport::Geneve));
         Self {
-            nodes: nodes::lines(snapshot, &nodes, is_tunneled),
+            nodes: nodes::lines(snapshot, &nodes, is_tunneled, is_unrouted),
             fabric: fabric::line(&nodes),
             networks: all,
             route_advertisements: advertisements::lines(ras),

@@ -84,7 +84,13 @@ impl NodeLine {
 
 /// A line for each node, by name. `decoded` has the snapshot's nodes in the same order.
 /// `is_tunneled`: the default network uses Geneve in build mode, so nodes report only their other networks.
-pub(super) fn lines(snapshot: &Snapshot, decoded: &[Node], is_tunneled: bool) -> Vec<NodeLine> {
+/// `is_unrouted`: all networks use Geneve, so nodes may report none.
+pub(super) fn lines(
+    snapshot: &Snapshot,
+    decoded: &[Node],
+    is_tunneled: bool,
+    is_unrouted: bool,
+) -> Vec<NodeLine> {
     let agents = [NODE_AGENT, FRR_AGENT].map(|app| Agents::of(app, &snapshot.daemon_pods));
     let routes = snapshot.node_routes.iter();
     let routes: BTreeMap<String, _> = routes.map(|r| (r.name_any(), r)).collect();
@@ -109,11 +115,11 @@ pub(super) fn lines(snapshot: &Snapshot, decoded: &[Node], is_tunneled: bool) ->
         let state = states.get(&name).copied();
         let has_lease = leases.contains(&(NODE_AGENT, name.as_str()));
         let mut line = node_line(node, status, state, own, &agents, has_lease);
-        if is_tunneled
-            && line.expected.is_none()
-            && !own.is_empty()
-            && status.is_some_and(|all| !all.networks.is_empty())
-        {
+        let expects_none = |all: &NodeRoutesStatus| match all.networks[..] {
+            [] => is_unrouted,
+            [_, ..] => is_tunneled,
+        };
+        if line.expected.is_none() && !own.is_empty() && status.is_some_and(expects_none) {
             (line.expected, line.in_kernel, line.in_ovn) = (Some(0), Some(0), Some(0));
         }
         if let Some(state) = state {

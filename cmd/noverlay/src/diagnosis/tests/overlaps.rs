@@ -99,6 +99,20 @@ fn a_default_network_on_geneve_needs_no_report() {
 }
 
 #[test]
+fn a_node_without_a_routed_network_is_not_silent() {
+    for mode in ["adopt", "build"] {
+        let mut cluster = Cluster::managed(mode);
+        cluster.config = cluster
+            .config
+            .map(|text| text.replace("= no-overlay", "= geneve"));
+        cluster.remove("RouteAdvertisements");
+        cluster.get("NodeRoutes", "n1")["status"]["networks"] = json!([]);
+        let report = crate::facts::Report::of(&cluster.snapshot());
+        assert_eq!(report.nodes[0].expected, Some(0), "{mode}");
+    }
+}
+
+#[test]
 fn a_cluster_on_geneve_says_so_and_fails_no_check() {
     let mut cluster = Cluster::managed("adopt");
     cluster.config = Some("[default]\ntransport = geneve\n".to_owned());
