@@ -5,6 +5,7 @@
 
 mod adopt;
 mod bridge;
+mod components;
 mod enqueue;
 mod selection;
 
@@ -21,7 +22,6 @@ use netlink::dump;
 use ovsdb::Client;
 use plan_node::check::{Severity, Violation};
 use plan_node::paths::Paths;
-use plan_node::probing::TunnelProbes;
 use plan_node::{Declared, Facts, Memory, NodeConfig, NotYet, Plan, Snapshot, Unbuilt, Undeclared};
 use settings::{OvnTopology, Settings};
 use telemetry::{Chain, WarnOnce};
@@ -339,47 +339,6 @@ impl World {
                 .map(|needs| Arc::new(needs.with_evpn(snapshot, evpn.as_deref()))),
             evpn,
         }
-    }
-
-    fn has_address_reuse(&self, snapshot: &Snapshot) -> bool {
-        self.nodes.with(|all| {
-            let own = snapshot.node.as_ref().map(|node| &node.name);
-            all.values()
-                .any(|entry| entry.value.reuses_addresses() && Some(&entry.value.node.name) != own)
-        })
-    }
-
-    fn evpn_site(
-        &self,
-        snapshot: &Snapshot,
-        declared: &Declared,
-    ) -> Option<Arc<plan_node::evpn::Site>> {
-        plan_node::evpn::Site::of(snapshot, declared, &self.networks.evpn, &self.own()?.vteps)
-            .map(Arc::new)
-    }
-
-    fn tunnel_probes(
-        &self,
-        snapshot: &Snapshot,
-        unbuilt: &BTreeMap<NetworkName, Unbuilt>,
-    ) -> Option<Arc<TunnelProbes>> {
-        (self.settings.ovn.topology == settings::OvnTopology::Build)
-            .then(|| TunnelProbes::of(snapshot, |name| !unbuilt.contains_key(name)))?
-            .map(Arc::new)
-    }
-
-    fn egress_site(&self, snapshot: &Snapshot) -> Option<Arc<plan_egress::Site>> {
-        (self.settings.pod_network.cni && !snapshot.awaits_lists())
-            .then(|| plan_egress::Site::of(snapshot))?
-            .map(Arc::new)
-    }
-
-    fn pod_networks(&self, snapshot: &Snapshot) -> Option<Arc<pod_network::Networks>> {
-        // Policies and Services must not be planned without networks whose pods are running.
-        if !self.settings.pod_network.is_enabled() || snapshot.awaits_lists() {
-            return None;
-        }
-        crate::pod_network::networks(snapshot, self.networks.primary()?).map(Arc::new)
     }
 
     /// Says each problem once, and why a network rests on what was known before.

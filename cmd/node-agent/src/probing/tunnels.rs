@@ -17,7 +17,7 @@ use probes::tunnels::{BATCH, Tunnels};
 use telemetry::{Condition, Faults, WarnOnce};
 use tokio::sync::watch;
 
-use super::Results;
+use super::results::Results;
 use super::socket::PacketSocket;
 use crate::keys::{ApiKey, Queues};
 use crate::planned::Planned;
