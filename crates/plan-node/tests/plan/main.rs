@@ -39,4 +39,5 @@ mod services;
 mod snapshot;
 mod snat;
 mod topology;
+mod tunnel_probes;
 mod undeclared;

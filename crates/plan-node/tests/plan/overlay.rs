@@ -12,7 +12,7 @@ use plan_node::{FlowTable, RemoteNode, Snapshot, bridge, check, kernel, learn, n
 use testkit::{View, mk_snapshot, mk_view};
 
 /// n1 of three nodes; n4 is known of by its subnet alone.
-fn overlay() -> View {
+pub(super) fn overlay() -> View {
     let mut view = mk_view(1);
     view.share.network.transport = Transport::Geneve;
     for number in [2_u8, 3] {

@@ -242,3 +242,12 @@ fn a_node_that_lacks_the_probed_network_keeps_its_address() {
     cluster.report("n1").probed_network = Some("shop_net".into());
     assert_eq!(cluster.settle(), "n2");
 }
+
+#[test]
+fn lost_tunnels_that_a_report_only_counts_move_the_address() {
+    let mut cluster = Cluster::served_by_n1(ON_LINK);
+    cluster.report("n1").lost_tunnels = Some(["n2".into()].into());
+    assert!(cluster.settle().starts_with("n1"));
+    cluster.report("n1").unnamed_tunnels = 1;
+    assert!(!cluster.settle().starts_with("n1"));
+}
