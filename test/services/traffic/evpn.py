@@ -25,6 +25,7 @@ LAYER2 = {"topology": "Layer2", "layer2": SUBNETS | RESERVED}
 VXLAN = 4789
 # FRR's pod sets this.
 PLAIN_ROUTES = "configure\nno zebra nexthop kernel enable"
+BGP_STATE = ("running-config", "bgp l2vpn evpn vni", "bgp vrf all ipv4", "bgp l2vpn evpn")
 
 
 def _follow(lab: Lab, heading: str) -> None:
@@ -109,6 +110,23 @@ def _loses_nothing(lab: Lab, what: str, client: Peer, *servers: Peer) -> Iterato
 
 def _vtysh(lab: Lab, node: str, daemon: str, command: str) -> str:
     return lab.on(node, f"vtysh --vty_socket {lab.directory}/{node}/frr -d {daemon} -c '{command}'")
+
+
+@contextmanager
+def _shows_frr_on_failure(lab: Lab) -> Iterator[None]:
+    commands = [("zebra", "show evpn vni detail"), ("zebra", "show vrf")]
+    commands += [("bgpd", f"show {what}") for what in BGP_STATE]
+    try:
+        yield
+    except SystemExit:
+        for node in NODES:
+            for daemon, command in commands:
+                print(f"{node}: {command}\n{_vtysh(lab, node, daemon, command)}")
+            print(lab.on(node, "ip -brief link; ip route show table all proto static"))
+            for log in sorted((lab.directory / node).glob("**/*-agent.log")):
+                print(log, *log.read_text().splitlines()[-40:], sep="\n")
+        print(lab.noverlay("status"), flush=True)
+        raise
 
 
 def _churn(lab: Lab, router: Vtep) -> None:
@@ -248,7 +266,7 @@ def evpn(lab: Lab) -> None:
             networks.are_connected(lab, pods)
         networks.remove_pods(lab, "flat")
         lab.kubectl("delete cudn flat")
-        with _loses_nothing(lab, "20 networks", left[0], left[1], server):
+        with _shows_frr_on_failure(lab), _loses_nothing(lab, "20 networks", *left[:2], server):
             _churn(lab, router)
         networks.remove_pods(lab, "left")
         lab.kubectl("delete cudn left")
