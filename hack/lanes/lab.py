@@ -68,10 +68,6 @@ class Lab(Site):
         settings += [f"NOVERLAY_BIN_DIR={self.programs}", "NOVERLAY_SKIP_BUILD=1"]
         slow = [f"--{key}-interval={5000 if self.is_kernel else 2000}" for key in ("bfd", "probe")]
         host.run("env", *settings, *self.command, "up", *COMMON.split(), *slow, *self.options)
-        # On the virtual machine's only CPU, leases expire if the API server waits for the others.
-        if self.is_kernel:
-            for thread in self.shell("underlay", "ps -L -o tid= -C etcd,kube-apiserver").split():
-                os.setpriority(os.PRIO_PROCESS, int(thread), -10)
 
     def down(self, has_failed: bool) -> None:
         host.run(*self.command, "down")

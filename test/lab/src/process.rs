@@ -24,6 +24,16 @@ const TIME_CRITICAL: [&str; 3] = ["ovs-vswitchd", "bfdd", "bgpd"];
 /// Their priority.
 const NICE: &str = "-10";
 
+/// Whether the whole lab shares one CPU, as in User Mode Linux.
+pub(crate) fn has_one_cpu() -> bool {
+    std::thread::available_parallelism().is_ok_and(|count| count.get() == 1)
+}
+
+/// On one CPU, requests time out and Leases expire if the API server waits for its clients.
+fn is_time_critical(name: &str) -> bool {
+    TIME_CRITICAL.contains(&name) || matches!(name, "etcd" | "kube-apiserver") && has_one_cpu()
+}
+
 /// How a daemon is started.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Start {
@@ -67,7 +77,7 @@ pub(crate) fn start(lab: &Lab, start: Start, restarts: u32) -> Result<Record> {
             tail(&start.log, 10)
         );
     };
-    if TIME_CRITICAL.contains(&start.name.as_str()) {
+    if is_time_critical(&start.name) {
         // With autogroups, `nice` applies only within a session, and each daemon has its own. Other kernels lack this file.
         drop(std::fs::write(format!("/proc/{pid}/autogroup"), NICE));
     }
@@ -85,7 +95,7 @@ pub(crate) fn start(lab: &Lab, start: Start, restarts: u32) -> Result<Record> {
 fn launch(lab: &Lab, start: &Start) -> Result<i32> {
     // setsid: a terminal's Ctrl-C or hang-up is not for the daemons.
     let namespace = lab.namespace(&start.node);
-    let nice: &[&str] = if TIME_CRITICAL.contains(&start.name.as_str()) {
+    let nice: &[&str] = if is_time_critical(&start.name) {
         &["nice", "-n", NICE]
     } else {
         &[]

@@ -12,13 +12,15 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use serde_json::json;
 
-use crate::process::{self, Record, born, records, tail};
+use crate::process::{self, Record, born, has_one_cpu, records, tail};
 use crate::report;
 use crate::run::{tell, tool};
 use crate::state::{Lab, text, write_whole};
 
 /// How long a death may stay unnoticed.
 const PACE: Duration = Duration::from_millis(200);
+/// The same on one CPU, of which the faster pace can take a tenth.
+const SLOW_PACE: Duration = Duration::from_secs(2);
 
 /// Where deaths are written.
 fn deaths_file(name: &str) -> PathBuf {
@@ -64,6 +66,7 @@ pub(crate) fn running(name: &str) -> Option<(i32, u64)> {
 /// Watches until the lab's record is gone.
 pub(crate) fn watch(name: &str) -> Result<()> {
     let mut reported = BTreeSet::new();
+    let pace = if has_one_cpu() { SLOW_PACE } else { PACE };
     while let Some(lab) = Lab::load(name) {
         for record in records(&lab.dir()) {
             if record.stopped || record.alive() || reported.contains(&(record.pid, record.born)) {
@@ -76,7 +79,7 @@ pub(crate) fn watch(name: &str) -> Result<()> {
                 report(&lab, &record)?;
             }
         }
-        std::thread::sleep(PACE);
+        std::thread::sleep(pace);
     }
     Ok(())
 }
