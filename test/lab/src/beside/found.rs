@@ -24,6 +24,8 @@ const ROUTES: &str = "routes";
 const OWN_NAME: &str = "noverlay_";
 const OWN_TABLE: &str = "table inet noverlay";
 const NODE: &str = "annotations of the Node";
+/// The marker of the fabric guard's rows.
+const COMPONENT: &str = "noverlay.io/component";
 
 /// Tables that change by themselves: how often was written, who is connected; and routers and switches, which are looked at by columns.
 const APART: [&str; 4] = [
@@ -92,7 +94,7 @@ pub(crate) fn strangers(difference: &Difference) -> Vec<String> {
         NORTH => {
             line.contains(OWNER)
                 || line.contains(DIRECT_PATH)
-                || (line.starts_with("+ ") && line.contains(OWN_NAME))
+                || (line.starts_with("+ ") && (line.contains(OWN_NAME) || line.contains(COMPONENT)))
         }
         SWITCH => line.starts_with("+ ") && line.contains(&format!("-{OWN_NAME}")),
         RULES => line.starts_with("+ ") && line.contains("proto 78"),
@@ -318,6 +320,7 @@ mod tests {
         for (part, line) in [
             (NORTH, "+ 1,10,noverlay.io/owner=default"),
             (NORTH, "+ ports of join: 2 noverlay.io/owner"),
+            (NORTH, "+ 7,drop,noverlay.io/component=fabric-guard"),
             (NORTH, "+ 6,169.254.128.2,noverlay_rtoe"),
             (NORTH, "- policies of ovn_cluster_router: 4"),
             (NORTH, "+ policies of ovn_cluster_router: 5"),

@@ -17,6 +17,7 @@ use super::{Failure, Layer, Verdict, World, listed};
 use crate::look::{Session, sessions};
 use crate::netns;
 use crate::node::frr::{RELOAD_TOOL, has_mgmtd, vtysh};
+use crate::objects::reflectors;
 use crate::process::records;
 use crate::report;
 use crate::run::{each, tell, tool, until};
@@ -220,9 +221,16 @@ fn young_sessions(lab: &Lab, quiet: u64) -> Result<Vec<Complaint>> {
     let mut found = Vec::new();
     // Where the default network has an overlay nobody is a neighbor.
     let has_neighbors = !lab.is_tunneled();
+    let reflectors = reflectors(lab)?;
     for node in &lab.nodes {
         let others = lab.nodes.iter();
         let others = others.filter(|other| has_neighbors && *other != node);
+        // The clients of route reflectors do not peer with each other.
+        let others = others.filter(|other| {
+            reflectors.is_empty()
+                || reflectors.contains(&node.name)
+                || reflectors.contains(&other.name)
+        });
         let others = others.flat_map(|other| lab.addresses(other));
         let others: Vec<String> = if lab.values.layout.dual_homed {
             vec!["eth0".to_owned(), "eth1".to_owned()]
