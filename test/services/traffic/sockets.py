@@ -113,3 +113,6 @@ def _answer(stream: socket.socket, reply: bytes) -> None:
     with stream, suppress(OSError):
         stream.settimeout(TIMEOUT)
         stream.sendall(reply.rjust(len(stream.makefile("rb").readline())))
+        # The client closes first. A server in TIME_WAIT outlasts the userspace datapath's conntrack
+        # entry, and could then block a translated connection with the same source port.
+        stream.recv(1)
