@@ -14,7 +14,8 @@ use super::outside::{self, Outside};
 use super::pinger::Pinger;
 use super::watch::Watch;
 use super::{PATIENCE, watched};
-use crate::look::{kernel_routes, sessions};
+use crate::family::Family;
+use crate::look::{imported, kernel_routes, sessions};
 use crate::node::frr::boot;
 use crate::process;
 use crate::reach::attached;
@@ -25,6 +26,8 @@ use crate::state::{Lab, Node};
 const AWAY: Duration = Duration::from_secs(1);
 /// From the last route's return to the next stop: what the agent holds is let go by then.
 const REST: Duration = Duration::from_secs(7);
+/// The limit for the removal of a failed session's routes. It is shorter than a mass-withdrawal hold.
+const REMOVAL: Duration = Duration::from_secs(20);
 /// More routes than this are not asked for.
 pub(crate) const MOST: u16 = 10_000;
 
@@ -77,8 +80,28 @@ pub(super) fn demonstrate(lab: &Lab, node: &Node, rounds: u32, more: u16) -> Res
     for stop in &STOPS {
         good &= rounds_of(lab, node, stop, rounds, &routes)?;
     }
-    drop(outside);
+    if let Some(outside) = outside {
+        remove_router(lab, node, outside)?;
+    }
     Ok(good)
+}
+
+/// Deletes the neighbor only after its routes have left OVN. The node-agent treats the routes of a deleted neighbor as a mass
+/// withdrawal and holds them, but not those of a failed session.
+fn remove_router(lab: &Lab, node: &Node, mut outside: Outside<'_>) -> Result<()> {
+    let router = lab.values.outside_address(Family::V4)?;
+    outside.kill();
+    let gone = until(REMOVAL, Duration::from_millis(200), || {
+        let rows = imported(lab, &node.name).ok()?;
+        rows.iter().all(|(_, hop)| *hop != router).then_some(())
+    });
+    gone.with_context(|| {
+        format!(
+            "OVN on {} still has the external router's routes {} s after its session failed",
+            node.name,
+            REMOVAL.as_secs()
+        )
+    })
 }
 
 fn rounds_of(lab: &Lab, node: &Node, stop: &Stop, rounds: u32, more: &[String]) -> Result<bool> {

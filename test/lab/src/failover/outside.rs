@@ -119,6 +119,12 @@ impl<'a> Outside<'a> {
         self.network(&format!("no network {prefix}"))
     }
 
+    /// Kills bgpd. The node keeps the neighbor in its configuration.
+    pub(super) fn kill(&mut self) {
+        drop(self.child.kill());
+        drop(self.child.wait());
+    }
+
     fn network(&self, statement: &str) -> Result<()> {
         self.configure(&format!(
             "router bgp {AS}\n address-family ipv4 unicast\n  {statement}\n"
@@ -141,8 +147,7 @@ impl<'a> Outside<'a> {
 
 impl Drop for Outside<'_> {
     fn drop(&mut self) {
-        drop(self.child.kill());
-        drop(self.child.wait());
+        self.kill();
         let words = "delete frrconfiguration --ignore-not-found -n frr-k8s-system";
         let deleted = kubectl(self.lab).words(words).args([OBJECT]).run();
         if let Err(error) = deleted {
