@@ -9,7 +9,7 @@ use model::NodeName;
 use model::egress::Service;
 use model::node::Node;
 
-use super::observed::Observed;
+use super::observed::{NodeReport, Observed};
 use crate::world::World;
 
 /// From best to worst. An address moves only to a node with a better grade.
@@ -94,10 +94,20 @@ impl<'a> Health<'a> {
         let report = self
             .observed
             .and_then(|observed| observed.reports.get(node));
-        let unnamed = report.map_or(0, |report| report.unnamed_tunnels);
+        let unnamed = report.map_or(0, |report| self.unnamed_live_peers(report));
         self.lost_peers
             .get(node)
             .is_some_and(|peers| (peers.len() + unnamed) * 2 > others)
+    }
+
+    /// A lower bound for the live nodes among the lost peers that a report only counts.
+    fn unnamed_live_peers(&self, report: &NodeReport) -> usize {
+        let named = report.lost_tunnels.iter().flatten();
+        let named_down = named.filter(|peer| !self.live.contains(peer)).count();
+        let down = self.world.nodes.len() - self.live.len();
+        report
+            .unnamed_tunnels
+            .saturating_sub(down.saturating_sub(named_down))
     }
 
     /// A live node whose pods cannot reach this egress node, although its other tunnels work.

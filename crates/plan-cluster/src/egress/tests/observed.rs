@@ -251,3 +251,21 @@ fn lost_tunnels_that_a_report_only_counts_move_the_address() {
     cluster.report("n1").unnamed_tunnels = 1;
     assert!(!cluster.settle().starts_with("n1"));
 }
+
+#[test]
+fn counted_tunnels_to_nodes_that_are_down_do_not_move_the_address() {
+    let mut cluster = Cluster::served_by_n1(ON_LINK);
+    for name in ["n4", "n5", "n6"] {
+        let mut node = cluster.node("n3").clone();
+        node.name = name.into();
+        node.internal_ips.clear();
+        cluster.world.nodes.insert(name.into(), node);
+        cluster.observed.reports.entry(name.into()).or_default();
+        cluster.observed.silent.insert(name.into());
+    }
+    cluster.report("n1").lost_tunnels = Some(["n4".into()].into());
+    cluster.report("n1").unnamed_tunnels = 2;
+    assert_eq!(cluster.settle(), "n1");
+    cluster.report("n1").unnamed_tunnels = 4;
+    assert!(!cluster.settle().starts_with("n1"));
+}
