@@ -16,6 +16,8 @@ pub(super) enum Effect {
     Routes,
     /// Routes and pod traffic, but no session.
     Traffic,
+    /// Geneve tunnels.
+    Tunnels,
     /// Anything, because the node is gone.
     Everything,
 }
@@ -28,6 +30,7 @@ impl Effect {
             Self::Routes => matches!(kind, Kind::Import | Kind::KernelRoute | Kind::Steering),
             // Tunnels need neither BGP nor the routes of a no-overlay network.
             Self::Traffic => !is_mtu && !matches!(kind, Kind::Session | Kind::Bfd | Kind::Overlay),
+            Self::Tunnels => kind == Kind::Overlay,
             Self::Everything => true,
         }
     }

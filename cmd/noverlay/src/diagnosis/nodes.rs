@@ -159,7 +159,8 @@ impl<'e, 'a> Examination<'e, 'a> {
             self.add(Cause::AgentNotReporting, message, &[Effect::Traffic]);
         }
         if let Some(condition) = self.ovn_failure() {
-            self.push(Finding::reported(condition), &[Effect::Traffic]);
+            let effects = [Effect::Traffic, Effect::Tunnels];
+            self.push(Finding::reported(condition), &effects);
         }
     }
 

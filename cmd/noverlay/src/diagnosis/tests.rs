@@ -265,6 +265,18 @@ fn a_lost_tunnel_is_an_outage_if_both_nodes_have_the_probed_network() {
 }
 
 #[test]
+fn a_failure_of_ovn_explains_the_nodes_lost_tunnels() {
+    let mut cluster = Cluster::managed("build");
+    cluster.agent_fails("OvnApplied", "ControllerStalled");
+    for (n, lost) in [(1, &["n2", "n3"][..]), (2, &["n1"]), (3, &["n1"])] {
+        cluster.tunnels(n, "shop_net", lost);
+    }
+    let found = verdict(&cluster);
+    assert_eq!(found.state, Broken);
+    assert_eq!(causes(&found), ["n1 ControllerStalled"]);
+}
+
+#[test]
 fn graceful_restart_is_mentioned_only_while_the_routes_are_there() {
     let mut cluster = Cluster::managed("build");
     let message = |cluster: &Cluster| verdict(cluster).findings.remove(0).message;

@@ -203,6 +203,13 @@ fn tunnel_probes_decide_a_geneve_network_and_no_other() {
         cause(&ask(&cluster, "app/b1", "app/b2"), 0),
         "PathTooNarrow"
     );
+    for (count, is_healthy) in [(1, true), (11, false)] {
+        let networks = &mut cluster.get("NodeRoutes", "n1")["status"]["networks"];
+        let report = networks.as_array_mut().unwrap().last_mut().unwrap();
+        report["narrowPaths"] = json!({"count": count, "nodes": ["n3"]});
+        let answer = ask(&cluster, "app/b1", "app/b2");
+        assert_eq!(answer.state == Healthy, is_healthy, "{answer:#?}");
+    }
     *cluster.get("NodeRoutes", "n1") = healthy;
     cluster.tunnels(2, "shop_net", &["n1"]);
     let answer = ask(&cluster, "app/b1", "app/b2");

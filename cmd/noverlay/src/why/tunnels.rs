@@ -1,5 +1,6 @@
 //! The step `probe` of a Geneve network in build mode, from the nodes' tunnel probes.
 
+use api::node_routes::NetworkRoutes;
 use model::Cause;
 
 use super::answer::{Delivery, Step, StepName};
@@ -10,6 +11,14 @@ use crate::diagnosis::NodeEvidence;
 /// A probe is a round trip, so either node's result counts.
 pub(super) fn is_down(a: &NodeEvidence<'_>, b: &NodeEvidence<'_>) -> bool {
     a.has_lost_tunnel_to(b) || b.has_lost_tunnel_to(a)
+}
+
+/// Whether a report lists the path to `peer` as too narrow, or counts more narrow paths than it lists.
+fn may_be_narrow(report: Option<&NetworkRoutes>, peer: &str) -> bool {
+    let narrow = report.and_then(api::reports::narrow_paths);
+    narrow.is_some_and(|narrow| {
+        narrow.nodes.contains(&peer) || narrow.count != i32::try_from(narrow.nodes.len()).ok()
+    })
 }
 
 impl Walk<'_> {
@@ -36,8 +45,7 @@ impl Walk<'_> {
         // The probed network says nothing about the ports of a Layer 2 network, or about a network that is not built.
         let is_alike = network.is_layer3 && self.ends().iter().all(|end| end.is_built());
         // The probes are small.
-        let mut reports = self.ends().into_iter().filter_map(|end| end.report);
-        if reports.any(|report| api::reports::narrow_paths(report).is_some()) {
+        if may_be_narrow(self.from.report, to.name) || may_be_narrow(self.to.report, from.name) {
             return None;
         }
         let evidence = format!(
