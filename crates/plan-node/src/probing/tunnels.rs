@@ -25,7 +25,7 @@ pub struct TunnelProbes {
     pub source: IpAddr,
     /// The address of this node's own cluster router.
     pub router: IpAddr,
-    /// The address that answers for each other node.
+    /// The address that answers for each other node. A single node has a plan too, so that its first peer counts as joining.
     pub peers: BTreeMap<NodeName, IpAddr>,
 }
 
@@ -65,6 +65,5 @@ impl TunnelProbes {
                 .filter_map(|(subnet, node)| Some((node.clone(), probe_target(*subnet)?)))
                 .collect(),
         })
-        .filter(|probes| !probes.peers.is_empty())
     }
 }

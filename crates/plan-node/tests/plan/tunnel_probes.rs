@@ -40,7 +40,7 @@ fn the_built_geneve_network_with_the_most_nodes_and_the_lowest_id_is_probed() {
         (Transport::Geneve, [2, 2], "", Some("default")),
         (Transport::Geneve, [1, 2], "", Some("blue")),
         (Transport::Geneve, [2, 2], "default", Some("blue")),
-        (Transport::Geneve, [0, 0], "", None),
+        (Transport::Geneve, [0, 0], "", Some("default")),
         (routed, [2, 1], "", Some("blue")),
         (routed, [2, 1], "blue", None),
     ] {
