@@ -7,6 +7,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import product
 from pathlib import Path
+from subprocess import CalledProcessError
 
 from . import networks, vtep
 from .features import direct
@@ -121,7 +122,8 @@ def _shows_frr_on_failure(lab: Lab) -> Iterator[None]:
     except SystemExit:
         for node in NODES:
             for daemon, command in commands:
-                print(f"{node}: {command}\n{_vtysh(lab, node, daemon, command)}")
+                with suppress(CalledProcessError):
+                    print(f"{node}: {command}\n{_vtysh(lab, node, daemon, command)}")
             print(lab.on(node, "ip -brief link; ip route show table all proto static"))
             for log in sorted((lab.directory / node).glob("**/*-agent.log")):
                 print(log, *log.read_text().splitlines()[-40:], sep="\n")
