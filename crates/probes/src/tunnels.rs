@@ -11,6 +11,10 @@ const MISSES: u8 = 4;
 const JOINING_MISSES: u8 = 90;
 /// The most probes of one round. Their replies must fit into a socket's buffer.
 pub const BATCH: usize = 100;
+/// An earlier result is withdrawn after this many unanswered probes of the node's own router.
+const ROUTER_MISSES: usize = 30;
+/// The sequence number of those probes. The probes of peers start at 1.
+const ROUTER_SEQUENCE: u64 = 0;
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum Phase {
@@ -93,9 +97,114 @@ impl Tunnels {
     }
 }
 
+/// What a round means for the condition `TunnelsUp`.
+#[derive(Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Round {
+    /// The previous result stays.
+    Pending,
+    /// The node's own router has not answered for a long time, so nothing is known about the tunnels.
+    RouterSilent,
+    /// There is no other node.
+    NoPeers,
+    /// A pass over all peers has ended, and these do not answer.
+    Lost(BTreeSet<NodeName>),
+}
+
+/// Probes the node's own router until it answers, and then the peers. Before that, OVN has not applied the network.
+#[derive(Debug, Default)]
+pub struct Rounds {
+    tunnels: Tunnels,
+    router_probes: usize,
+    /// The rounds since the router first answered.
+    count: usize,
+}
+
+impl Rounds {
+    /// Like [`Tunnels::advance`]. It returns the lost nodes once for each pass over all peers, which limits API writes.
+    pub fn advance(
+        &mut self,
+        router: IpAddr,
+        peers: &BTreeMap<NodeName, IpAddr>,
+        mut replies: BTreeSet<u64>,
+        mut send: impl FnMut(IpAddr, u64) -> bool,
+    ) -> Round {
+        if !replies.remove(&ROUTER_SEQUENCE) && self.count == 0 {
+            send(router, ROUTER_SEQUENCE);
+            self.router_probes = self.router_probes.saturating_add(1);
+            return if self.router_probes > ROUTER_MISSES {
+                Round::RouterSilent
+            } else {
+                Round::Pending
+            };
+        }
+        self.tunnels.advance(peers, &replies, send);
+        self.count = self.count.saturating_add(1);
+        if peers.is_empty() {
+            Round::NoPeers
+        } else if self.count.is_multiple_of(peers.len().div_ceil(BATCH)) {
+            self.tunnels.lost().map_or(Round::Pending, Round::Lost)
+        } else {
+            Round::Pending
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const ROUTER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 1, 0, 1));
+
+    /// The results of `count` rounds. A probe is answered in the next round if `answers` accepts its address.
+    fn results(
+        (rounds, replies): &mut (Rounds, BTreeSet<u64>),
+        nodes: u8,
+        count: usize,
+        answers: fn(IpAddr) -> bool,
+    ) -> Vec<Round> {
+        let peer = |n: u8| (format!("n{n}").as_str().into(), IpAddr::from([10, 0, n, 1]));
+        let peers = BTreeMap::from_iter((0..nodes).map(peer));
+        let round = |_| {
+            let answered = std::mem::take(replies);
+            rounds.advance(ROUTER, &peers, answered, |address, sequence| {
+                replies.extend(answers(address).then_some(sequence));
+                true
+            })
+        };
+        (0..count).map(round).collect()
+    }
+
+    #[test]
+    fn a_silent_router_withdraws_the_result_and_blames_no_peer() {
+        let mut state = Default::default();
+        let waiting = results(&mut state, 2, ROUTER_MISSES, |_| false);
+        assert!(waiting.iter().all(|round| *round == Round::Pending));
+        assert_eq!(results(&mut state, 2, 1, |_| false), [Round::RouterSilent]);
+        let up = Round::Lost(BTreeSet::new());
+        assert_eq!(
+            results(&mut state, 2, 3, |_| true),
+            [Round::RouterSilent, Round::Pending, up]
+        );
+    }
+
+    #[test]
+    fn a_result_is_withdrawn_when_the_last_peer_leaves() {
+        let mut state = Default::default();
+        let lost = Round::Lost(BTreeSet::from([NodeName::from("n0")]));
+        let silent = results(&mut state, 1, 6, |address| address == ROUTER);
+        assert_eq!(silent.last(), Some(&lost));
+        assert_eq!(results(&mut state, 0, 1, |_| true), [Round::NoPeers]);
+    }
+
+    #[test]
+    fn a_large_cluster_has_one_result_for_each_pass() {
+        let mut state = Default::default();
+        results(&mut state, 250, 4, |_| true);
+        let rounds = results(&mut state, 250, 9, |_| true);
+        let reports = rounds.iter().filter(|round| **round != Round::Pending);
+        assert_eq!(reports.count(), 3);
+    }
 
     /// Rounds in which the targets below `answering` reply.
     fn run(tunnels: &mut Tunnels, nodes: u8, answering: u8, rounds: u8) -> Option<usize> {

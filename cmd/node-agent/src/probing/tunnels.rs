@@ -10,10 +10,9 @@ use std::time::Duration;
 
 use api::reports::tunnels as report;
 use daemon::Configuration;
-use model::NodeName;
 use plan_node::probing::TunnelProbes;
 use probes::frame::{self, Echo, Request};
-use probes::tunnels::{BATCH, Tunnels};
+use probes::tunnels::{Round, Rounds};
 use telemetry::{Condition, Faults, WarnOnce};
 use tokio::sync::watch;
 
@@ -25,8 +24,6 @@ use crate::planned::Planned;
 /// A round takes `probe-interval` within these limits, so that busy nodes can be given more time.
 const SHORTEST_ROUND: Duration = Duration::from_secs(2);
 const LONGEST_ROUND: Duration = Duration::from_secs(4);
-/// The result of a previous session is withdrawn after this many unanswered probes of the node's own router.
-const ROUTER_MISSES: usize = 30;
 
 /// The task's connections to the rest of the agent.
 pub(super) struct Task {
@@ -45,23 +42,7 @@ struct Session {
     identifier: u16,
     /// It is added to the sequence numbers.
     offset: u64,
-    tunnels: Tunnels,
-    /// The rounds since the node's own router first answered. Before that, OVN has not applied the network.
-    rounds: usize,
-    /// The probes of that router until then.
-    router_probes: usize,
-}
-
-/// What a round means for the condition.
-enum Round {
-    /// The previous result stays.
-    Pending,
-    /// The node's own router has not answered for a long time, so nothing is known about the tunnels.
-    RouterSilent,
-    /// There is no other node.
-    NoPeers,
-    /// A pass over all peers has ended, and these do not answer.
-    Lost(BTreeSet<NodeName>),
+    rounds: Rounds,
 }
 
 impl Task {
@@ -91,12 +72,13 @@ impl Task {
             session = match Session::follow(session, Arc::clone(&plan)).await {
                 Ok(mut session) => {
                     match session.round() {
-                        Round::Pending => {}
                         Round::RouterSilent => unable("this node's router does not answer"),
                         Round::NoPeers => self.publish(None),
                         Round::Lost(lost) => {
+                            warned.clear(&());
                             self.publish(Some(report::Report::new(network.clone(), lost)));
                         }
+                        Round::Pending | _ => {}
                     }
                     Some(session)
                 }
@@ -142,41 +124,22 @@ impl Session {
             socket: PacketSocket::open(plan.port.index, identifier).await?,
             identifier,
             offset: random.hash_one(1_u8),
-            tunnels: Tunnels::default(),
-            rounds: 0,
-            router_probes: 0,
+            rounds: Rounds::default(),
             plan,
         })
     }
 
-    /// Returns the lost nodes, but only once for each pass over all peers, which limits the API writes of a large cluster.
     fn round(&mut self) -> Round {
         let replies = self.socket.drain(|_| {}).filter_map(|echo| match echo {
             Echo::Reply(sequence) => Some(sequence.wrapping_sub(self.offset)),
             Echo::Request(_) => None,
         });
-        let mut replies = BTreeSet::from_iter(replies);
-        if !replies.remove(&0) && self.rounds == 0 {
-            self.send(self.plan.router, 0);
-            self.router_probes = self.router_probes.saturating_add(1);
-            return if self.router_probes > ROUTER_MISSES {
-                Round::RouterSilent
-            } else {
-                Round::Pending
-            };
-        }
-        let mut tunnels = std::mem::take(&mut self.tunnels);
+        let replies = BTreeSet::from_iter(replies);
+        let mut rounds = std::mem::take(&mut self.rounds);
         let send = |address, sequence| self.send(address, sequence);
-        tunnels.advance(&self.plan.peers, &replies, send);
-        (self.tunnels, self.rounds) = (tunnels, self.rounds.saturating_add(1));
-        let pass = self.plan.peers.len().div_ceil(BATCH);
-        if self.plan.peers.is_empty() {
-            Round::NoPeers
-        } else if self.rounds.is_multiple_of(pass) {
-            self.tunnels.lost().map_or(Round::Pending, Round::Lost)
-        } else {
-            Round::Pending
-        }
+        let round = rounds.advance(self.plan.router, &self.plan.peers, replies, send);
+        self.rounds = rounds;
+        round
     }
 
     fn send(&self, address: IpAddr, sequence: u64) -> bool {
