@@ -9,6 +9,9 @@
  * A new bgpd recreates the session once more when BGP connects, to bind it to an interface. If the session is already Up, bgpd
  * takes that for a failure, so step 3 waits for the bound session. A passive session sends nothing, so it waits for a time.
  *
+ * Step 2 ends if the peer is silent, but step 3 lasts for the peer's whole detection time. While FRR's session is Up, it ignores
+ * the Down packets of a new one, and it would reset BGP when that time is over.
+ *
  * Only bfdd's main thread handles BFD packets.
  */
 #include <fcntl.h>
@@ -38,7 +41,8 @@ struct pause {
 	uint32_t discriminator;
 	/* How long the next session waits for a packet. The peer may have deleted its end too. */
 	uint32_t wait_ms;
-	int64_t start_ms, end_ms;
+	/* When the session was deleted, when the next one began, and when the peer's end expires. */
+	int64_t start_ms, successor_ms, end_ms;
 	bool was_bound, has_successor;
 };
 
@@ -109,9 +113,28 @@ static bool is_bound(int socket)
 
 static bool can_resume(const struct pause *pause)
 {
-	int64_t age = pause ? now_ms() - pause->start_ms : 0;
+	int64_t age = now_ms() - pause->start_ms;
 
-	return pause && (pause->has_successor || age < pause->wait_ms || age > LONGEST_WAIT_MS);
+	return pause->has_successor || age < pause->wait_ms || age > LONGEST_WAIT_MS;
+}
+
+/* The peer's own intervals can be longer than those that the deleted session asked for. */
+static void learn_intervals(struct pause *pause, const struct packet *packet)
+{
+	uint32_t wait_ms = SHORTEST_WAIT_MS + ntohl(packet->transmit_us) / 1000;
+	int64_t end_ms = pause->start_ms + (int64_t)PAUSE_SECONDS * (ntohl(packet->receive_us) / 1000);
+
+	if (pause->wait_ms < wait_ms)
+		pause->wait_ms = wait_ms;
+	if (pause->end_ms < end_ms)
+		pause->end_ms = end_ms;
+}
+
+static bool is_held(const struct pause *pause)
+{
+	if (pause->has_successor)
+		return now_ms() - pause->successor_ms < pause->wait_ms;
+	return now_ms() - pause->start_ms < PAUSE_SECONDS * 1000;
 }
 
 /* Returns whether to send the packet. */
@@ -119,26 +142,34 @@ static bool rewrite_outgoing(int socket, struct packet *packet, const struct soc
 {
 	struct pause *pause = find(peer, 0);
 	bool is_down = (packet->flags & STATE) == DOWN;
+	bool is_deleted = is_down && packet->diagnostic == (VERSION_1 | NEIGHBOR_DOWN);
 
-	if (is_down && packet->diagnostic == (VERSION_1 | NEIGHBOR_DOWN) && packet->receiver) {
-		uint32_t wait_ms = SHORTEST_WAIT_MS + ntohl(packet->receive_us) / 1000;
-
+	if (is_deleted && packet->receiver) {
 		if (!pause && table->used == MAX_PAUSES)
 			return false;
 		if (!pause)
 			pause = &table->pauses[table->used++];
-		*pause = (struct pause){*peer, packet->sender, wait_ms, now_ms(), now_ms() + PAUSE_SECONDS * 1000, is_bound(socket), false};
+		*pause = (struct pause){
+			.peer = *peer,
+			.discriminator = packet->sender,
+			.wait_ms = SHORTEST_WAIT_MS + ntohl(packet->receive_us) / 1000,
+			.start_ms = now_ms(),
+			.end_ms = now_ms() + PAUSE_SECONDS * 1000,
+			.was_bound = is_bound(socket),
+		};
 		packet->diagnostic = VERSION_1;
 		packet->flags = UP | POLL | (packet->flags & INDEPENDENT);
 		packet->multiplier = PAUSE_SECONDS;
 		packet->transmit_us = htonl(1000000);
 		packet->echo_us = 0;
 	} else if (pause && is_down) {
-		if (!pause->has_successor && (!pause->was_bound || is_bound(socket))) {
+		if (is_deleted) {
+			pause->has_successor = false;
+		} else if (!pause->has_successor && (!pause->was_bound || is_bound(socket))) {
 			pause->has_successor = true;
-			pause->end_ms = now_ms() + pause->wait_ms;
+			pause->successor_ms = now_ms();
 		}
-		return false;
+		return !is_held(pause);
 	} else if (pause) {
 		pause->end_ms = 0;
 	}
@@ -166,10 +197,15 @@ ssize_t recvmsg(int socket, struct msghdr *message, int flags)
 {
 	ssize_t length = syscall(SYS_recvmsg, socket, message, flags);
 	struct iovec *part = message->msg_iov;
+	struct pause *pause = NULL;
 	struct packet packet;
 
 	if (length > 0 && message->msg_iovlen == 1 && part->iov_len >= sizeof(packet) && decode(&packet, part->iov_base, length) &&
-	    (packet.flags & STATE) && can_resume(find(NULL, packet.receiver))) {
+	    (packet.flags & STATE))
+		pause = find(NULL, packet.receiver);
+	if (pause)
+		learn_intervals(pause, &packet);
+	if (pause && can_resume(pause)) {
 		packet.flags = DOWN | (packet.flags & INDEPENDENT);
 		packet.receiver = 0;
 		memcpy(part->iov_base, &packet, sizeof(packet));

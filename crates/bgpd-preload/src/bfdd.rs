@@ -16,13 +16,15 @@ mod tests {
 
     /// The socket is its own peer. `recv` shows the wire, and `recvmsg` what bfdd gets.
     const PRELUDE: &str = r#"
-import socket, struct
+import ctypes, socket, struct
 DOWN, INIT, UP = 1, 2, 3
 s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
 s.bind("")
 s.connect(s.getsockname())
-def packet(diagnostic, state, sender, receiver):
-    return struct.pack("!BBBBIIIII", 32 | diagnostic, state << 6, 3, 24, sender, receiver, 300000, 60000000, 0)
+def packet(diagnostic, state, sender, receiver, interval_ms=300):
+    return struct.pack("!BBBBIIIII", 32 | diagnostic, state << 6, 3, 24, sender, receiver, *[interval_ms * 1000] * 2, 0)
+def wait(seconds):
+    ctypes.c_int.in_dll(ctypes.CDLL(None), "seconds").value += seconds
 def sent(*fields):
     assert s.sendto(packet(*fields), s.getsockname()) == 24
     s.send(b"")
@@ -35,7 +37,8 @@ def received(*fields):
     fn run(script: &str) {
         let mut python = Command::new("python3");
         python.args(["-c", &format!("{PRELUDE}{script}")]);
-        let output = python.env("LD_PRELOAD", super::PATH).output().unwrap();
+        let libraries = format!("{}/test-clock.so {}", env!("OUT_DIR"), super::PATH);
+        let output = python.env("LD_PRELOAD", libraries).output().unwrap();
         assert!(output.status.success(), "{output:?}");
     }
 
@@ -57,6 +60,44 @@ assert received(0, UP, 7, 9) == packet(0, DOWN, 7, 0)
 assert received(0, UP, 8, 5) == packet(0, UP, 8, 5)
 assert sent(0, INIT, 10, 7) == packet(0, INIT, 10, 7)
 assert sent(1, DOWN, 10, 0) == packet(1, DOWN, 10, 0)
+");
+    }
+
+    #[test]
+    fn a_second_restart_before_the_peers_next_packet_keeps_the_pause() {
+        run("
+assert sent(3, DOWN, 9, 7)
+assert not sent(0, DOWN, 10, 0)
+assert not sent(3, DOWN, 10, 0)
+wait(20)
+assert not sent(0, DOWN, 11, 0)
+assert received(0, UP, 7, 9) == packet(0, DOWN, 7, 0)
+");
+    }
+
+    #[test]
+    fn a_silent_peer_gets_the_down_packets_and_can_still_resume() {
+        run("
+assert sent(3, DOWN, 9, 7)
+assert not sent(0, DOWN, 10, 0)
+wait(3)
+assert sent(0, DOWN, 10, 0) == packet(0, DOWN, 10, 0)
+assert received(0, UP, 7, 9) == packet(0, DOWN, 7, 0)
+wait(117)
+assert received(0, UP, 7, 9) == packet(0, UP, 7, 9)
+");
+    }
+
+    #[test]
+    fn a_slow_peer_has_time_for_its_next_packet_and_its_longer_detection_time() {
+        run("
+assert sent(3, DOWN, 9, 7)
+received(0, UP, 7, 9, 5000)
+wait(300)
+assert not sent(0, DOWN, 10, 0)
+wait(5)
+assert not sent(0, DOWN, 10, 0)
+assert received(0, UP, 7, 9, 5000) == packet(0, DOWN, 7, 0, 5000)
 ");
     }
 }
