@@ -9,8 +9,8 @@
  * A new bgpd recreates the session once more when BGP connects, to bind it to an interface. If the session is already Up, bgpd
  * takes that for a failure, so step 3 waits for the bound session. A passive session sends nothing, so it waits for a time.
  *
- * Step 2 ends if the peer is silent, but step 3 lasts for the peer's whole detection time. While FRR's session is Up, it ignores
- * the Down packets of a new one, and it would reset BGP when that time is over.
+ * Step 3 also applies to sessions that the library no longer knows, such as those from before a reboot. While FRR's session is Up,
+ * it ignores the Down packets of a new one, and it would reset BGP at the end of the long detection time.
  *
  * Only bfdd's main thread handles BFD packets.
  */
@@ -30,6 +30,9 @@ enum { VERSION_1 = 1 << 5, NEIGHBOR_DOWN = 3, STATE = 3 << 6, DOWN = 1 << 6, UP 
 /* The pause is BGP's default restart time. */
 enum { PAUSE_SECONDS = 120, LONGEST_WAIT_MS = 90000, SHORTEST_WAIT_MS = 2000, MAX_PAUSES = 4096 };
 
+/* Returns the session of bfdd that has this discriminator. */
+extern void *bfd_id_lookup(uint32_t discriminator) __attribute__((weak));
+
 struct packet {
 	uint8_t diagnostic, flags, multiplier, length;
 	uint32_t sender, receiver, transmit_us, receive_us, echo_us;
@@ -41,8 +44,7 @@ struct pause {
 	uint32_t discriminator;
 	/* How long the next session waits for a packet. The peer may have deleted its end too. */
 	uint32_t wait_ms;
-	/* When the session was deleted, when the next one began, and when the peer's end expires. */
-	int64_t start_ms, successor_ms, end_ms;
+	int64_t start_ms, end_ms;
 	bool was_bound, has_successor;
 };
 
@@ -52,6 +54,8 @@ struct table {
 };
 
 static struct table in_memory, *table = &in_memory;
+/* The peers' transmit intervals, by the remainder of our discriminator. They can be longer than the one that bfdd asks for. */
+static uint32_t peer_interval_us[MAX_PAUSES];
 
 /* The file lets the next bfdd resume the sessions. It must not survive a reboot. */
 __attribute__((constructor)) static void map_table(void)
@@ -111,30 +115,23 @@ static bool is_bound(int socket)
 	return getsockopt(socket, SOL_SOCKET, SO_BINDTODEVICE, name, &length) == 0 && length > 0;
 }
 
-static bool can_resume(const struct pause *pause)
+static bool can_resume(uint32_t discriminator)
 {
-	int64_t age = now_ms() - pause->start_ms;
+	const struct pause *pause = find(NULL, discriminator);
+	int64_t age = pause ? now_ms() - pause->start_ms : 0;
 
+	if (!pause)
+		return bfd_id_lookup && !bfd_id_lookup(ntohl(discriminator));
 	return pause->has_successor || age < pause->wait_ms || age > LONGEST_WAIT_MS;
 }
 
-/* The peer's own intervals can be longer than those that the deleted session asked for. */
-static void learn_intervals(struct pause *pause, const struct packet *packet)
+/* The time in which the peer must send its next packet for a deleted session. */
+static uint32_t next_packet_ms(const struct packet *deletion)
 {
-	uint32_t wait_ms = SHORTEST_WAIT_MS + ntohl(packet->transmit_us) / 1000;
-	int64_t end_ms = pause->start_ms + (int64_t)PAUSE_SECONDS * (ntohl(packet->receive_us) / 1000);
+	uint32_t own_us = ntohl(deletion->receive_us), peer_us = peer_interval_us[ntohl(deletion->sender) % MAX_PAUSES];
+	uint32_t wait_ms = SHORTEST_WAIT_MS + (own_us > peer_us ? own_us : peer_us) / 1000;
 
-	if (pause->wait_ms < wait_ms)
-		pause->wait_ms = wait_ms;
-	if (pause->end_ms < end_ms)
-		pause->end_ms = end_ms;
-}
-
-static bool is_held(const struct pause *pause)
-{
-	if (pause->has_successor)
-		return now_ms() - pause->successor_ms < pause->wait_ms;
-	return now_ms() - pause->start_ms < PAUSE_SECONDS * 1000;
+	return wait_ms < LONGEST_WAIT_MS ? wait_ms : LONGEST_WAIT_MS;
 }
 
 /* Returns whether to send the packet. */
@@ -145,18 +142,13 @@ static bool rewrite_outgoing(int socket, struct packet *packet, const struct soc
 	bool is_deleted = is_down && packet->diagnostic == (VERSION_1 | NEIGHBOR_DOWN);
 
 	if (is_deleted && packet->receiver) {
+		uint32_t wait_ms = next_packet_ms(packet);
+
 		if (!pause && table->used == MAX_PAUSES)
 			return false;
 		if (!pause)
 			pause = &table->pauses[table->used++];
-		*pause = (struct pause){
-			.peer = *peer,
-			.discriminator = packet->sender,
-			.wait_ms = SHORTEST_WAIT_MS + ntohl(packet->receive_us) / 1000,
-			.start_ms = now_ms(),
-			.end_ms = now_ms() + PAUSE_SECONDS * 1000,
-			.was_bound = is_bound(socket),
-		};
+		*pause = (struct pause){*peer, packet->sender, wait_ms, now_ms(), now_ms() + PAUSE_SECONDS * 1000, is_bound(socket), false};
 		packet->diagnostic = VERSION_1;
 		packet->flags = UP | POLL | (packet->flags & INDEPENDENT);
 		packet->multiplier = PAUSE_SECONDS;
@@ -164,12 +156,14 @@ static bool rewrite_outgoing(int socket, struct packet *packet, const struct soc
 		packet->echo_us = 0;
 	} else if (pause && is_down) {
 		if (is_deleted) {
+			/* The next session was deleted too, before the peer knew of it. */
 			pause->has_successor = false;
+			pause->end_ms = pause->start_ms + PAUSE_SECONDS * 1000;
 		} else if (!pause->has_successor && (!pause->was_bound || is_bound(socket))) {
 			pause->has_successor = true;
-			pause->successor_ms = now_ms();
+			pause->end_ms = now_ms() + pause->wait_ms;
 		}
-		return !is_held(pause);
+		return false;
 	} else if (pause) {
 		pause->end_ms = 0;
 	}
@@ -197,15 +191,13 @@ ssize_t recvmsg(int socket, struct msghdr *message, int flags)
 {
 	ssize_t length = syscall(SYS_recvmsg, socket, message, flags);
 	struct iovec *part = message->msg_iov;
-	struct pause *pause = NULL;
 	struct packet packet;
 
-	if (length > 0 && message->msg_iovlen == 1 && part->iov_len >= sizeof(packet) && decode(&packet, part->iov_base, length) &&
-	    (packet.flags & STATE))
-		pause = find(NULL, packet.receiver);
-	if (pause)
-		learn_intervals(pause, &packet);
-	if (pause && can_resume(pause)) {
+	if (length <= 0 || message->msg_iovlen != 1 || part->iov_len < sizeof(packet) || !decode(&packet, part->iov_base, length) ||
+	    !(packet.flags & STATE) || !packet.receiver)
+		return length;
+	peer_interval_us[ntohl(packet.receiver) % MAX_PAUSES] = ntohl(packet.transmit_us);
+	if (can_resume(packet.receiver)) {
 		packet.flags = DOWN | (packet.flags & INDEPENDENT);
 		packet.receiver = 0;
 		memcpy(part->iov_base, &packet, sizeof(packet));

@@ -6,7 +6,7 @@ use std::process::Command;
 fn main() -> Result<(), Box<dyn Error>> {
     compile("bfd-optional")?;
     compile("graceful-restart")?;
-    compile("test-clock")?;
+    compile("test-bfdd")?;
     compile("bfd-silent-delete")
 }
 

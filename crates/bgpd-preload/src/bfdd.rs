@@ -17,7 +17,7 @@ mod tests {
     /// The socket is its own peer. `recv` shows the wire, and `recvmsg` what bfdd gets.
     const PRELUDE: &str = r#"
 import ctypes, socket, struct
-DOWN, INIT, UP = 1, 2, 3
+ADMIN_DOWN, DOWN, INIT, UP = range(4)
 s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
 s.bind("")
 s.connect(s.getsockname())
@@ -37,7 +37,7 @@ def received(*fields):
     fn run(script: &str) {
         let mut python = Command::new("python3");
         python.args(["-c", &format!("{PRELUDE}{script}")]);
-        let libraries = format!("{}/test-clock.so {}", env!("OUT_DIR"), super::PATH);
+        let libraries = format!("{}/test-bfdd.so {}", env!("OUT_DIR"), super::PATH);
         let output = python.env("LD_PRELOAD", libraries).output().unwrap();
         assert!(output.status.success(), "{output:?}");
     }
@@ -45,7 +45,7 @@ def received(*fields):
     #[test]
     fn real_failures_and_other_packets_are_unchanged() {
         run("
-for fields in (3, DOWN, 9, 0), (1, DOWN, 9, 7), (3, INIT, 9, 7), (3, UP, 9, 7):
+for fields in (3, DOWN, 9, 0), (1, DOWN, 9, 5), (3, INIT, 9, 5), (3, UP, 9, 5), (7, ADMIN_DOWN, 9, 7):
     assert sent(*fields) == received(*fields) == packet(*fields)
 ");
     }
@@ -83,21 +83,29 @@ assert not sent(0, DOWN, 10, 0)
 wait(3)
 assert sent(0, DOWN, 10, 0) == packet(0, DOWN, 10, 0)
 assert received(0, UP, 7, 9) == packet(0, DOWN, 7, 0)
-wait(117)
-assert received(0, UP, 7, 9) == packet(0, UP, 7, 9)
 ");
     }
 
     #[test]
-    fn a_slow_peer_has_time_for_its_next_packet_and_its_longer_detection_time() {
+    fn a_session_from_before_a_reboot_is_continued() {
         run("
-assert sent(3, DOWN, 9, 7)
-received(0, UP, 7, 9, 5000)
-wait(300)
+assert sent(0, DOWN, 10, 0) == packet(0, DOWN, 10, 0)
+assert received(0, UP, 7, 9) == packet(0, DOWN, 7, 0)
+assert received(0, UP, 7, 10) == packet(0, UP, 7, 10)
+");
+    }
+
+    #[test]
+    fn a_slow_peer_has_time_for_its_next_packet() {
+        run("
+received(0, UP, 7, 5, 5000)
+assert sent(3, DOWN, 5, 7)
+wait(20)
 assert not sent(0, DOWN, 10, 0)
 wait(5)
 assert not sent(0, DOWN, 10, 0)
-assert received(0, UP, 7, 9, 5000) == packet(0, DOWN, 7, 0, 5000)
+wait(2)
+assert sent(0, DOWN, 10, 0)
 ");
     }
 }
