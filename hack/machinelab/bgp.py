@@ -141,6 +141,15 @@ def service_replaces_pods(node: Machine) -> None:
     host.say(f"ok: without pods, {node.name} is reachable and advertises no pod subnet")
 
 
+def long_connection_works(node: Machine, server: Machine) -> None:
+    """It has enough packets for a flowtable, which cannot use the node's unnumbered next hop."""
+    server.shell("systemd-run socat TCP4-LISTEN:7007,reuseaddr PIPE")
+    host.until("the server", lambda: server.shell("ss -Hltn sport = 7007 | grep ."))
+    client = f"{workload.in_pod()} socat -t5 - TCP4:{server.address}:7007"
+    echoed = node.shell(f"for n in $(seq 60); do echo $n; sleep 0.1; done | {client}").split()
+    host.require(len(echoed) == 60, f"the connection stalled after {len(echoed)} of 60 lines")
+
+
 def join_and_reboot(machines: Sequence[Machine]) -> None:
     first, node = machines
     start_router()
@@ -158,6 +167,7 @@ def join_and_reboot(machines: Sequence[Machine]) -> None:
     workload.create(machines)
     checks.everything_works(machines, "a join over BGP")
     expect_owner(node, "kubepods")
+    long_connection_works(node, first)
     node.reboot()
     checks.everything_works(machines, "a reboot of the BGP node")
     expect_owner(node, "kubepods")

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use model::address::InterfaceAddr;
 use model::kernel::LinkFact;
 use model::route::RoutePath;
 use model::{Family, Prefix};
@@ -206,10 +207,35 @@ impl<'a> Planner<'a> {
         ]
     }
 
+    /// Alternative matches for the packets whose next hop a flowtable can find.
+    /// For an IPv4 route with an IPv6 next hop, the kernel takes the destination for the neighbor, and loses the packets.
+    fn next_hops(&self, link: &LinkFact, family: Family) -> Vec<String> {
+        if family == Family::V6 {
+            return vec![String::new()];
+        }
+        let routes = self.host.routes.iter();
+        let paths = routes
+            .filter(|route| route.prefix.family() == family)
+            .flat_map(|route| &route.paths);
+        let is_unnumbered = paths
+            .filter(|path| path.oif == link.index)
+            .any(|path| path.gateway.is_some_and(|hop| hop.is_ipv6()));
+        let subnets = link.addresses.iter().map(InterfaceAddr::subnet);
+        let subnets = BTreeSet::from_iter(subnets.filter(|_| !is_unnumbered));
+        let defaults = self.routes.paths(Prefix::all(family), 0).into_iter();
+        let gateways = defaults
+            .filter(|path| path.oif == link.index)
+            .filter_map(|path| path.gateway.map(Prefix::host))
+            .filter(|hop| !subnets.iter().any(|subnet| subnet.contains(hop)));
+        let hops = gateways.chain(subnets.iter().copied());
+        hops.filter(|hop| hop.family() == family)
+            .map(|hop| format!("rt ip nexthop {hop} "))
+            .collect()
+    }
+
     /// Only a leaving packet adds a flow. The kernel assumes that replies return by the link on which that packet arrived.
     fn connections(&self, uplinks: &Links<'_>) -> Vec<String> {
-        let Some((bridge, sources)) = self.scope.services.as_ref().filter(|_| !uplinks.is_empty())
-        else {
+        let Some((bridge, sources)) = &self.scope.services else {
             return Vec::new();
         };
         let pods = self.scope.own.iter().map(|own| (&self.port.name, own, ""));
@@ -217,15 +243,21 @@ impl<'a> Planner<'a> {
         let services = sources
             .iter()
             .map(|source| (bridge, source, "ct mark 0 meta mark 0 "));
-        let mut lines = format!(
-            "ct state untracked accept; meta l4proto != tcp accept; ct packets <= {SHORT_CONNECTION} accept; "
-        );
+        let mut lines = String::new();
         for (from, source, unmarked) in pods.chain(services) {
             let (ip, _) = words(source.family());
-            lines.extend(uplinks.values().map(|to| {
-                format!("iifname \"{from}\" oifname \"{}\" {ip} saddr {source} {unmarked}flow add @flows; ", to.name)
-            }));
+            for to in uplinks.values() {
+                lines.extend(self.next_hops(to, source.family()).iter().map(|hop| {
+                    format!("iifname \"{from}\" oifname \"{}\" {ip} saddr {source} {unmarked}{hop}flow add @flows; ", to.name)
+                }));
+            }
         }
+        if lines.is_empty() {
+            return Vec::new();
+        }
+        let lines = format!(
+            "ct state untracked accept; meta l4proto != tcp accept; ct packets <= {SHORT_CONNECTION} accept; {lines}"
+        );
         let devices = uplinks
             .values()
             .map(|link| &link.name)
