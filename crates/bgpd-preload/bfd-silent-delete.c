@@ -30,8 +30,9 @@ enum { VERSION_1 = 1 << 5, NEIGHBOR_DOWN = 3, STATE = 3 << 6, DOWN = 1 << 6, UP 
 /* The pause is BGP's default restart time. */
 enum { PAUSE_SECONDS = 120, LONGEST_WAIT_MS = 90000, SHORTEST_WAIT_MS = 2000, MAX_PAUSES = 4096 };
 
-/* Returns the session of bfdd that has this discriminator. */
+/* These return the session or the S-BFD reflector of bfdd that has this discriminator. */
 extern void *bfd_id_lookup(uint32_t discriminator) __attribute__((weak));
+extern void *sbfd_discr_lookup(uint32_t discriminator) __attribute__((weak));
 
 struct packet {
 	uint8_t diagnostic, flags, multiplier, length;
@@ -54,7 +55,7 @@ struct table {
 };
 
 static struct table in_memory, *table = &in_memory;
-/* The peers' transmit intervals, by the remainder of our discriminator. They can be longer than the one that bfdd asks for. */
+/* The peers' longest transmit intervals, by the remainder of our discriminator. They can be longer than the one that bfdd asks for. */
 static uint32_t peer_interval_us[MAX_PAUSES];
 
 /* The file lets the next bfdd resume the sessions. It must not survive a reboot. */
@@ -115,13 +116,18 @@ static bool is_bound(int socket)
 	return getsockopt(socket, SOL_SOCKET, SO_BINDTODEVICE, name, &length) == 0 && length > 0;
 }
 
+static bool is_unknown(uint32_t discriminator)
+{
+	return bfd_id_lookup && !bfd_id_lookup(discriminator) && !(sbfd_discr_lookup && sbfd_discr_lookup(discriminator));
+}
+
 static bool can_resume(uint32_t discriminator)
 {
 	const struct pause *pause = find(NULL, discriminator);
 	int64_t age = pause ? now_ms() - pause->start_ms : 0;
 
 	if (!pause)
-		return bfd_id_lookup && !bfd_id_lookup(ntohl(discriminator));
+		return is_unknown(ntohl(discriminator));
 	return pause->has_successor || age < pause->wait_ms || age > LONGEST_WAIT_MS;
 }
 
@@ -191,12 +197,15 @@ ssize_t recvmsg(int socket, struct msghdr *message, int flags)
 {
 	ssize_t length = syscall(SYS_recvmsg, socket, message, flags);
 	struct iovec *part = message->msg_iov;
+	uint32_t *interval_us;
 	struct packet packet;
 
 	if (length <= 0 || message->msg_iovlen != 1 || part->iov_len < sizeof(packet) || !decode(&packet, part->iov_base, length) ||
 	    !(packet.flags & STATE) || !packet.receiver)
 		return length;
-	peer_interval_us[ntohl(packet.receiver) % MAX_PAUSES] = ntohl(packet.transmit_us);
+	interval_us = &peer_interval_us[ntohl(packet.receiver) % MAX_PAUSES];
+	if (*interval_us < ntohl(packet.transmit_us))
+		*interval_us = ntohl(packet.transmit_us);
 	if (can_resume(packet.receiver)) {
 		packet.flags = DOWN | (packet.flags & INDEPENDENT);
 		packet.receiver = 0;

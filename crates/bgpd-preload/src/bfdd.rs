@@ -99,6 +99,7 @@ assert received(0, UP, 7, 10) == packet(0, UP, 7, 10)
     fn a_slow_peer_has_time_for_its_next_packet() {
         run("
 received(0, UP, 7, 5, 5000)
+received(0, UP, 8, 5 + 4096)
 assert sent(3, DOWN, 5, 7)
 wait(20)
 assert not sent(0, DOWN, 10, 0)
