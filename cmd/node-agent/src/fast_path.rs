@@ -17,6 +17,7 @@ use api::reports::FAST_PATH;
 use daemon::Daemon;
 use host::firewall::{chain_for_forwarded, has_legacy_tables, is_own_table};
 use host::nft::owned::Owner;
+use model::Prefix;
 use model::route::Hints;
 use netlink::forwarding::{PolicyWatcher, survey};
 use netlink::{Change, Watcher};
@@ -127,7 +128,10 @@ impl FastPath {
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let has_changed = tokio::select! {
-                change = routing.changed() => is_relevant(&change?, scope),
+                change = routing.changed() => {
+                    let subnets = self.installed.as_ref().map(|(rules, _)| &*rules.link_subnets);
+                    is_relevant(&change?, scope, subnets.unwrap_or_default())
+                }
                 () = policies.changed(is_own_table) => true,
                 Ok(()) = self.planned.changed() => {
                     self.planned.borrow().as_ref().and_then(|all| all.fast_path.as_ref()) != Some(scope)
@@ -216,11 +220,15 @@ fn disabled_forwarding(scope: &Scope) -> Vec<String> {
         .collect()
 }
 
-fn is_relevant(change: &Change, scope: &Scope) -> bool {
+fn is_relevant(change: &Change, scope: &Scope, link_subnets: &[Prefix]) -> bool {
     let Hints::Events(events) = &change.hints else {
         return true;
     };
     let others = change.other_destinations.iter().map(|(_, prefix)| prefix);
     let mut prefixes = events.iter().map(|event| &event.route.prefix).chain(others);
-    change.rules || prefixes.any(|prefix| scope.ranges.iter().any(|range| range.overlaps(prefix)))
+    change.rules
+        || prefixes.any(|prefix| {
+            scope.ranges.iter().any(|range| range.overlaps(prefix))
+                || link_subnets.iter().any(|subnet| subnet.contains(prefix))
+        })
 }

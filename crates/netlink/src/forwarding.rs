@@ -30,7 +30,8 @@ const NFTABLES_GROUP: u32 = 7;
 pub struct Survey {
     /// All links.
     pub links: Vec<LinkFact>,
-    /// The main and local routes that overlap the ranges. One with an MTU or another further option is not `Unicast`.
+    /// The main and local routes that overlap the ranges, and all IPv4 routes with an IPv6 next hop.
+    /// One with an MTU or another further option is not `Unicast`.
     pub routes: Vec<KernelRoute>,
     /// The preferences of other programs' rules that may divert forwarded traffic within the ranges.
     pub diverting_rules: Vec<u32>,
@@ -45,8 +46,14 @@ pub struct Survey {
 pub fn survey(ranges: &[Prefix]) -> Result<Survey, DumpError> {
     let mut routes = Vec::new();
     for table in [LOCAL_TABLE, MAIN_TABLE] {
-        let is_wanted =
-            |one: &message::Decoded| ranges.iter().any(|range| range.overlaps(&one.route.prefix));
+        let is_wanted = |one: &message::Decoded| {
+            let KernelRoute { prefix, paths, .. } = &one.route;
+            let mut hops = paths.iter().filter_map(|path| path.gateway);
+            // The paths of a nexthop object may be known only later.
+            let is_unresolved = paths.is_empty() && one.nexthop_id.is_some();
+            ranges.iter().any(|range| range.overlaps(prefix))
+                || (prefix.network().is_ipv4() && (is_unresolved || hops.any(|hop| hop.is_ipv6())))
+        };
         let collect = |mut one: message::Decoded| {
             if one.has_options {
                 one.route.kind = RouteKind::Other;

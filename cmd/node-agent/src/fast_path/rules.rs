@@ -27,6 +27,8 @@ pub(super) struct Rules {
     pub(super) packets: Vec<String>,
     /// The table for connections that the host tracks.
     pub(super) connections: Vec<String>,
+    /// The uplinks' subnets. A new route within one can change `connections`.
+    pub(super) link_subnets: Vec<Prefix>,
     /// Some routed subnet keeps the normal path.
     pub(super) is_partial: bool,
 }
@@ -71,6 +73,11 @@ pub(super) fn plan(scope: &Scope, host: &Survey) -> Result<Rules, Obstacle> {
         .flat_map(|own| planner.routes.paths(Prefix::all(own.family()), 0));
     uplinks.extend(defaults.filter_map(|path| Some((path.oif, planner.uplink(path)?))));
     rules.connections = planner.connections(&uplinks);
+    if !rules.connections.is_empty() {
+        let addresses = uplinks.values().flat_map(|link| &link.addresses);
+        let addresses = addresses.filter(|address| address.ip.is_ipv4());
+        rules.link_subnets = addresses.map(InterfaceAddr::subnet).collect();
+    }
     Ok(rules)
 }
 

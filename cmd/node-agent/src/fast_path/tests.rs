@@ -117,6 +117,7 @@ fn an_ipv4_connection_enters_the_flowtable_only_with_an_ipv4_next_hop() {
             host.routes.push(route("0.0.0.0/0", default, 2));
         });
         let text = rules.connections.concat();
+        assert_eq!(rules.link_subnets.is_empty(), text.is_empty());
         let flows = text.split("; ").filter(|rule| rule.contains("flow add"));
         let hop = |rule: &str| rule.split_once("rt ip nexthop ").unwrap().1.to_owned();
         Vec::from_iter(flows.map(|rule| hop(rule).replace(" flow add @flows", "")))
