@@ -29,7 +29,7 @@ step "lints (clippy, warnings are errors)"
 CLIPPY_CONF_DIR="$PWD/hack" cargo clippy --quiet --keep-going --locked --workspace --all-targets --features "$features" -- -D warnings
 if [ -n "$doc" ]; then
   step "documentation (warnings are errors)"
-  RUSTDOCFLAGS="-D warnings" cargo doc --quiet --locked --workspace --features "$features" --no-deps --document-private-items
+  RUSTDOCFLAGS="-D warnings" cargo doc --quiet --keep-going --locked --workspace --features "$features" --no-deps --document-private-items
 fi
 if [ -n "$alone" ]; then
   step "each package by itself"

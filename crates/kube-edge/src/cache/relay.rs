@@ -5,7 +5,7 @@
 //!
 //! It is not a Lease, because RBAC lets the agents write those.
 //!
-//! Invariant: the relay loses no change, and adds at most [`SILENCE`] to the delay of a watch.
+//! Invariant: the relay loses no change, and adds at most `SILENCE` to the delay of a watch.
 
 mod publish;
 mod section;
