@@ -55,8 +55,11 @@ struct table {
 };
 
 static struct table in_memory, *table = &in_memory;
-/* The peers' longest transmit intervals, by the remainder of our discriminator. They can be longer than the one that bfdd asks for. */
-static uint32_t peer_interval_us[MAX_PAUSES];
+/* The peers' transmit intervals, by the remainder of our discriminator. They can be longer than the one that bfdd asks for.
+ * If sessions share an entry, it belongs to the slowest one. */
+static struct interval {
+	uint32_t discriminator, us;
+} peer_intervals[MAX_PAUSES];
 
 /* The file lets the next bfdd resume the sessions. It must not survive a reboot. */
 __attribute__((constructor)) static void map_table(void)
@@ -134,7 +137,7 @@ static bool can_resume(uint32_t discriminator)
 /* The time in which the peer must send its next packet for a deleted session. */
 static uint32_t next_packet_ms(const struct packet *deletion)
 {
-	uint32_t own_us = ntohl(deletion->receive_us), peer_us = peer_interval_us[ntohl(deletion->sender) % MAX_PAUSES];
+	uint32_t own_us = ntohl(deletion->receive_us), peer_us = peer_intervals[ntohl(deletion->sender) % MAX_PAUSES].us;
 	uint32_t wait_ms = SHORTEST_WAIT_MS + (own_us > peer_us ? own_us : peer_us) / 1000;
 
 	return wait_ms < LONGEST_WAIT_MS ? wait_ms : LONGEST_WAIT_MS;
@@ -197,15 +200,15 @@ ssize_t recvmsg(int socket, struct msghdr *message, int flags)
 {
 	ssize_t length = syscall(SYS_recvmsg, socket, message, flags);
 	struct iovec *part = message->msg_iov;
-	uint32_t *interval_us;
+	struct interval *interval;
 	struct packet packet;
 
 	if (length <= 0 || message->msg_iovlen != 1 || part->iov_len < sizeof(packet) || !decode(&packet, part->iov_base, length) ||
 	    !(packet.flags & STATE) || !packet.receiver)
 		return length;
-	interval_us = &peer_interval_us[ntohl(packet.receiver) % MAX_PAUSES];
-	if (*interval_us < ntohl(packet.transmit_us))
-		*interval_us = ntohl(packet.transmit_us);
+	interval = &peer_intervals[ntohl(packet.receiver) % MAX_PAUSES];
+	if (interval->discriminator == packet.receiver || interval->us < ntohl(packet.transmit_us))
+		*interval = (struct interval){packet.receiver, ntohl(packet.transmit_us)};
 	if (can_resume(packet.receiver)) {
 		packet.flags = DOWN | (packet.flags & INDEPENDENT);
 		packet.receiver = 0;

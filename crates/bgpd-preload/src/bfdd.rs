@@ -109,4 +109,16 @@ wait(2)
 assert sent(0, DOWN, 10, 0)
 ");
     }
+
+    #[test]
+    fn a_peer_that_became_faster_has_less_time() {
+        run("
+received(0, UP, 7, 5, 5000)
+received(0, UP, 7, 5)
+assert sent(3, DOWN, 5, 7)
+assert not sent(0, DOWN, 10, 0)
+wait(3)
+assert sent(0, DOWN, 10, 0)
+");
+    }
 }
