@@ -109,10 +109,21 @@ pub(crate) fn done(lab: &Lab, node: &str) -> Result<Done> {
 /// Writes the flows that were there at the handover: what others wrote into the bridge goes.
 pub(crate) fn replace_flows(lab: &Lab, node: &str) -> Result<()> {
     let flows = text(&flows_file(lab, node));
+    let diff = br_ex(lab, node, "diff-flows").args([&flows]).output()?;
+    if has_only_equal_pairs(&String::from_utf8_lossy(&diff.stdout)) {
+        return Ok(());
+    }
     br_ex(lab, node, "replace-flows")
         .args([&flows])
         .run()
         .map(drop)
+}
+
+/// Open vSwitch 3.1 takes an unchanged flow with `nw_frag=yes` for a changed one. Replacing it would look like a write by noverlay.
+fn has_only_equal_pairs(diff: &str) -> bool {
+    let [removed, added] = ['-', '+']
+        .map(|sign| BTreeSet::from_iter(diff.lines().filter_map(|line| line.strip_prefix(sign))));
+    !removed.is_empty() && removed == added
 }
 
 /// Has it keep more flows on the bridge, as OVN-Kubernetes does for a node port, or these no more.
