@@ -1,7 +1,8 @@
 //! Traffic between pods and the outside of the cluster, beside OVN-Kubernetes: pods' own addresses outside, and connections from outside
 //! to the pods of an advertised overlay.
 //! In: a network's share of the node, what is asked for, which addresses are the cluster's. Out: rows, sets and chains.
-//! Invariant: what goes to or comes from an address of the cluster is as without them; whoever comes in keeps its address, so that
+//! Invariant: what goes to or comes from an address of the cluster keeps its NAT and access, but API servers that are not nodes may
+//! connect like external hosts; whoever comes in keeps its address, so that
 //! NetworkPolicies see it; both directions of a connection pass the host.
 //! Not here: traffic between pods (`north`, `host`), when it begins (`plan`).
 //!
@@ -57,10 +58,30 @@ impl External<'_> {
         self.ingress || self.own_addresses
     }
 
-    fn internal_of(self, family: Family) -> impl Iterator<Item = Prefix> {
-        let all = self.internal.iter().copied();
-        all.filter(move |prefix| prefix.family() == family)
+    /// The sources that ingress does not admit. An API server that is not a node connects to pods like any external host.
+    pub(super) fn not_admitted(self, view: NetworkView<'_>) -> BTreeSet<Prefix> {
+        self.internal - &remote_api_servers(view)
     }
+
+    /// The destinations for which OVN's path is unchanged. Replies to an admitted source must pass the host.
+    fn unchanged(self, view: NetworkView<'_>, family: Family) -> Vec<Prefix> {
+        if self.ingress {
+            of_family(&self.not_admitted(view), family).collect()
+        } else {
+            of_family(self.internal, family).collect()
+        }
+    }
+}
+
+fn of_family(all: &BTreeSet<Prefix>, family: Family) -> impl Iterator<Item = Prefix> {
+    let all = all.iter().copied();
+    all.filter(move |prefix| prefix.family() == family)
+}
+
+/// The API servers that are not nodes.
+fn remote_api_servers(view: NetworkView<'_>) -> BTreeSet<Prefix> {
+    let remote = view.node.api_servers.difference(&view.node.node_addresses);
+    remote.copied().map(Prefix::host).collect()
 }
 
 /// The cluster's addresses: nodes, API servers, Services, OVN's own subnets, and the pods of all networks that have begun on any node,
@@ -107,6 +128,7 @@ pub fn ruleset(view: NetworkView<'_>, external: External<'_>) -> Ruleset {
     let (mut keep, mut guard, mut masq) = (Vec::new(), Vec::new(), Vec::new());
     let device = management_device(view.share.network.id);
     let ovn_translates = view.node.mode == GatewayMode::Shared || !view.name().is_default();
+    let (not_admitted, servers) = (external.not_admitted(view), remote_api_servers(view));
     for (subnet, port) in subnets(view) {
         let (family, ip) = (subnet.family(), nft_family(subnet.family()));
         let set = format!("internal-{}", family.version());
@@ -121,6 +143,11 @@ pub fn ruleset(view: NetworkView<'_>, external: External<'_>) -> Ruleset {
                 ruleset.revoked.insert(rule);
             }
         };
+        // Connections to API servers go on to the chains that masquerade. Both sets are safe if they only grow.
+        let server_set = format!("api-servers-{}", family.version());
+        let has_servers = external.own_addresses && of_family(&servers, family).next().is_some();
+        let rule = format!("{of_pods} {ip} daddr @{server_set} accept");
+        put(&mut keep, has_servers, rule);
         for link in host::external_links(view) {
             let rule = format!("oifname \"{link}\" {leaves} {unchanged}");
             put(&mut keep, external.own_addresses, rule);
@@ -137,8 +164,13 @@ pub fn ruleset(view: NetworkView<'_>, external: External<'_>) -> Ruleset {
                 "oifname != \"{device}\" {of_pods} {ip} daddr != @{pods} masquerade"
             ));
         }
+        if has_servers {
+            let elements = of_family(&servers, family).collect();
+            let servers = AddressSet { family, elements };
+            ruleset.sets.insert(server_set, servers);
+        }
         if external.is_by_host() {
-            let elements = external.internal_of(family).collect();
+            let elements = of_family(&not_admitted, family).collect();
             ruleset.sets.insert(set, AddressSet { family, elements });
         }
     }
@@ -163,8 +195,7 @@ pub fn add_rows(
         // What the cluster router of a network of users does not translate on the way to the host.
         let exempted = rows.get_mut(&north::pods(view.name(), family));
         if let Some(Value::Set(addresses)) = exempted.and_then(|set| set.get_mut("addresses")) {
-            let internal: Vec<Prefix> = external.internal_of(family).collect();
-            let outside = complement(Prefix::all(family), &internal);
+            let outside = complement(Prefix::all(family), &external.unchanged(view, family));
             addresses.extend(outside.iter().map(ToString::to_string));
         }
     }
@@ -182,7 +213,7 @@ fn policies(
     for (subnet, port) in subnets(view) {
         let (family, ip) = (subnet.family(), subnet.family().ovn_protocol());
         let set = north::internal(view.name(), family);
-        let addresses = texts(external.internal_of(family));
+        let addresses = texts(external.unchanged(view, family));
         builder.put(
             set.clone(),
             [("name", text(&set.id)), ("addresses", addresses)],

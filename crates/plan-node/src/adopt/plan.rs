@@ -200,11 +200,11 @@ fn direct_rows(
     };
     let mut rows = super::direct::rows(snapshot, view, step, direct);
     if direct.per_pod_snat {
-        let internal = external.ingress.then_some(external.internal);
+        let internal = external.ingress.then(|| external.not_admitted(view));
         rows.extend(super::direct::guard::rows(
             view,
             &routed.by_gateway,
-            internal,
+            internal.as_ref(),
         ));
     }
     rows

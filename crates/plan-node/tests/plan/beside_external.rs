@@ -205,6 +205,46 @@ fn a_network_of_users_stays_translated_towards_the_cluster_and_no_further() {
     }
 }
 
+#[test]
+fn external_access_admits_only_api_servers_that_are_outside_the_cluster() {
+    let mut view = mk_view(1);
+    let (remote, on_node, in_pod) = ("172.30.0.250", "172.30.0.2", "10.128.2.9");
+    view.node.api_servers = [remote, on_node, in_pod]
+        .map(|ip| ip.parse().unwrap())
+        .into();
+    view.no_overlay(|options| options.outbound_snat = false);
+    let name = NetworkName::default_network();
+    let by_gateway_router = |plan: &Plan, ip: &str| {
+        let mut rows = plan.north.values().flatten();
+        let (_, set) = rows
+            .find(|(key, _)| key.id == "noverlay_internal_default_v4")
+            .unwrap();
+        matches!(&set["addresses"], Value::Set(all) if all.contains(&format!("{ip}/32")))
+    };
+    let closed = planned(&view, Step::Steering, |_| ());
+    assert!(by_gateway_router(&closed, remote));
+    assert!(!effects(&closed)[0]);
+
+    let open = planned(&view, Step::Steering, |routed| {
+        routed.external_access.insert(name);
+    });
+    assert!(!by_gateway_router(&open, remote) && by_gateway_router(&open, on_node));
+    let is_in = |set: &str, ip: &str| {
+        let mut all = open.nft.sets[set].elements.iter();
+        all.any(|prefix| prefix.contains_ip(ip.parse().unwrap()))
+    };
+    assert_eq!(
+        [remote, on_node, in_pod].map(|ip| is_in("internal-v4", ip)),
+        [false, true, true]
+    );
+
+    // The pods' own connections to it are still masqueraded.
+    assert!(is_in("api-servers-v4", remote));
+    for plan in [&closed, &open] {
+        assert!(plan.nft.chains["keep"].rules[0].ends_with("daddr @api-servers-v4 accept"));
+    }
+}
+
 /// An accepted object that advertises the default network with `disabled`, but for what `change` makes of it.
 fn asked(change: fn(&mut OverlayAdvertisement)) -> OverlayAdvertisement {
     let mut asked = OverlayAdvertisement {

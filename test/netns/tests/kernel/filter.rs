@@ -464,6 +464,7 @@ fn mk_user_view() -> View {
 fn advertised(mut view: testkit::View, is_so: bool) -> Ruleset {
     use plan_node::beside::external::{External, internal, ruleset};
     view.share.network.transport = model::network::Transport::Geneve;
+    view.node.api_servers = ["172.30.0.250".parse().unwrap()].into();
     let snapshot = testkit::mk_snapshot(&view.node, std::slice::from_ref(&view.share));
     let external = External {
         ingress: is_so,
@@ -551,12 +552,14 @@ fn pods_are_closed_to_the_outside_again_also_while_another_network_is_not_known(
             let held = nft::read(wanted.table).await.unwrap();
             assert!(nft::apply(&held, &wanted, complete).await.unwrap());
             let table = nft_command("list table inet noverlay");
-            let opening = table.lines().filter(|rule| rule.contains("@internal-v4"));
+            let opening = table
+                .lines()
+                .filter(|rule| rule.contains("@internal-v4") || rule.contains("@api-servers-v4"));
             let (default, red): (Vec<_>, Vec<_>) =
                 opening.partition(|rule| rule.contains("10.128."));
             assert_eq!(
                 (default.len(), red.len()),
-                (if complete { 3 } else { 0 }, 3),
+                (if complete { 4 } else { 0 }, 4),
                 "{table}"
             );
         }

@@ -124,7 +124,7 @@ impl Path {
     }
 }
 
-/// Starts servers in all pods, on all nodes and on the outside host.
+/// Starts servers in all pods, on all nodes, on the API server's host and on the outside host.
 pub(super) fn serve(lab: &Lab, all: &[Members]) -> Result<()> {
     for (_, pod, namespace) in all.iter().flat_map(|network| &network.pods) {
         for own in &pod.addresses {
@@ -150,6 +150,7 @@ pub(super) fn serve(lab: &Lab, all: &[Members]) -> Result<()> {
             echo::serve(&lab.namespace(&node.name), address)?;
         }
     }
+    echo::serve(&lab.namespace("underlay"), lab.values.api_address())?;
     let mut outside = lab.values.outside_addresses().into_iter();
     outside.try_for_each(|address| echo::serve(&lab.namespace("outside"), address))
 }
@@ -166,18 +167,25 @@ pub(super) fn plain(lab: &Lab, ends: &Ends, form: Form, is_default: bool) -> Res
             lab.values.outside_address(near.own.family())?,
         );
         let of_host = |end: &End| is_default.then(|| end.own.management());
-        let comes_as = match form {
+        let comes_as = |client| match form {
             // OVN-Kubernetes lets in whoever has a route, as if it were the node.
             Form::Tunnels => of_host(near),
             Form::NoOverlay { .. } => None,
-            Form::Advertised { .. } => Some(outside),
+            Form::Advertised { .. } => Some(client),
         };
         paths.extend([
-            Path::new(&lab.namespace("outside"), pod, comes_as),
+            Path::new(&lab.namespace("outside"), pod, comes_as(outside)),
             Path::new(&far.pod, pod, Some(far.own.address)),
             Path::new(&near.pod, far.own.address, Some(pod)),
             Path::new(&near.pod, far.node_address, Some(near.node_address)),
         ]);
+        let api = lab.values.api_address();
+        if api.is_ipv4() == pod.is_ipv4() {
+            paths.extend([
+                Path::new(&lab.namespace("underlay"), pod, comes_as(api)),
+                Path::new(&near.pod, api, Some(near.node_address)),
+            ]);
+        }
         for end in [near, far] {
             let leaves_as = if form.outbound_snat() {
                 end.node_address

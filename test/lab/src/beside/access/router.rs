@@ -77,7 +77,9 @@ fn static_routes(lab: &Lab, all: &[Members], verb: &str) -> Result<()> {
             ));
         }
     }
-    link::batch(&lab.namespace(NAME), &lines.join("\n"))
+    link::batch(&lab.namespace(NAME), &lines.join("\n"))?;
+    // The API server's host is not a node either.
+    link::batch(&lab.namespace("underlay"), &lines.join("\n"))
 }
 
 fn sessions(lab: &Lab) -> Value {
