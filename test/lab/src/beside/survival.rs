@@ -98,6 +98,8 @@ fn on_node(lab: &Lab, node: &Node, group: Group) -> Result<(usize, usize)> {
 /// Puts all, and tells at each moment what stands; the names of those that are not as recorded.
 fn under(lab: &Lab, node: &Node, lines: &[Line]) -> Result<Vec<String>> {
     let mut seen: Vec<Vec<bool>> = vec![Vec::new(); lines.len()];
+    // When that row disappears or returns, the node-agent removes its policies until the new SNAT exemption is in effect.
+    let deletes_snat = (lines.iter()).any(|line| line.what == "the pod SNAT row deleted");
     for (moment, name) in MOMENTS.iter().enumerate() {
         let looked_at = |line: &&Line| line.stands.get(moment).is_some_and(Option::is_some);
         for line in lines.iter().filter(looked_at) {
@@ -114,7 +116,7 @@ fn under(lab: &Lab, node: &Node, lines: &[Line]) -> Result<Vec<String>> {
         }
         // The address sets follow the probes, which fail while a node lacks OVN-Kubernetes' routes.
         let missing = missing_policies(lab, node, &Steering::read(lab, &node.name, DEFAULT)?)?;
-        if !missing.is_empty() {
+        if !missing.is_empty() && !deletes_snat {
             bail!(
                 "{name}: noverlay's policies are incomplete: {}",
                 missing.join("; ")
