@@ -23,11 +23,11 @@ pub(super) const LOCAL_PORT: u16 = 7009;
 const ONE_WAY_PORT: u16 = 7010;
 static ARRIVED: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
 
-/// One after the other, below node ports. The kernel may choose the same one twice within seconds, at which the connection tracking of
+/// One after the other, above all ephemeral ranges. The kernel may choose the same one twice within seconds, at which the connection tracking of
 /// Open vSwitch 3.1's userspace datapath ends with a failed assertion.
 fn source_port() -> u16 {
     static COUNT: AtomicU16 = AtomicU16::new(0);
-    12_000 + COUNT.fetch_add(1, Ordering::Relaxed) % 16_384
+    61_000 + COUNT.fetch_add(1, Ordering::Relaxed) % 4096
 }
 
 /// A pod and its node, in one family.
