@@ -2,7 +2,7 @@
 //! to the pods of an advertised overlay.
 //! In: a network's share of the node, what is asked for, which addresses are the cluster's. Out: rows, sets and chains.
 //! Invariant: what goes to or comes from an address of the cluster keeps its NAT and access, but API servers that are not nodes may
-//! connect like external hosts; whoever comes in keeps its address, so that
+//! connect like external hosts; an external client keeps its source address, so that
 //! NetworkPolicies see it; both directions of a connection pass the host.
 //! Not here: traffic between pods (`north`, `host`), when it begins (`plan`).
 //!
