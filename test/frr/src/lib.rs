@@ -189,7 +189,9 @@ impl Frr {
         ];
         let peer = ["peer", "name", &far, "netns", &other.namespace];
         run(Command::new("ip").args(make).args(peer))?;
-        for (namespace, link, host) in [(&self.namespace, &near, 1), (&other.namespace, &far, 2)] {
+        for (frr, link, host) in [(self, &near, 1), (other, &far, 2)] {
+            frr.wait_for_interface(link)?;
+            let namespace = frr.namespace();
             let ip = |args: &[&str]| run(Command::new("ip").args(["-n", namespace]).args(args));
             ip(&[
                 "address",
@@ -239,6 +241,22 @@ impl Frr {
         } else {
             fs::remove_file(file)
         }
+    }
+
+    /// Waits until zebra knows an interface. FRR 8 reads links and addresses in different threads, and permanently drops an
+    /// address that it reads before its link. bgpd then refuses every session on that address.
+    fn wait_for_interface(&self, name: &str) -> io::Result<()> {
+        for _ in 0..1000 {
+            let shown = self.ask("zebra", "show interface brief")?;
+            let mut names = shown.lines().filter_map(|l| l.split_whitespace().next());
+            if names.any(|known| known == name) {
+                return Ok(());
+            }
+            thread::sleep(Duration::from_millis(20));
+        }
+        Err(io::Error::other(format!(
+            "zebra does not list the interface {name}"
+        )))
     }
 
     fn wait_until_ready(&self) -> io::Result<()> {
