@@ -213,7 +213,7 @@ def mistakes(check: Checker) -> None:
 def _narrow_tunnels(check: Checker) -> Iterator[None]:
     """Expects a known fault while the no-overlay networks use their tunnels."""
     site, cause = check.site, "a host's fragments for a node port exceed the tunnel's MTU"
-    if not site.is_kernel or site.is_shared or site.is_adopted:
+    if not site.is_kernel or site.is_adopted:
         yield
         return
     check.faults[cause] = applies = known.exceeds_narrow_tunnel

@@ -25,17 +25,31 @@ def is_host_isolation(world: World, item: Prediction) -> bool:
     return is_remote and world.networks[server.namespace or "default"].kind == NO_OVERLAY
 
 
-def exceeds_narrow_tunnel(world: World, item: Prediction) -> bool:
-    """A host's IPv4 fragments, which another node's node port forwards to a tunnel with a smaller
-    MTU than the network's. Hosts ignore the errors of their tunnel peers."""
+def _is_for_peer_node_port(world: World, item: Prediction) -> bool:
+    """A host's IPv4 fragments for a node port on another node's tunnel address. Hosts ignore the
+    errors of their tunnel peers."""
     case = item.case
     if not (is_fragmented(world, item) and world.ends[case.client].is_host) or case.family:
+        return False
+    return case.entry in [f"NodePort:{node}:primary" for node in NODES if node != case.client]
+
+
+def exceeds_narrow_tunnel(world: World, item: Prediction) -> bool:
+    """The other node forwards the fragments to a tunnel with a smaller MTU than the network's."""
+    if not _is_for_peer_node_port(world, item):
         return False
     server = world.ends[item.server]
     if not server.namespace or world.networks[server.namespace].kind in TUNNELED:
         return False
-    entries = [f"NodePort:{n}:primary" for n in NODES if n not in (case.client, server.node)]
-    return case.entry in entries
+    return item.case.entry != f"NodePort:{server.node}:primary"
+
+
+def _large_request(world: World, item: Prediction) -> bool:
+    """The other node's gateway router rejects fragments above a tunneled network's MTU."""
+    if not _is_for_peer_node_port(world, item):
+        return False
+    namespace = world.ends[item.server].namespace
+    return bool(namespace) and world.networks[namespace].kind in TUNNELED
 
 
 def _large_sctp(world: World, item: Prediction) -> bool:
@@ -77,6 +91,7 @@ def faults(site: Site) -> dict[str, Fault]:
         found["the userspace datapath does not reassemble fragments"] = is_fragmented
     if site.is_kernel and site.is_shared and not site.is_adopted:
         found["a host ignores the MTU that a gateway router reports"] = _large_reply
+        found["a host's fragments for a node port exceed the network's MTU"] = _large_request
         found["a user-defined network loses the client off the bridge"] = _local_on_second_address
     if site.is_adopted and site.is_shared:
         found["OVN-Kubernetes' shared gateway ignores the host's routes"] = _second_address
