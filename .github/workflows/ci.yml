@@ -23,6 +23,20 @@ jobs:
         with: {persist-credentials: false}
       - uses: ./.github/actions/setup
       - run: .ci/run
+  short:
+    runs-on: ubuntu-24.04
+    container:
+      image: debian:12
+      options: --privileged --init
+    timeout-minutes: 90
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends git curl ca-certificates gcc g++ libc6-dev zstd
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      # The build cache is the gate's. This job would save it without the tests.
+      - uses: ./.github/actions/setup
+        with: {build-cache: 'false'}
+      - run: hack/test --short
   site:
     runs-on: ubuntu-24.04
     timeout-minutes: 10

@@ -22,6 +22,8 @@ jobs:
       fail-fast: false
       matrix:
         include:
+          # Each night draws another sample.
+          - {name: short, run: hack/test --short}
           # Checks that the benchmarks run. Figures from a shared runner are not comparable.
           - {name: bench, run: hack/bench import --quick && hack/bench manager --quick}
           - {name: failures, run: hack/bench failures}

@@ -47,9 +47,10 @@ def current() -> Path:
         shutil.rmtree(directory / "work")
 
     inputs = [BIN / name for name in PROGRAMS.split()] + [
-        host.CHECKOUT / "hack" / name for name in ("image", "debian")
+        host.CHECKOUT / "hack" / name for name in ("image", "debian", "debian.lock")
     ]
-    key = [os.environ.get("NOVERLAY_DEBIAN"), *(file.stat().st_mtime for file in inputs)]
+    debian = os.environ.get("NOVERLAY_DEBIAN") or "shipped"
+    key = [debian, *(file.stat().st_mtime for file in inputs)]
     return host.cached("images", key, build) / "images.tar"
 
 

@@ -3,35 +3,35 @@
 import argparse
 import json
 import os
-import secrets
 import signal
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
-from . import checkout, cleanup, ledger, mirror, tiers
-from .processes import each, run
-from .results import Tally
+from . import checkout, cleanup, ledger, mirror, shards, tiers
+from .processes import run
 from .runner import WORKSPACE, Runner
-from .tiers import Group, Test, Tiers, UsageError
+from .tiers import Group, Tiers, UsageError
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 GATE_SEED = "1"
 NO_DOCTESTS = "^$|^running 0 tests|ok. 0 passed"
-SHARD_BUDGET_SECONDS = 20 * 60
 
 ABOUT = """\
 Installs what the tests need and runs them. Without an option it runs the gate:
 lints, unit tests, component tests on real servers, and three smoke labs.
-The last line is "N passed, N failed". All but --quick and --list need root."""
+A change needs the gate and --short. The last line is "N passed, N failed".
+All but --quick and --list need root."""
 ENVIRONMENT = """\
 environment:
-  NOVERLAY_CACHE    cache directory (default: $XDG_CACHE_HOME or ~/.cache, /noverlay)
-  CARGO_TARGET_DIR  builds go to its subdirectory "test" (default: target in the cache)
-  NOVERLAY_SEED     repeats a shard with the seed that it printed"""
+  NOVERLAY_CACHE       cache directory (default: $XDG_CACHE_HOME or ~/.cache, /noverlay)
+  CARGO_TARGET_DIR     builds go to its subdirectory "test" (default: target in the cache)
+  NOVERLAY_SEED        repeats --short or a shard with the seed that it printed
+  NOVERLAY_DEBIAN      other versions for --short and for shards that name none
+  NOVERLAY_KUBERNETES  the same; the gate, --all and --record ignore both"""
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -45,10 +45,15 @@ def parse_arguments() -> argparse.Namespace:
     tier = parser.add_mutually_exclusive_group()
     tier.add_argument("--quick", action="store_true", help="lints and unit tests only")
     tier.add_argument(
+        "--short",
+        action="store_true",
+        help="one sampled lane, on the kernel datapath with the shipped versions",
+    )
+    tier.add_argument(
         "--long",
         nargs="*",
         metavar="SHARD",
-        help="the named shards; without names, those that --list shows as due",
+        help="the named shards, or all (hours)",
     )
     tier.add_argument(
         "--lanes",
@@ -56,30 +61,49 @@ def parse_arguments() -> argparse.Namespace:
         metavar="LANE",
         help="every feature together against the oracle: the named lanes, or all",
     )
-    tier.add_argument("--all", action="store_true", help="the gate and every shard (hours)")
+    tier.add_argument(
+        "--all", action="store_true", help="for a release: the gate, --short and --long --record"
+    )
+    parser.add_argument(
+        "--record",
+        action="store_true",
+        help=f"with --long or --lanes, for a release: record the passes in {ledger.FILE}",
+    )
     parser.add_argument("--list", action="store_true", help="list the shards and run nothing")
     parser.add_argument("--json", action="store_true", help="with --list: the names as JSON")
     arguments = parser.parse_args()
     if arguments.json and not arguments.list:
         parser.error("--json needs --list")
+    has_shards = arguments.all or arguments.long is not None or arguments.lanes is not None
+    if arguments.record and not has_shards:
+        parser.error("--record needs --long or --lanes")
     return arguments
 
 
-def shard_histories(config: Tiers) -> dict[str, ledger.History]:
-    names = [shard.name for shard in config.shards]
-    return checkout.histories(CHECKOUT, names, ledger.read(CHECKOUT))
+def selection(
+    arguments: argparse.Namespace, config: Tiers
+) -> tuple[Sequence[Group], Sequence[Group]]:
+    """The stages of the gate to run, and the groups that follow them."""
+    if arguments.quick:
+        return config.gate[:1], []
+    if arguments.short:
+        return [], [config.short]
+    if arguments.long is not None:
+        return [], [config.shard(name) for name in arguments.long] or config.shards
+    if arguments.lanes is not None:
+        return [], config.lanes(arguments.lanes)
+    return config.gate, [config.short, *config.shards] if arguments.all else []
 
 
 def print_shards(config: Tiers) -> None:
-    entries, histories = ledger.read(CHECKOUT), shard_histories(config)
-    due = ledger.due(config.shards, histories)
-    row = "{:<24}{:<12}{:>8}{:>9}  {:<5}{}".format
-    print(row("SHARD", "LAST PASS", "COMMITS", "MINUTES", "DUE", "CONTENT"))
+    entries = ledger.read(CHECKOUT)
+    row = "{:<24}{:<12}{:>8}{:>9}  {}".format
+    print(row("SHARD", "LAST PASS", "COMMITS", "MINUTES", "CONTENT"))
     for shard in config.shards:
-        entry, commits = entries.get(shard.name), histories[shard.name].commits
+        entry = entries.get(shard.name)
+        commits = checkout.commits_since(CHECKOUT, entry.commit) if entry else None
         last, minutes = (entry.commit, f"{entry.seconds / 60:.1f}") if entry else ("never", "-")
-        age = "-" if commits is None else commits
-        print(row(shard.name, last, age, minutes, "yes" if shard in due else "", shard.about))
+        print(row(shard.name, last, "-" if commits is None else commits, minutes, shard.about))
 
 
 def build_directory() -> Path:
@@ -98,13 +122,16 @@ def configure_cargo(source: Path, scratch: Path) -> None:
 
 
 def test_environment(build: Path) -> dict[str, str]:
-    def tools(option: str) -> str:
-        return subprocess.check_output([CHECKOUT / "hack/tools", option], text=True).strip()
-
     # UPDATE_GOLDEN would make tests write what they should compare.
-    dropped = ["UPDATE_GOLDEN", "PYTHONPATH"]
-    dropped += ["NOVERLAY_PROFILE", "NOVERLAY_BIN_DIR", "NOVERLAY_DEBIAN"]
-    return {key: value for key, value in os.environ.items() if key not in dropped} | {
+    dropped = ["UPDATE_GOLDEN", "PYTHONPATH", "NOVERLAY_PROFILE", "NOVERLAY_BIN_DIR"]
+    kept = {key: value for key, value in os.environ.items() if key not in dropped}
+    base = kept | tiers.GATE_VERSIONS
+
+    def tools(option: str) -> str:
+        command = [str(CHECKOUT / "hack/tools"), option]
+        return subprocess.check_output(command, env=base, text=True).strip()
+
+    return base | {
         "CARGO_TARGET_DIR": str(build / "target"),
         "PATH": f"{tools('--print-path')}:{os.environ['PATH']}",
         "NOVERLAY_TOOLS_DIR": tools("--print-dir"),
@@ -119,55 +146,18 @@ def test_environment(build: Path) -> dict[str, str]:
     }
 
 
-def set_seed(runner: Runner, seed: str) -> None:
-    runner.environment |= {"NOVERLAY_SEED": seed, "PROPTEST_RNG_SEED": seed, "FUZZ_SEED": seed}
-
-
-def run_shard(runner: Runner, shard: Group, tests: Sequence[Test], commit: str | None) -> None:
-    seed = os.environ.get("NOVERLAY_SEED") or str(1 + secrets.randbelow(1_000_000))
-    set_seed(runner, seed)
-    repeat = f"NOVERLAY_SEED={seed} hack/test --long {shard.name}"
-    runner.step(repeat)
-    started = time.monotonic()
-    passed = runner.group(shard, tests)
-    seconds = round(time.monotonic() - started)
-    if seconds > SHARD_BUDGET_SECONDS and not shard.name.startswith(tiers.LANE):
-        runner.step(f"{shard.name} took longer than 20 minutes; split it if the machine was idle")
-    if not passed:
-        runner.step(f"{shard.name} FAILED after {seconds} s; to repeat it: {repeat}")
-    elif commit is None:
-        runner.step(f"{shard.name} passed in {seconds} s; not recorded: uncommitted changes")
-    else:
-        ledger.record(CHECKOUT, shard.name, ledger.Entry(commit, seconds))
-        runner.step(f"{shard.name} passed in {seconds} s; recorded in {ledger.FILE}")
-
-
-def run_shards(
-    runner: Runner, shards: Sequence[Group], members: Mapping[str, list[Test]], commit: str | None
-) -> None:
-    def run_forked(shard: Group) -> Tally:
-        forked = runner.fork()
-        run_shard(forked, shard, members[shard.name], commit)
-        return forked.tally
-
-    paired = [shard for shard in shards if shard.one_core and runner.prepare(shard)]
-    # Each virtual machine takes several GB, so there are at most two.
-    for tally in each(run_forked, paired, min(2, len(os.sched_getaffinity(0)))):
-        runner.tally.merge(tally)
-    for shard in shards:
-        if not shard.one_core and runner.prepare(shard):
-            run_shard(runner, shard, members[shard.name], commit)
-
-
 def run_tiers(
-    runner: Runner, config: Tiers, stages: Sequence[Group], shards: Sequence[Group]
+    runner: Runner,
+    config: Tiers,
+    stages: Sequence[Group],
+    others: Sequence[Group],
+    recording: shards.Recording | None,
 ) -> None:
-    commit = checkout.clean_commit(CHECKOUT)
     is_quick = len(stages) == 1
     if stages:
         runner.command("hack/verify.sh --no-doc" + ("" if is_quick else " --deny"))
         runner.command("hack/lint-scripts")
-    has_tests = any(group.tests or group.repeats for group in (*stages, *shards))
+    has_tests = any(group.has_tests() for group in (*stages, *others))
     if (has_tests and not runner.build_tests()) or not (is_quick or runner.build_programs()):
         return
     members, problems = tiers.assign(config, runner.tests)
@@ -176,11 +166,11 @@ def run_tiers(
         runner.command(
             f"cargo test --quiet {WORKSPACE} --doc | {{ grep -vE '{NO_DOCTESTS}' || true; }}"
         )
-    set_seed(runner, GATE_SEED)
+    runner.environment |= shards.seed_variables(GATE_SEED)
     for stage in stages:
         if runner.prepare(stage):
             runner.group(stage, members[stage.name])
-    run_shards(runner, shards, members, commit)
+    shards.run(runner, others, members, recording)
 
 
 def main() -> int:
@@ -193,17 +183,13 @@ def main() -> int:
         else:
             print_shards(config)
         return 0
-    stages = config.gate[:1] if arguments.quick else config.gate
-    shards = config.shards if arguments.all else []
+    stages, others = selection(arguments, config)
     if arguments.long is not None:
-        stages = []
-        shards = [config.shard(name) for name in arguments.long]
-        shards = shards or ledger.due(config.shards, shard_histories(config))
-        print("==> test: shards:", *(shard.name for shard in shards), flush=True)
-    if arguments.lanes is not None:
-        stages, shards = [], config.lanes(arguments.lanes)
+        print("==> test: shards:", *(shard.name for shard in others), flush=True)
     option = "--for-quick" if arguments.quick else "--for-gate"
-    if run(["hack/tools", option], CHECKOUT, os.environ) != 0:
+    # Only the gate needs Debian 13's root file system. Each other group installs its own.
+    versions = tiers.GATE_VERSIONS | ({} if stages else {"NOVERLAY_DEBIAN": "host"})
+    if run(["hack/tools", option], CHECKOUT, os.environ | versions) != 0:
         return 1
     build = build_directory()
     source, reports = build / "source", build / "reports"
@@ -214,8 +200,11 @@ def main() -> int:
         reports.mkdir(exist_ok=True)
         configure_cargo(source, Path(scratch))
         runner = Runner(source, Path(scratch), reports, test_environment(build), started)
+        recording = None
+        if arguments.all or arguments.record:
+            recording = shards.Recording(CHECKOUT, checkout.clean_commit(CHECKOUT))
         try:
-            run_tiers(runner, config, stages, shards)
+            run_tiers(runner, config, stages, others, recording)
         finally:
             if not arguments.quick:
                 cleanup.remove_leftovers(source, runner.environment)

@@ -1,11 +1,9 @@
 """Questions to Git about the checkout."""
 
 import subprocess
-from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from . import ledger
-from .ledger import Entry, History
 from .tiers import UsageError
 
 
@@ -42,13 +40,7 @@ def clean_commit(checkout: Path) -> str | None:
     return head.strip() if head and not changed_since(checkout, "HEAD") else None
 
 
-def histories(
-    checkout: Path, shards: Sequence[str], entries: Mapping[str, Entry]
-) -> dict[str, History]:
-    """A record of a commit that this clone lacks counts as no record."""
-    known = {}
-    for commit in {entry.commit for entry in entries.values()}:
-        if count := git(checkout, "rev-list", "--count", f"{commit}..HEAD", "--"):
-            known[commit] = History(int(count), changed_since(checkout, commit))
-    commits = {shard: entry.commit for shard, entry in entries.items()}
-    return {shard: known.get(commits.get(shard, ""), History(None, [])) for shard in shards}
+def commits_since(checkout: Path, commit: str) -> int | None:
+    """None if this clone lacks the commit."""
+    count = git(checkout, "rev-list", "--count", f"{commit}..HEAD", "--")
+    return int(count) if count else None

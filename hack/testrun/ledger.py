@@ -1,31 +1,18 @@
-"""The record of each shard's last pass (hack/shards.tsv), and the choice of shards to run."""
+"""The record of the shards' passes for a release (hack/shards.tsv)."""
 
 import fcntl
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
-from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import NamedTuple
 
-from .tiers import Group, UsageError
+from .tiers import UsageError
 
 FILE = "hack/shards.tsv"
 HEADER = "# Written by hack/test: shard, last passing commit, seconds.\n"
-# Path patterns miss some dependencies, so a pass expires after this many commits.
-MAX_COMMITS = 100
 
 
 class Entry(NamedTuple):
     commit: str
     seconds: int
-
-
-@dataclass(frozen=True)
-class History:
-    """What happened since a shard last passed. `commits` is None if that is not known."""
-
-    commits: int | None
-    changed: Sequence[str]
 
 
 def parse(text: str) -> dict[str, Entry]:
@@ -55,19 +42,3 @@ def record(checkout: Path, shard: str, entry: Entry) -> None:
         lines = [f"{name}\t{e.commit}\t{e.seconds}\n" for name, e in sorted(entries.items())]
         file.truncate(0)
         file.write(HEADER + "".join(lines))
-
-
-def due(shards: Sequence[Group], histories: Mapping[str, History]) -> list[Group]:
-    """The shards with changed paths, no pass or an old one, then the stalest of the others."""
-
-    def is_affected(shard: Group) -> bool:
-        changed, patterns = histories[shard.name].changed, shard.all_paths()
-        return any(fnmatchcase(path, pattern) for path in changed for pattern in patterns)
-
-    def staleness(shard: Group) -> float:
-        commits = histories[shard.name].commits
-        return float("inf") if commits is None else commits
-
-    needed = [shard for shard in shards if is_affected(shard) or staleness(shard) > MAX_COMMITS]
-    others = [shard for shard in shards if shard not in needed]
-    return needed + ([max(others, key=staleness)] if others else [])

@@ -69,5 +69,8 @@ def synchronized(checkout: Path, mirror: Path) -> Iterator[None]:
             fcntl.flock(lock, fcntl.LOCK_SH)
         # Images carry the commit, and hack/upgrade checks out older ones.
         repository = git(checkout, "rev-parse", "--absolute-git-dir")
-        (mirror / ".git").write_text(f"gitdir: {repository}")
+        # Another run may be reading the file.
+        draft = mirror.with_suffix(f".git-{os.getpid()}")
+        draft.write_text(f"gitdir: {repository}")
+        draft.replace(mirror / ".git")
         yield

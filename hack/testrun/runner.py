@@ -4,7 +4,7 @@ import json
 import shlex
 import subprocess
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
@@ -30,9 +30,19 @@ class Runner:
     tally: Tally = field(default_factory=Tally)
     tests: list[Test] = field(default_factory=list)
 
-    def fork(self) -> "Runner":
-        """A runner with its own environment and results, for another thread."""
-        return replace(self, environment=dict(self.environment), tally=Tally())
+    def fork(self, versions: Mapping[str, str]) -> "Runner":
+        """A runner with its own results, whose programs use these versions."""
+        environment = self.environment | dict(versions)
+        return replace(self, environment=environment, tally=Tally())
+
+    def install_tools(self) -> bool:
+        """Installs this runner's versions, and tells the tests where they are."""
+        if not self.command("hack/tools"):
+            return False
+        self.environment["NOVERLAY_TOOLS_DIR"] = subprocess.check_output(
+            ["hack/tools", "--print-dir"], cwd=self.source, env=self.environment, text=True
+        ).strip()
+        return True
 
     def step(self, text: str) -> None:
         print(f"==> test: [{time.monotonic() - self.started:4.0f} s] {text}", flush=True)
@@ -66,7 +76,9 @@ class Runner:
         return True
 
     def build_programs(self) -> bool:
-        return self.command(f"cargo build --quiet --locked {PROGRAMS} --features lab/shared-build")
+        # Building the tests also builds node-setup.
+        packages = PROGRAMS if self.tests else f"{PROGRAMS} -p node-setup"
+        return self.command(f"cargo build --quiet --locked {packages} --features lab/shared-build")
 
     def prepare(self, group: Group) -> bool:
         return all(self.command(line) for line in group.prepare)

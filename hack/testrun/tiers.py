@@ -1,6 +1,5 @@
 """Reads hack/tiers.toml and decides which tier each test belongs to. No I/O."""
 
-import re
 import tomllib
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -9,6 +8,10 @@ from typing import Any, NamedTuple
 
 # Lanes are the shards with this prefix.
 LANE = "lane-"
+SHORT = "short"
+# The gate has the versions that need the least setup. An empty value leaves the choice to a script.
+GATE_VERSIONS = {"NOVERLAY_DEBIAN": "13", "NOVERLAY_KUBERNETES": ""}
+SHARD_VERSIONS = {"NOVERLAY_DEBIAN": "shipped", "NOVERLAY_KUBERNETES": ""}
 
 
 class UsageError(Exception):
@@ -37,27 +40,31 @@ class Known(NamedTuple):
 
 @dataclass(frozen=True)
 class Group:
-    """A stage of the gate, or a shard. The keys are documented in hack/tiers.toml."""
+    """A stage of the gate, the short lane or a shard. hack/tiers.toml documents the keys."""
 
     name: str
     about: str
     tests: Sequence[str] = ()
     aliases: Sequence[str] = ()
     repeats: Sequence[str] = ()
+    repeats_gate: Sequence[str] = ()
     commands: Sequence[str] = ()
     prepare: Sequence[str] = ()
     wrapper: str = "hack/debian"
     retry_ovs_abort: bool = False
     slots: int = 1
     one_core: bool = False
-    paths: Sequence[str] = ()
+    debian: str = ""
+    kubernetes: str = ""
     known: Mapping[str, Known] = field(default_factory=dict)
 
-    def all_paths(self) -> list[str]:
-        """`paths`, and the source files of the test modules that `tests` names."""
-        modules = [re.match(r"\S+::(\w+) (\w+)::", pattern) for pattern in self.tests]
-        own = [f"*/tests/{m[1]}/{m[2]}{end}" for m in modules if m for end in (".rs", "/*")]
-        return [*self.paths, *own]
+    def has_tests(self) -> bool:
+        return bool(self.tests or self.repeats or self.repeats_gate)
+
+    def versions(self, environment: Mapping[str, str]) -> dict[str, str]:
+        """A shard's variables: its own keys, or else the user's values, or else the defaults."""
+        own = {"NOVERLAY_DEBIAN": self.debian, "NOVERLAY_KUBERNETES": self.kubernetes}
+        return {key: own[key] or environment.get(key) or SHARD_VERSIONS[key] for key in own}
 
 
 @dataclass(frozen=True)
@@ -65,6 +72,7 @@ class Tiers:
     """The first stage of the gate is all that --quick runs."""
 
     gate: Sequence[Group]
+    short: Group
     shards: Sequence[Group]
 
     def shard(self, name: str) -> Group:
@@ -94,7 +102,9 @@ def parse(text: str) -> Tiers:
         data = tomllib.loads(text)
         if twice := data["gate"].keys() & data["shard"].keys():
             raise UsageError(f"hack/tiers.toml: a stage and a shard are both named {min(twice)!r}")
-        return Tiers(groups(data["gate"]), groups(data["shard"]))
+        if SHORT in data["gate"] | data["shard"]:
+            raise UsageError(f"hack/tiers.toml: no stage or shard may be named {SHORT!r}")
+        return Tiers(groups(data["gate"]), group(SHORT, data[SHORT]), groups(data["shard"]))
     except (tomllib.TOMLDecodeError, KeyError, TypeError) as error:
         raise UsageError(f"hack/tiers.toml: {error}") from error
 
@@ -104,7 +114,7 @@ def assign(tiers: Tiers, tests: Sequence[Test]) -> tuple[dict[str, list[Test]], 
 
     A test belongs to the first shard that matches it, or else to the first stage of the gate.
     """
-    groups = [*tiers.shards, *tiers.gate]
+    groups = [*tiers.shards, tiers.short, *tiers.gate]
     members: dict[str, list[Test]] = {group.name: [] for group in groups}
     problems = []
     for test in tests:
@@ -113,10 +123,12 @@ def assign(tiers: Tiers, tests: Sequence[Test]) -> tuple[dict[str, list[Test]], 
             problems.append(f"test '{test}' belongs to no tier; add it to hack/tiers.toml")
         else:
             members[owner.name].append(test)
+    in_gate = [test for stage in tiers.gate for test in members[stage.name]]
     for group in groups:
         own = members[group.name]
         own += [test for test in tests if test.matches(group.repeats) and test not in own]
-        for pattern in [*group.tests, *group.repeats, *group.known]:
+        own += [test for test in in_gate if test.matches(group.repeats_gate) and test not in own]
+        for pattern in [*group.tests, *group.repeats, *group.repeats_gate, *group.known]:
             if not any(test.matches([pattern]) for test in own):
                 problems.append(f"hack/tiers.toml: {group.name}: '{pattern}' selects no test")
     return members, problems

@@ -6,7 +6,7 @@ import unittest
 from pathlib import Path
 
 from testrun import checkout, ledger, mirror
-from testrun.ledger import Entry, History
+from testrun.ledger import Entry
 
 
 class Repository(unittest.TestCase):
@@ -57,15 +57,7 @@ class Repository(unittest.TestCase):
         (self.top / "new").write_text("")
         self.assertIsNone(checkout.clean_commit(self.top))
 
-    def test_a_history_starts_at_the_last_pass(self):
+    def test_the_age_of_a_pass_is_unknown_if_the_clone_lacks_its_commit(self):
         second = self.commit({"a": "2"})
-        self.commit({"hack/b": "2"})
-        entries = {"old": Entry(self.first, 1), "new": Entry(second, 1), "lost": Entry("0" * 10, 1)}
-        self.assertEqual(
-            checkout.histories(self.top, ["old", "lost", "never"], entries),
-            {
-                "old": History(2, ["a", "hack/b"]),
-                "lost": History(None, []),
-                "never": History(None, []),
-            },
-        )
+        ages = [checkout.commits_since(self.top, c) for c in (self.first, second, "0" * 10)]
+        self.assertEqual(ages, [1, 0, None])

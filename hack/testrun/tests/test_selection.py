@@ -1,21 +1,22 @@
 """Which tests and shards run."""
 
-import fnmatch
 import unittest
 from pathlib import Path
+from unittest import mock
 
-from testrun import checkout, ledger, tiers
-from testrun.ledger import History
+from testrun import __main__ as cli
+from testrun import ledger, tiers
 from testrun.tiers import Test, UsageError
 
 CONFIG = """
 [gate.unit]
 about = "unit"
 tests = ["model *"]
+[short]
+about = "short"
 [shard.slow]
 about = "slow"
 tests = ["model slow::*"]
-paths = ["crates/model/*"]
 [shard.again]
 about = "again"
 repeats = ["model fast"]
@@ -28,8 +29,14 @@ FAST, SLOW, ORPHAN = Test("model", "fast"), Test("model", "slow::one"), Test("la
 class Assignment(unittest.TestCase):
     def test_a_shard_takes_its_tests_out_of_the_gate_but_a_repeat_does_not(self):
         members, problems = tiers.assign(tiers.parse(CONFIG), [FAST, SLOW])
-        self.assertEqual(members, {"unit": [FAST], "slow": [SLOW], "again": [FAST], "other": []})
+        self.assertEqual(
+            members, {"unit": [FAST], "short": [], "slow": [SLOW], "again": [FAST], "other": []}
+        )
         self.assertEqual(problems, [])
+
+    def test_a_repeat_of_the_gate_leaves_out_the_tests_of_shards(self):
+        members, _ = tiers.assign(tiers.parse(CONFIG + 'repeats_gate = ["model *"]'), [FAST, SLOW])
+        self.assertEqual(members["other"], [FAST])
 
     def test_a_test_without_a_tier_and_an_unused_pattern_are_problems(self):
         _, (orphan, unused) = tiers.assign(tiers.parse(CONFIG), [FAST, ORPHAN])
@@ -53,34 +60,27 @@ class Assignment(unittest.TestCase):
             ledger.parse("slow abc 1\n<<<<<<< HEAD\n")
 
 
-class Rotation(unittest.TestCase):
-    def due(self, **histories):
-        return [shard.name for shard in ledger.due(tiers.parse(CONFIG).shards, histories)]
+class Options(unittest.TestCase):
+    def selected(self, line):
+        with mock.patch("sys.argv", ["test", *line.split()]):
+            parts = cli.selection(cli.parse_arguments(), tiers.parse(CONFIG + 'aliases = ["old"]'))
+        return " ".join(group.name for part in parts for group in part)
 
-    def test_changed_paths_come_first_and_then_the_stalest_other_shard(self):
-        changed = ["crates/model/src/lib.rs"]
-        due = self.due(slow=History(9, changed), again=History(1, changed), other=History(5, []))
-        self.assertEqual(due, ["slow", "other"])
+    def test_each_option_selects_its_groups(self):
+        for line, names in {
+            "": "unit",
+            "--short": "short",
+            "--long": "slow again other",
+            "--long old --record": "other",
+            "--all": "unit short slow again other",
+        }.items():
+            self.assertEqual(self.selected(line), names, line)
 
-    def test_a_shard_is_due_if_its_own_tests_changed(self):
-        shards = [tiers.Group("first", ""), tiers.Group("own", "", ["lab::e2e routing::*"])]
-        history = History(1, ["test/lab/tests/e2e/routing.rs"])
-        self.assertEqual(ledger.due(shards, {"first": history, "own": history})[0].name, "own")
+    def test_only_shards_can_be_recorded(self):
+        with mock.patch("sys.stderr"), self.assertRaises(SystemExit):
+            self.selected("--short --record")
 
-    def test_every_shard_that_never_passed_is_due_and_leaves_the_stalest_slot_free(self):
-        due = self.due(slow=History(1, []), again=History(None, []), other=History(None, []))
-        self.assertEqual(due, ["again", "other", "slow"])
-
-    def test_a_pass_expires_after_100_commits(self):
-        due = self.due(slow=History(100, []), again=History(100, []), other=History(101, []))
-        self.assertEqual(due, ["other", "slow"])
-
-    def test_a_former_name_selects_the_shard(self):
-        self.assertEqual(tiers.parse(CONFIG + 'aliases = ["old"]').shard("old").name, "other")
-
-    def test_every_path_pattern_of_this_repository_matches_a_file(self):
-        top = Path(__file__).resolve().parents[3]
-        files = checkout.files(top)
-        shards = tiers.parse((top / "hack/tiers.toml").read_text()).shards
-        patterns = {pattern for shard in shards for pattern in shard.paths}
-        self.assertEqual([p for p in patterns if not fnmatch.filter(files, p)], [])
+    def test_this_repository_keeps_a_shard_for_each_debian_release(self):
+        config = tiers.parse((Path(__file__).parents[2] / "tiers.toml").read_text())
+        named = {shard.name: shard.debian for shard in config.shards if shard.debian}
+        self.assertEqual(named, {"debian12": "12", "debian13": "13"})
