@@ -545,6 +545,7 @@ fn places(kubelets: bool) -> Result<Places> {
             .then(|| variable("NOVERLAY_KUBELETS_DIR"))
             .transpose()?,
         manifests: variable("NOVERLAY_MANIFESTS")?,
+        debian: std::env::var("NOVERLAY_DEBIAN").ok(),
     })
 }
 

@@ -107,6 +107,9 @@ pub(crate) struct Places {
     pub(crate) kubelets: Option<PathBuf>,
     /// Kustomize folder with CRDs, roles and namespaces.
     pub(crate) manifests: PathBuf,
+    /// The value of `NOVERLAY_DEBIAN`. `hack/lab` reads it from the record for the lab's later commands.
+    #[serde(default)]
+    pub(crate) debian: Option<String>,
 }
 
 /// One lab.
