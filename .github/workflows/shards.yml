@@ -27,7 +27,8 @@ jobs:
     container:
       image: debian:12
       options: --privileged --init
-    timeout-minutes: 90
+    # Some shards first build Kubernetes.
+    timeout-minutes: 150
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends git curl ca-certificates gcc g++ libc6-dev zstd
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1

@@ -20,6 +20,8 @@ environment:
   NOVERLAY_CACHE       cache directory, also for the disks (default: ~/.cache/noverlay)
   NOVERLAY_MACHINES    a name for this pair of machines, to run several
   NOVERLAY_HYPERVISOR  uml or qemu
+  NOVERLAY_KUBERNETES  newest (default), oldest or 1.34; the same for all commands
+  NOVERLAY_DEBIAN      the packages in noverlay's images: shipped (default), 13 or 12
   NOVERLAY_BIN_DIR     directory with noverlay's programs; nothing is compiled"""
 CLIENTS = ("kubectl", "noverlay")
 NAMES = ("n1", "n2")

@@ -23,8 +23,8 @@ def prepare() -> tuple[str, Path]:
     hypervisor = os.environ.get("NOVERLAY_HYPERVISOR") or ("qemu" if machine.has_kvm() else "uml")
     problem = f"NOVERLAY_HYPERVISOR is {hypervisor}; allowed: uml, qemu"
     host.require(hypervisor in ("uml", "qemu"), problem)
-    host.say("installing the tools that are missing")
-    host.run(host.CHECKOUT / "hack/tools", "--for-machines")
+    host.say("installing the tools that are missing; the first build of Kubernetes takes long")
+    host.run(*host.MACHINE_TOOLS, "--for-machines")
     host.tools("--cni-plugins")
     registry.build(disks.base(hypervisor))
     if hypervisor == "qemu":
@@ -117,7 +117,7 @@ def _run_on(machines: Sequence[Machine], script: str) -> None:
 
 def client(name: str) -> list[str]:
     """kubectl or noverlay. They run on the host, where that is faster."""
-    program = (host.tools("--print-dir") if name == "kubectl" else images.BIN) / name
+    program = (host.machine_tools("--print-dir") if name == "kubectl" else images.BIN) / name
     settings = [f"KUBECONFIG={KUBECONFIG}", f"KUBECACHEDIR={host.RUN}/cache"]
     return [*host.IN_LAN, "env", "--ignore-environment", *settings, str(program)]
 

@@ -30,8 +30,8 @@ def create(machine: Machine) -> None:
     root = host.STATE / f"{machine.name}.root"
     host.run("cp", "--archive", "--link", base(machine.hypervisor), root)
     host.run("cp", "--recursive", "--remove-destination", f"{GUEST}/.", root)
-    kubelets = host.tools("--print-kubelets-dir")
-    kubectl = host.tools("--print-dir") / "kubectl"
+    kubelets = host.machine_tools("--print-kubelets-dir")
+    kubectl = host.machine_tools("--print-dir") / "kubectl"
     for program in (kubelets / "kubeadm/kubeadm", kubelets / "bin/kubelet", kubectl):
         shutil.copy(program, root / "usr/bin")
     for directory in ("opt/cni/bin", "etc/kubernetes/manifests"):

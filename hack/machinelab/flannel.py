@@ -89,7 +89,7 @@ def install_flannel(machines: Machines) -> None:
     # Without a request, it gets no CPU time on a busy machine, and keeps removed endpoints.
     kubectl("set resources -n kube-system daemonset/kube-proxy --requests=cpu=100m")
     kubectl("taint node n1 node-role.kubernetes.io/control-plane-")
-    kubectl(f"apply -f {host.tools('--flannel')}/kube-flannel.yml")
+    kubectl(f"apply -f {host.machine_tools('--flannel')}/kube-flannel.yml")
     kubectl("wait --for=condition=Ready nodes --all --timeout=5m")
     kubectl("apply -f -", stdin=REPLICAS)
     host.until("Flannel", lambda: _are_connected(machines, "10.244", "10.244"))

@@ -24,6 +24,8 @@ STATE = CACHE / "machines" / f"lab-{NAME}"
 RUN = Path("/run") / f"noverlay-machines-{NAME}"
 NAMESPACE = f"nvm-{NAME}"
 IN_LAN = ("nsenter", f"--net=/run/netns/{NAMESPACE}")
+_KUBERNETES = os.environ.get("NOVERLAY_KUBERNETES") or "newest"
+MACHINE_TOOLS = ("env", f"NOVERLAY_KUBERNETES={_KUBERNETES}", str(CHECKOUT / "hack/tools"))
 
 PROGRAM = "machines"
 _STARTED = time.monotonic()
@@ -82,6 +84,12 @@ def each(function: Callable[[T], R], items: Iterable[T], workers: int | None = N
 @cache
 def tools(option: str) -> Path:
     return Path(run(CHECKOUT / "hack/tools", option).strip())
+
+
+@cache
+def machine_tools(option: str) -> Path:
+    """The same for the machines' Kubernetes version. A lab has another default."""
+    return Path(run(*MACHINE_TOOLS, option).strip())
 
 
 def write(path: Path, text: str, mode: int = 0o644) -> None:

@@ -45,7 +45,7 @@ END
 
 
 def _flannel(root: Path) -> dict[str, tuple[Files, Sequence[str]]]:
-    programs, multi = host.tools("--flannel"), "usr/sbin/xtables-nft-multi"
+    programs, multi = host.machine_tools("--flannel"), "usr/sbin/xtables-nft-multi"
     extensions = [str(path.relative_to(root)) for path in root.glob("usr/lib/*/xtables/*")]
     listed = host.run("chroot", root, "ldd", multi, *extensions)
     libraries = re.findall(r"/(\S+) \(0x", listed)
@@ -63,14 +63,22 @@ def _flannel(root: Path) -> dict[str, tuple[Files, Sequence[str]]]:
     }
 
 
+def _etcd(root: Path) -> Files:
+    """The etcd of hack/tools, unless that is the host's older one."""
+    program = host.machine_tools("--print-dir") / "etcd"
+    if re.search(r"etcd Version: 3\.[45]\.", host.run(program, "--version")):
+        return {"real": root / "usr/bin/etcd", "bin/etcd": ETCD}
+    return {"bin/etcd": program}
+
+
 def build(root: Path, has_flannel: bool = False) -> Path:
     """`root` is a Debian root file system with the programs."""
-    programs = host.tools("--print-kubelets-dir") / "bin"
-    api_server = host.tools("--print-dir") / "kube-apiserver"
+    programs = host.machine_tools("--print-kubelets-dir") / "bin"
+    api_server = host.machine_tools("--print-dir") / "kube-apiserver"
     nginx: Files = {"bin/nginx": root / "usr/sbin/nginx", "etc/nginx/nginx.conf": NGINX}
     images: dict[str, tuple[Files, Sequence[str]]] = {
         "kube-apiserver": ({"bin/kube-apiserver": api_server}, []),
-        "etcd": ({"real": root / "usr/bin/etcd", "bin/etcd": ETCD}, []),
+        "etcd": (_etcd(root), []),
         "coredns": ({"real": programs / "coredns", "bin/coredns": COREDNS}, ["coredns"]),
         "pause": ({}, ["sh", "-c", PAUSE]),
         "busybox": ({}, []),

@@ -35,6 +35,8 @@ spec:
 def install(machines: Machines, edits: Mapping[str, str]) -> None:
     cluster.upload(machines)
     cluster.follow(machines, cluster.quick_start(), edits)
+    node = cluster.get(f"node {machines[0].name}")["status"]["nodeInfo"]
+    host.say(f"Kubernetes {node['kubeletVersion']} with {node['containerRuntimeVersion']}")
     workload.create(machines)
     checks.everything_works(machines, "the install")
     checks.no_encapsulation(machines)

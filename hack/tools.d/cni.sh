@@ -38,22 +38,22 @@ install_flannel() {
 
 install_kube_proxy() {
     mkdir -p "$dir"
-    if from_conda "kubernetes-node=$conda_kubernetes"; then take kube-proxy "$work/conda/bin/kube-proxy" conda-forge; fi
+    if from_conda_kubernetes kubernetes-node; then take kube-proxy "$work/conda/bin/kube-proxy" conda-forge; fi
     [ ! -x "$dir/kube-proxy" ] || return 0
-    prepare_go kube-proxy
-    cp "$here"/tools.d/kubernetes/go.{mod,sum} "$work"
+    prepare_kubernetes_go kube-proxy
+    cp "$here/tools.d/$kubernetes_module"/go.{mod,sum} "$work"
     go -C "$work" get "k8s.io/kubernetes/cmd/kube-proxy@$kubernetes"
-    build kube-proxy kubernetes k8s.io/kubernetes/cmd/kube-proxy "$(version_flags)" -C "$work" build
+    build kube-proxy "$kubernetes_module" k8s.io/kubernetes/cmd/kube-proxy "$(version_flags)" -C "$work" build
 }
 
 flannel_tools() {
-    dir=$(module_dir flannel)
+    dir=$(module_dir flannel)-$kubernetes
     once "$dir/flanneld" -- install_flannel >&2
     kube_proxy
 }
 
 kube_proxy() {
-    dir=$(module_dir flannel)
+    dir=$(module_dir flannel)-$kubernetes
     once "$dir/kube-proxy" -- install_kube_proxy >&2
     echo "$dir"
 }

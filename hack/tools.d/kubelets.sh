@@ -15,7 +15,7 @@ kubelet_packages=(libseccomp2 iptables)
 # What the tests run inside their pods.
 conformance_packages=(bind9-dnsutils curl iproute2 iputils-ping netcat-openbsd tcpdump wget)
 
-kubelets_dir=$cache/tools/kubelets-$kubernetes_minor-$(cat "$here"/tools.d/{kubernetes,kubelets/coredns}/go.sum | sha256sum | cut -c1-8)
+kubelets_dir=$cache/tools/kubelets-$kubernetes_minor-$(cat "$here"/tools.d/{"$kubernetes_module",kubelets/coredns}/go.sum | sha256sum | cut -c1-8)
 # Images are made again when this file changes.
 images_stamp=.made-$(sha256sum <"${BASH_SOURCE[0]}" | cut -c1-8)
 
@@ -34,13 +34,13 @@ install_runtime() {
 
 install_kubernetes_programs() {
     local dir=$kubelets_dir/bin name
-    if from_conda "kubernetes-server=$conda_kubernetes" "kubernetes-node=$conda_kubernetes"; then
+    if from_conda_kubernetes kubernetes-server kubernetes-node; then
         for name in "${kubernetes_programs[@]}"; do take "$name" "$work/conda/bin/$name" conda-forge; done
     fi
     for name in "${kubernetes_programs[@]}"; do
         [ ! -x "$dir/$name" ] || continue
-        prepare_go "$name"
-        build "$name" kubernetes "k8s.io/kubernetes/cmd/$name" "$(version_flags)"
+        prepare_kubernetes_go "$name"
+        build "$name" "$kubernetes_module" "k8s.io/kubernetes/cmd/$name" "$(version_flags)"
     done
 }
 
@@ -61,15 +61,15 @@ quick='-gcflags=all=-l -dwarf=false'
 install_agnhost() {
     local dir=$kubelets_dir/conformance
     mkdir -p "$dir"
-    prepare_go agnhost
-    build agnhost kubernetes k8s.io/kubernetes/test/images/agnhost "$(version_flags)" build "$quick"
+    prepare_kubernetes_go agnhost
+    build agnhost "$kubernetes_module" k8s.io/kubernetes/test/images/agnhost "$(version_flags)" build "$quick"
 }
 
 install_test_programs() {
     local dir=$kubelets_dir/conformance
-    prepare_go e2e.test
-    build ginkgo kubernetes github.com/onsi/ginkgo/v2/ginkgo "" build "$quick"
-    build e2e.test kubernetes k8s.io/kubernetes/test/e2e "$(version_flags)" test -c -vet=off "$quick"
+    prepare_kubernetes_go e2e.test
+    build ginkgo "$kubernetes_module" github.com/onsi/ginkgo/v2/ginkgo "" build "$quick"
+    build e2e.test "$kubernetes_module" k8s.io/kubernetes/test/e2e "$(version_flags)" test -c -vet=off "$quick"
 }
 
 # add_program ROOT FILE PATH: copies a program to PATH in a root file system, with its shared libraries.
@@ -124,9 +124,20 @@ make_lab_images() {
     touch "$images/$images_stamp"
 }
 
+# test_image_config IMAGE: what an image of the tests runs by default.
+test_image_config() {
+    case $1 in
+    agnhost:*) echo '"Entrypoint": ["/agnhost"], "Cmd": ["pause"]' ;;
+    pause:*) echo '"Entrypoint": ["/agnhost", "pause"]' ;;
+    nginx:*) echo '"Cmd": ["/agnhost", "test-webserver"]' ;;
+    *) echo '"Cmd": ["sh"]' ;;
+    esac
+}
+
 # The names and tags are those that e2e.test asks for when hack/conformance maps its repositories to lab/.
+# The suites of network-policy-api and OVN-Kubernetes ask for those of the default version.
 make_test_images() {
-    local dir=$kubelets_dir/conformance root=$work/tests program library
+    local dir=$kubelets_dir/conformance root=$work/tests program library image images=()
     busybox_root "$root"
     # Debian's busybox shell prefers its own commands to those in the PATH, and the tests need the real nc and wget.
     rm "$root/bin/sh" "$root/bin/nc" "$root/bin/wget"
@@ -152,12 +163,10 @@ make_test_images() {
     openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -subj /CN=localhost \
         -keyout "$root/localhost.key" -out "$root/localhost.crt" 2>/dev/null
     chmod 644 "$root/localhost.key"
-    pack "$dir/images.tar" "$root" \
-        lab/agnhost:2.56 '"Entrypoint": ["/agnhost"], "Cmd": ["pause"]' \
-        lab/pause:3.10.1 '"Entrypoint": ["/agnhost", "pause"]' \
-        lab/nginx:1.14-4 '"Cmd": ["/agnhost", "test-webserver"]' \
-        lab/jessie-dnsutils:1.7 '"Cmd": ["sh"]' \
-        lab/busybox:1.37.0-1 '"Cmd": ["sh"]'
+    while read -r image; do
+        images+=("lab/$image" "$(test_image_config "$image")")
+    done < <(sort -u "$here"/tools.d/{kubernetes,"$kubernetes_module"}/images.txt)
+    pack "$dir/images.tar" "$root" "${images[@]}"
     touch "$dir/$images_stamp"
 }
 

@@ -3,13 +3,13 @@
 
 install_kubeadm() {
     local dir=$kubelets_dir/kubeadm
-    if from_conda "kubernetes-node=$conda_kubernetes" && "$work/conda/bin/kubeadm" version >/dev/null 2>&1; then
+    if from_conda_kubernetes kubernetes-node && "$work/conda/bin/kubeadm" version >/dev/null 2>&1; then
         put "$work/conda/bin/kubeadm" "$dir/kubeadm"
         say "kubeadm: from conda-forge"
     else
         mkdir -p "$dir"
-        prepare_go kubeadm
-        build kubeadm kubernetes k8s.io/kubernetes/cmd/kubeadm "$(version_flags)"
+        prepare_kubernetes_go kubeadm
+        build kubeadm "$kubernetes_module" k8s.io/kubernetes/cmd/kubeadm "$(version_flags)"
     fi
 }
 

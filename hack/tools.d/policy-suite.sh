@@ -18,7 +18,7 @@ patch_policy_suite() {
     printf '%s\n' 'package kubernetes' 'import "os"' 'var skipSCTP = os.Getenv("SKIP_SCTP") != ""' >"$helpers/sctp.go"
 }
 
-# It is built with e2e.test's Kubernetes libraries and options, so that Go reuses the compiled packages.
+# It is built with the libraries of the default Kubernetes version, which its controller-runtime matches.
 install_policy_suite() {
     local dir=$policy_dir base=$here/tools.d/kubernetes copy=$work/suite
     prepare_go policy.test

@@ -22,7 +22,7 @@ use crate::apiserver::{self, ACCOUNTS, kubectl};
 use crate::objects::items;
 use crate::process::{self, tail};
 use crate::racks::layout::LABEL;
-use crate::run::{each, slower, until};
+use crate::run::{each, slower, tool, until};
 use crate::state::{Lab, Node, text, write_whole};
 use crate::up::Steps;
 
@@ -75,17 +75,19 @@ pub(crate) fn start_control_plane(lab: &Lab) -> Result<()> {
         process::start(lab, apiserver::foreground(lab, name, argv), 0).map(drop)
     };
     start("kube-scheduler", &[])?;
-    start(
-        "kube-controller-manager",
-        &[
-            format!("--controllers={CONTROLLERS}"),
-            format!("--root-ca-file={}", text(&dir.join("ca.crt"))),
-            // Debian's etcd is too old for it.
-            "--feature-gates=WatchListClient=false".to_owned(),
-            "--kube-api-qps=100".to_owned(),
-            "--kube-api-burst=200".to_owned(),
-        ],
-    )
+    let mut arguments = vec![
+        format!("--controllers={CONTROLLERS}"),
+        format!("--root-ca-file={}", text(&dir.join("ca.crt"))),
+        "--kube-api-qps=100".to_owned(),
+        "--kube-api-burst=200".to_owned(),
+    ];
+    // Debian's etcd is too old for the feature. Only Kubernetes 1.34 runs on it, and 1.38 rejects the option.
+    let etcd = tool(&text(&lab.places.tools.join("etcd")));
+    let version = etcd.words("--version").run()?;
+    if version.contains("etcd Version: 3.4.") || version.contains("etcd Version: 3.5.") {
+        arguments.push("--feature-gates=WatchListClient=false".to_owned());
+    }
+    start("kube-controller-manager", &arguments)
 }
 
 /// Starts containerd and the kubelet of a node, with the lab's images and without a network configuration.

@@ -45,6 +45,8 @@ pub(super) fn kubelet(lab: &Lab, cgroup: &str) -> Result<Value> {
         "makeIPTablesUtilChains": false,
         // The machine's memory, swap and disks are not the node's to manage.
         "failSwapOn": false,
+        // Nor is its cgroup version. From Kubernetes 1.35, a kubelet refuses v1 by default.
+        "failCgroupV1": false,
         "oomScoreAdj": 0,
         "enforceNodeAllocatable": [],
         "localStorageCapacityIsolation": false,
