@@ -55,10 +55,12 @@ class Release(unittest.TestCase):
             descriptor = {"digest": digest(content), "platform": {"architecture": architecture}}
             descriptors.append(descriptor | {"annotations": {NAME: name}})
         (layout / "index.json").write_text(json.dumps({"manifests": descriptors}))
+        sources = f"# Sources\nfrr 10.7\nonly-{architecture} 1\n"
+        (layout.parent / f"{RELEASE}-sources.txt").write_text(sources)
         tree = f"{RELEASE}-linux-{architecture}"
         self.shell(
             f"cd {architecture}; mkdir {tree}; tar -czf {tree}.tar.gz {tree};"
-            f"tar -cf {layout.name}.tar {layout.name}; sha256sum *.tar* *.json >SHA256SUMS"
+            f"tar -cf {layout.name}.tar {layout.name}; sha256sum *.tar* *.json *.txt >SHA256SUMS"
         )
 
     def test_the_manifests_of_each_architecture_pin_an_index_of_both(self):
@@ -85,6 +87,16 @@ class Release(unittest.TestCase):
             self.assertIn(f"name: noverlay/ovn, {pinned}", text)
             self.assertIn(f"name: localhost/noverlay/ovn, {pinned}", text)
             self.assertEqual((self.work / f"all/{tree}-ovn.spdx.json").read_bytes(), blob(variant))
+
+    def test_the_release_lists_the_sources_of_all_architectures_once(self):
+        self.part("amd64")
+        self.part("arm64")
+        self.shell("top/hack/release --merge ../all ../arm64 ../amd64")
+        self.assertEqual(
+            (self.work / f"all/{RELEASE}-sources.txt").read_text(),
+            "# Sources\nfrr 10.7\nonly-amd64 1\nonly-arm64 1\n",
+        )
+        self.assertIn("sources.txt", (self.work / "all/SHA256SUMS").read_text())
 
     def test_parts_that_do_not_fit_together_are_rejected(self):
         self.part("amd64")

@@ -7,6 +7,7 @@
 mod cni;
 mod layers;
 mod layout;
+mod notices;
 mod root;
 mod spdx;
 
@@ -102,14 +103,18 @@ pub(crate) fn make(top: &Path, programs: &Path, to: &Path, commit: &str) -> Resu
         .clone()
         .map(|image| root_of(image, programs, &to.join("root")));
     let roots = roots.collect::<Result<Vec<_>>>()?;
-    let layers = layers::split(&Vec::from_iter(roots.iter().map(Root::folder)))?;
-    for ((image, root), layers) in images.zip(roots).zip(layers) {
-        let size = layout.add(image, &root, &layers, commit)?;
+    let mut labels = Vec::new();
+    for (image, root) in images.clone().zip(&roots) {
         let bill = to.join(format!("{}.spdx.json", image.name));
         let crates = spdx::crates(top, image.programs)?;
         let text = spdx::bill(image.name, commit, &root.packages, &crates)?;
         std::fs::write(&bill, text).with_context(|| format!("cannot write {}", bill.display()))?;
+        labels.push(notices::add(top, root.folder(), &bill)?);
         made.push(bill);
+    }
+    let layers = layers::split(&Vec::from_iter(roots.iter().map(Root::folder)))?;
+    for (((image, root), layers), labels) in images.zip(roots).zip(layers).zip(labels) {
+        let size = layout.add(image, &root, &layers, commit, labels)?;
         said(image, &root, size);
     }
     made.extend(layout.finish()?);

@@ -15,6 +15,7 @@ use sha2::{Digest, Sha256};
 use tar::{Builder, EntryType, Header};
 
 use super::Image;
+use super::notices::Labels;
 use super::root::Root;
 
 const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
@@ -57,6 +58,7 @@ impl Layout {
         root: &Root,
         layers: &[BTreeSet<PathBuf>],
         commit: &str,
+        notices: Labels,
     ) -> Result<u64> {
         let layers = layers
             .iter()
@@ -64,7 +66,6 @@ impl Layout {
         let (ids, layers): (Vec<String>, Vec<Value>) = layers.collect::<Result<_>>()?;
         let labels = json!({
             "org.opencontainers.image.title": format!("noverlay {}", image.name),
-            "org.opencontainers.image.licenses": "Apache-2.0",
             "org.opencontainers.image.revision": commit,
         });
         let versions: BTreeMap<String, &String> = root
@@ -75,6 +76,7 @@ impl Layout {
             .collect();
         let mut all = labels.as_object().cloned().unwrap_or_default();
         all.extend(versions.into_iter().map(|(key, of)| (key, json!(of))));
+        all.extend(notices.into_iter().map(|(key, of)| (key, json!(of))));
         let config = json!({
             "created": CREATED,
             "architecture": architecture()?,

@@ -1,7 +1,7 @@
 //! A bill of materials in SPDX 2.3 (JSON).
 //!
 //! In: Debian's packages of an image, crates of its programs. Out: the document. Invariant: the same image has the same document.
-//! Not here: licences' texts of Debian's packages, which are in the image (`/usr/share/doc`).
+//! Not here: the licenses of the image and of Debian's packages, and their sources, which `notices` adds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -60,7 +60,7 @@ pub(crate) fn bill(
         "SPDXRef-image",
         &format!("noverlay {image}"),
         commit,
-        "Apache-2.0",
+        "NOASSERTION",
         &format!("pkg:oci/{image}"),
     )];
     for (name, version) in packages {

@@ -64,6 +64,8 @@ fn unpacked(folder: &Path) -> [PathBuf; 2] {
 fn a_release_is_whole(folder: &Path, index: &Value) {
     make("release", folder);
     let [archive, images] = unpacked(folder);
+    let sources = ["-c", "grep /package/ovn/ \"$0\"/noverlay-*-sources.txt"];
+    output(Command::new("sh").args(sources).arg(folder));
     assert_eq!(&read(&images, "index.json"), index, "two builds differ");
     let tools = std::path::absolute("../../hack/tools").unwrap();
     let tools = output(Command::new(tools).arg("--print-dir"));
@@ -173,6 +175,26 @@ fn archive_is_folder(folder: &Path, manifest: &Value) {
         ["node-agent", "node-setup", "openvswitch"].contains(&name)
     );
     assert_eq!(of_debian("frr"), name.starts_with("frr"));
+    states_licenses_and_sources(name, &config["config"]["Labels"], &unpacked);
+}
+
+/// Every image has the GNU C library, and two have FRR, which is under the GPL.
+fn states_licenses_and_sources(name: &str, labels: &Value, root: &Path) {
+    let label = |key: &str| labels[key].as_str().unwrap();
+    let licenses = label("org.opencontainers.image.licenses");
+    let has = |license: &str| licenses.split(" AND ").any(|term| term == license);
+    assert!(has("Apache-2.0"), "{licenses}");
+    assert!(
+        has("LGPL-2.1-or-later") || has("LicenseRef-glibc"),
+        "{licenses}"
+    );
+    let is_frr = name.starts_with("frr");
+    assert!(!is_frr || has("GPL-2.0-or-later"), "{licenses}");
+    assert!(root.join("usr/share/common-licenses/GPL-2").exists());
+    let sources = root.join(label("io.noverlay.sources").trim_start_matches('/'));
+    let sources = std::fs::read_to_string(sources).unwrap();
+    assert!(sources.contains("/package/glibc/"), "{sources}");
+    assert_eq!(sources.contains("/package/frr/"), is_frr, "{sources}");
 }
 
 /// The Dockerfile's stage of an image has its root file system and its configuration, and nothing else.
