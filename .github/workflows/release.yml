@@ -2,6 +2,13 @@ name: release
 on:
   push:
     tags: ['v[0-9]+.[0-9]+.[0-9]+*']
+  # Start it on the release's tag.
+  workflow_dispatch:
+    inputs:
+      accept-vulnerabilities:
+        description: Publish even if Debian has security fixes that hack/debian.lock lacks
+        type: boolean
+        default: false
 permissions:
   contents: read
 jobs:
@@ -15,7 +22,7 @@ jobs:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
-    # Programs built on Debian 12 run with glibc 2.34. hack/debian mounts Debian 13's packages for the images.
+    # Programs built on Debian 12 run with glibc 2.34. The images' packages come from hack/debian.lock.
     container:
       image: debian:12
       options: --privileged --init
@@ -34,11 +41,25 @@ jobs:
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version-file: hack/tools.d/cni-plugins/go.mod, cache: false}
       - run: hack/release release
-      - run: hack/scan-images release/images.tar
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: {name: 'part-${{ matrix.runner }}', path: release, if-no-files-found: error}
-  publish:
+  # Its result changes with time, so the build does not depend on it.
+  scan:
     needs: build
+    runs-on: ubuntu-24.04
+    container: debian:12
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with: {pattern: 'part-*', path: parts}
+      - run: hack/tools --install ca-certificates
+      - run: for images in parts/*/images.tar; do hack/scan-images "$images"; done
+        continue-on-error: ${{ inputs.accept-vulnerabilities == true }}
+  publish:
+    needs: [build, scan]
+    if: github.ref_type == 'tag'
     runs-on: ubuntu-24.04
     permissions:
       contents: write

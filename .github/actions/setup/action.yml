@@ -15,12 +15,12 @@ runs:
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
         # Incremental state would triple the size of the cache.
         echo CARGO_INCREMENTAL=0 >> "$GITHUB_ENV"
-        # The cached Debian root must follow the packages that a release would get.
+        # The cached roots of Debian 12 and 13 must follow Debian's updates.
         echo "TOOLS_DATE=$(date -u +%F)" >> "$GITHUB_ENV"
     - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
       with:
         path: ~/.cache/noverlay/tools
-        key: noverlay-tools-${{ env.TOOLS_DATE }}-${{ hashFiles('hack/tools', 'hack/debian', 'hack/tools.d/**') }}
+        key: noverlay-tools-${{ env.TOOLS_DATE }}-${{ hashFiles('hack/tools', 'hack/debian', 'hack/debian.lock', 'hack/tools.d/**') }}
     # No restore-keys: a new lock file starts an empty cache, so it cannot grow without limit.
     - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
       if: inputs.build-cache == 'true'
