@@ -67,7 +67,7 @@ def read(source: str, text: str) -> Licenses:
 def conjunction(expressions: Iterable[str]) -> str:
     """One expression for all of them, without repetitions."""
     terms = set()
-    for expression in expressions:
+    for expression in (" ".join(text.split()) for text in expressions):
         if " OR " not in expression:
             terms.update(re.sub("[()]", "", expression).split(" AND "))
         elif "(" not in expression:

@@ -83,7 +83,7 @@ class Image(unittest.TestCase):
                 ("deb-libfree1", "libfree1", "NOASSERTION"),
                 ("crate-frr", "frr", "Apache-2.0"),
                 ("crate-one", "one", "MIT OR Apache-2.0"),
-                ("crate-two", "two", "Apache-2.0 OR MIT"),
+                ("crate-two", "two", "Apache-2.0  OR  MIT"),
             ]
         ]
         for name, text in {
