@@ -29,7 +29,7 @@ use model::ovs::{INTEGRATION_BRIDGE, InternalPort};
 use model::path::PodPath;
 use model::route::{MAIN_TABLE, TableId};
 
-use crate::datapath::{Exit, stays_isolated};
+use crate::datapath::{Carrier, Exit, stays_isolated};
 use crate::snapshot::{NetworkView, Snapshot, Vrf, mac_of, of_family};
 
 /// Packet mark of a network of users (OVN-Kubernetes: 4096 + id).
@@ -267,9 +267,29 @@ impl Builder {
             self.all_subnets(view, table);
         }
         self.outside(view, table);
+        if view.datapath().carrier == Carrier::MacVrf {
+            self.pin_router(view);
+        }
         self.entries.extend(services::vrf(view, table));
         self.vrf_rules(view, table);
         self.entries.extend(super::host_guard::entries(view));
+    }
+
+    /// Gives the host's next hops on a bridged segment the gateway's MAC address, because others could answer for them.
+    ///
+    /// OVN answers for the masquerade address on any of the router's ports, and only the gateway's accepts the host's packets.
+    /// An external host could announce the gateway's own address.
+    fn pin_router(&mut self, view: NetworkView<'_>) {
+        let gateways = view.subnet_gateways();
+        let Some(mac) = mac_of(&gateways) else {
+            return;
+        };
+        let own = gateways.iter().map(|gateway| gateway.ip);
+        for ip in own.chain(view.management_masquerade()) {
+            let device = self.device.clone();
+            let key = KernelKey::Neighbor { device, ip };
+            self.entries.insert(key, KernelEntry::Neighbor { mac });
+        }
     }
 
     fn own_subnets(&mut self, view: NetworkView<'_>, table: TableId) {

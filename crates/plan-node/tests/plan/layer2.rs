@@ -578,3 +578,34 @@ fn facts_make_a_share_of_it_without_an_annotation_of_the_node() {
     let pods = "10.153.7.0/24".parse().unwrap();
     assert!(scope.other_networks.longest_match(&pods).is_some());
 }
+
+/// The same network with a MAC-VRF.
+fn bridged() -> View {
+    let mut view = dual();
+    view.share.network.transport = testkit::mk_network().transport;
+    view.share.network.advertised.default_vrf = false;
+    view.share.network.advertised.own_vrf = true;
+    view
+}
+
+#[test]
+fn the_host_sends_to_the_gateway_port_of_a_bridged_network_without_asking() {
+    let view = bridged();
+    let rows = north::plan(view.get());
+    let gateway = "0a:58:0a:99:00:01";
+    assert_eq!(
+        row(&rows, Table::RouterPort, ROUTER, TO_SWITCH)["mac"],
+        word(gateway)
+    );
+    let mut neighbors = Vec::new();
+    for pair in kernel::plan(view.get()) {
+        if let (KernelKey::Neighbor { device, ip }, KernelEntry::Neighbor { mac }) = pair {
+            neighbors.push(format!("{device} {ip} {mac}"));
+        }
+    }
+    let next_hops = ["10.153.0.1", "169.254.0.18", "fd53::1", "fd69::12"];
+    assert_eq!(
+        neighbors,
+        next_hops.map(|ip| format!("ovn-k8s-mp4 {ip} {gateway}"))
+    );
+}
