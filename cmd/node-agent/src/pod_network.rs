@@ -213,7 +213,7 @@ pub(crate) fn unbuilt_subnets(snapshot: &Snapshot) -> Option<agent_policy::Unbui
             let own = claims.filter(|(_, node)| **node == machine.name);
             own.map(|(subnet, _)| *subnet).collect()
         };
-        let subnets = agent_policy::Subnets::new(network.subnets.clone(), own);
+        let subnets = agent_policy::Subnets::of(network, own);
         Some((name.clone(), subnets))
     });
     (!snapshot.awaits_lists()).then(|| declared.collect())

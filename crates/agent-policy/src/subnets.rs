@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::address::ClusterSubnet;
-use model::{NetworkName, Prefix};
+use model::pod_addresses::PodAddresses;
+use model::{Network, NetworkName, Prefix};
 use plan_policy::Planner;
 use pod_network::Networks;
 use tokio::sync::watch;
@@ -12,7 +13,7 @@ use tokio::sync::watch;
 /// The pod subnets of one network.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Subnets {
-    cluster: Vec<ClusterSubnet>,
+    cluster: PodAddresses,
     node: Vec<Prefix>,
 }
 
@@ -20,6 +21,14 @@ impl Subnets {
     /// Takes the network's ranges and this node's part of them.
     #[must_use]
     pub fn new(cluster: Vec<ClusterSubnet>, node: Vec<Prefix>) -> Self {
+        let cluster = PodAddresses::new(cluster, &[]);
+        Self { cluster, node }
+    }
+
+    /// Takes a network, which may leave some of its addresses to external hosts, and this node's part of it.
+    #[must_use]
+    pub fn of(network: &Network, node: Vec<Prefix>) -> Self {
+        let cluster = PodAddresses::of(network);
         Self { cluster, node }
     }
 }
@@ -63,7 +72,7 @@ impl Known {
             .retain(|name, _| name.is_default() || all.primary.values().any(|used| used == name));
         self.subnets.extend(Unbuilt::clone(&unbuilt));
         for (name, built) in &all.built {
-            let subnets = Subnets::new(built.network.subnets.clone(), built.subnets.clone());
+            let subnets = Subnets::of(&built.network, built.subnets.clone());
             self.subnets.insert(name.clone(), subnets);
         }
         let (cluster, node) = self
@@ -74,7 +83,7 @@ impl Known {
                 ((name.clone(), cluster), (name.clone(), node))
             })
             .unzip();
-        planner.set_pod_ranges(&cluster);
+        planner.set_pod_addresses(cluster);
         let local = crate::decode::local_addresses(&all.masquerade_subnets, node);
         planner.set_local_node(all.node.as_str(), local);
         self.seen = Some((all, unbuilt));

@@ -145,6 +145,13 @@ impl Prefix {
         self.contains(other) || other.contains(self)
     }
 
+    /// The addresses that both have. It is the longer of the two, if they overlap.
+    #[must_use]
+    pub fn intersection(&self, other: &Self) -> Option<Self> {
+        let longer = std::cmp::max_by_key(*self, *other, Self::bits);
+        self.overlaps(other).then_some(longer)
+    }
+
     /// The address `offset` after the first one, or `None` where the prefix ends before it.
     #[must_use]
     pub fn nth(&self, offset: u128) -> Option<IpAddr> {

@@ -29,6 +29,7 @@ pub mod numbers;
 pub mod ovnk;
 pub mod ovs;
 pub mod path;
+pub mod pod_addresses;
 pub mod prefixes;
 pub mod problem;
 pub mod qos;

@@ -45,6 +45,20 @@ impl<T> PrefixMap<T> {
     }
 }
 
+/// The fewest prefixes that cover `whole` without `holes`, in order.
+#[must_use]
+pub fn subtract(whole: Prefix, holes: &[Prefix]) -> Vec<Prefix> {
+    let holes = Vec::from_iter(holes.iter().copied().filter(|hole| hole.overlaps(&whole)));
+    if holes.is_empty() {
+        return vec![whole];
+    }
+    if holes.iter().any(|hole| hole.contains(&whole)) {
+        return Vec::new();
+    }
+    let halves = (0..2).filter_map(|half| whole.subnet(half, whole.bits() + 1));
+    halves.flat_map(|half| subtract(half, &holes)).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

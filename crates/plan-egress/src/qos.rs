@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::egress::Pod;
 use model::egress_qos::{EgressQos, MAX_RULES};
 use model::numbers::qos::{DSCP, EXEMPT, UNMARKED};
-use model::{NetworkName, Prefix, hash};
+use model::{Family, NetworkName, Prefix, hash};
 
 use crate::site::{Network, Site};
 use crate::steering::{Plan, Row};
@@ -75,21 +75,20 @@ pub fn plan<P: Ord + Copy>(
                 )
             };
             let group = groups.entry(ports).or_insert_with(new);
+            let marking = |matches| Marking {
+                network: name.clone(),
+                switch: network.switch.clone(),
+                priority: DSCP + LEVELS * i64::from(MAX_RULES.saturating_sub(*index)),
+                matches,
+                actions: vec![("dscp", rule.dscp.into())],
+            };
             for (ip, matches) in matches(network, group, rule.destination) {
-                let plain = Marking {
-                    network: name.clone(),
-                    switch: network.switch.clone(),
-                    priority: DSCP + LEVELS * i64::from(MAX_RULES.saturating_sub(*index)),
-                    matches,
-                    actions: vec![("dscp", rule.dscp.into())],
-                };
-                markings.extend(
-                    rows.iter()
-                        .filter(|_| is_steered)
-                        .filter_map(|row| with_mark(&plain, ip, row)),
-                );
+                let plain = marking(matches);
+                let marks = rows.iter().filter(|_| is_steered);
+                markings.extend(marks.filter_map(|row| with_mark(&plain, ip, row)));
                 markings.push(plain);
             }
+            markings.extend(bridged(network, group, rule.destination).map(marking));
         }
         rows.extend(
             groups
@@ -119,6 +118,20 @@ fn matches(network: &Network, group: &str, to: Option<Prefix>) -> Vec<(&'static 
     each.collect()
 }
 
+/// The matches for the external hosts of a bridged network, which pods reach without the router.
+fn bridged(network: &Network, group: &str, to: Option<Prefix>) -> impl Iterator<Item = String> {
+    Family::ALL.into_iter().filter_map(move |family| {
+        let (port, external) = network.segment.as_ref()?;
+        let (ip, to) = (family.ovn_protocol(), to.unwrap_or(Prefix::all(family)));
+        let own = external.iter().filter(|part| part.family() == family);
+        let hosts = own.filter_map(|part| part.intersection(&to));
+        let hosts = Vec::from_iter(hosts.map(|part| part.to_string())).join(", ");
+        (!hosts.is_empty()).then(|| {
+            format!("outport == \"{port}\" && {ip}.src == ${group}_{ip} && {ip}.dst == {{{hosts}}}")
+        })
+    })
+}
+
 fn with_mark<P>(plain: &Marking, ip: &str, row: &Row<P>) -> Option<Marking> {
     let Row::Mark {
         priority,
@@ -135,4 +148,59 @@ fn with_mark<P>(plain: &Marking, ip: &str, row: &Row<P>) -> Option<Marking> {
     both.matches += traffic;
     both.actions.push(("mark", *mark));
     Some(both)
+}
+
+#[cfg(test)]
+mod tests {
+    use model::ObjectKey;
+    use model::egress_qos::Rule;
+    use model::network::Transport;
+    use model::selector::Labels;
+
+    use super::*;
+
+    /// The destinations that one rule marks on the port of a Layer 2 network's segment.
+    fn marked_hosts(transport: Transport, destination: Option<&str>) -> Vec<String> {
+        let mut network = testkit::mk_layer2_network("plant", 2, &["10.171.0.0/24", "fd71::/64"]);
+        network.transport = transport;
+        network.layer2.as_mut().unwrap().excluded = vec![
+            "10.171.0.128/25".parse().unwrap(),
+            "fd71::200/120".parse().unwrap(),
+        ];
+        let shares = [testkit::mk_layer2_share(network)];
+        let site = Site::of(&testkit::mk_snapshot(&testkit::mk_node_view(1), &shares)).unwrap();
+        let (mut rule, mut object) = (Rule::default(), EgressQos::default());
+        rule.destination = destination.map(|text| text.parse().unwrap());
+        object.rules.insert(0, rule);
+        let pod = Pod {
+            key: ObjectKey::new("plant", "a"),
+            network: "plant".into(),
+            labels: Labels::new(),
+            namespace_labels: Labels::new(),
+        };
+        let pods = BTreeMap::from([(1_u8, pod)]);
+        let mut steering = crate::steering::plan(&site, &BTreeMap::new(), &pods);
+        let objects = BTreeMap::from([("plant".to_owned(), object)]);
+        let markings = plan(&site, &objects, &pods, &mut steering);
+        let bridged = markings
+            .iter()
+            .filter(|row| row.matches.starts_with("outport == \"macvrf-"));
+        bridged
+            .map(|row| row.matches.rsplit(" && ").next().unwrap().to_owned())
+            .collect()
+    }
+
+    #[test]
+    fn a_bridged_network_marks_packets_to_its_external_hosts_but_not_to_pods() {
+        let marked = |to| marked_hosts(testkit::mk_network().transport, to);
+        let (v4, v6) = ("ip4.dst == {10.171.0.128/25}", "ip6.dst == {fd71::200/120}");
+        assert_eq!(marked(None), [v4, v6]);
+        assert_eq!(marked(Some("10.0.0.0/8")), [v4]);
+        assert_eq!(
+            marked(Some("10.171.0.200/32")),
+            ["ip4.dst == {10.171.0.200/32}"]
+        );
+        assert!(marked(Some("10.171.0.0/25")).is_empty());
+        assert!(marked_hosts(Transport::Geneve, None).is_empty());
+    }
 }

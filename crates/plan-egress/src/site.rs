@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use model::egress::Exit;
+use model::pod_addresses::PodAddresses;
 use model::route::KernelRoute;
 use model::{Family, InterfaceAddr, NetworkName, NodeName, Prefix};
 use plan_node::{NetworkView, Snapshot};
@@ -37,6 +38,8 @@ pub(crate) struct Network {
     /// The peer of `router_port`.
     pub(crate) switch_port: String,
     pub(crate) subnets: Vec<Prefix>,
+    /// The switch port that leads to a bridged network's external hosts, and their addresses.
+    pub(crate) segment: Option<(String, Vec<Prefix>)>,
     /// The join addresses in use.
     pub(crate) join: Vec<Prefix>,
     /// The router's addresses on the transit switch. Empty without tunnels.
@@ -140,6 +143,10 @@ impl Network {
             router: view.cluster_router().to_string(),
             router_port: view.switch_router_port(),
             subnets: view.share.network.prefixes().collect(),
+            segment: plan_node::evpn::segment_port(view).map(|port| {
+                let pods = PodAddresses::of(&view.share.network);
+                (port, pods.external().to_vec())
+            }),
             switch_port: match view.layer2() {
                 Some(_) => model::nb::stotr(&view.switch()),
                 None => model::nb::stor(&view.switch()),

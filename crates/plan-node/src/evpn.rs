@@ -5,10 +5,12 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use model::evpn::{Addresses, Evpn, PORT};
 use model::nb::Owner;
+use model::pod_addresses::PodAddresses;
 use model::{NetworkName, NodeName, Prefix};
 
 use crate::build::north::rows_builder::RowsBuilder;
 use crate::build::north::topology::mac_vrf;
+use crate::datapath::Carrier;
 use crate::prefixes::except;
 use crate::snapshot::{NetworkView, Snapshot};
 use crate::{Declared, Plan};
@@ -155,7 +157,13 @@ fn segment(view: NetworkView<'_>) -> Option<Segment> {
     })
 }
 
-/// Keeps the pods of every network from sending VXLAN out of it. Any address may be a VTEP that would pass the frame to a tenant.
+/// The switch port that leads to the external hosts of a bridged network. `None` for any other network.
+#[must_use]
+pub fn segment_port(view: NetworkView<'_>) -> Option<String> {
+    (view.datapath().carrier == Carrier::MacVrf).then(|| mac_vrf::port(view))
+}
+
+/// Lets the pods of every network send VXLAN only to each other. Any other address may be a VTEP that would pass the frame to a tenant.
 pub fn guard(snapshot: &Snapshot, plan: &mut Plan) {
     for (name, view) in snapshot.here() {
         let Some(planned) = plan.north.get_mut(&Owner::Network(name.clone())) else {
@@ -163,7 +171,7 @@ pub fn guard(snapshot: &Snapshot, plan: &mut Plan) {
         };
         let (mut rows, own) = (
             RowsBuilder::of(view),
-            Vec::from_iter(view.share.network.prefixes()),
+            PodAddresses::of(&view.share.network).prefixes(),
         );
         for family in view.share.network.families() {
             let outside = except("dst", &[Prefix::all(family)], &own);

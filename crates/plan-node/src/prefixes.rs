@@ -3,23 +3,7 @@
 //! OVN expands `!=` into masks of single bits. Open vSwitch then cannot wildcard unrelated addresses, and each one causes upcalls.
 
 use model::address::Prefix;
-
-/// The fewest prefixes that cover what of `whole` is in none of `holes`.
-pub(crate) fn complement(whole: Prefix, holes: &[Prefix]) -> Vec<Prefix> {
-    let holes: Vec<Prefix> = holes
-        .iter()
-        .filter(|hole| hole.overlaps(&whole))
-        .copied()
-        .collect();
-    if holes.is_empty() {
-        return vec![whole];
-    }
-    if holes.iter().any(|hole| hole.contains(&whole)) {
-        return Vec::new();
-    }
-    let halves = (0..2).filter_map(|half| whole.subnet(half, whole.bits() + 1));
-    halves.flat_map(|half| complement(half, &holes)).collect()
-}
+pub(crate) use model::prefixes::subtract as complement;
 
 /// Matches if `field` (`src` or `dst`) is in one of `ranges`, which are of one family, and in none of `holes`.
 pub(crate) fn except(field: &str, ranges: &[Prefix], holes: &[Prefix]) -> String {

@@ -54,18 +54,7 @@ impl Block {
 /// The fewest prefixes that cover `block` without `exceptions`, in order.
 #[must_use]
 pub fn subtract(block: Prefix, exceptions: &[Prefix]) -> Vec<Prefix> {
-    let overlapping = exceptions.iter().filter(|e| e.overlaps(&block));
-    let overlapping: Vec<Prefix> = overlapping.copied().collect();
-    if overlapping.is_empty() {
-        return vec![block];
-    }
-    if overlapping.iter().any(|e| e.contains(&block)) {
-        return Vec::new();
-    }
-    let halves = (0..2).filter_map(|index| block.subnet(index, block.bits() + 1));
-    halves
-        .flat_map(|half| subtract(half, &overlapping))
-        .collect()
+    model::prefixes::subtract(block, exceptions)
 }
 
 #[cfg(test)]

@@ -169,12 +169,10 @@ pub(crate) fn denies_unknown_source(
     ranking: &Ranking,
     connection: &Connection<'_>,
 ) -> Option<(ObjectKey, usize)> {
-    let Connection {
-        pod, network, peer, ..
-    } = *connection;
-    index
-        .owner(network, peer.network())
-        .filter(|_| connection.direction == Direction::Ingress)?;
+    let Connection { pod, network, .. } = *connection;
+    if connection.direction != Direction::Ingress {
+        return None;
+    }
     ranking
         .candidates(&pod.namespace)
         .find_map(|(key, policy)| {

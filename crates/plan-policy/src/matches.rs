@@ -70,11 +70,20 @@ pub(crate) fn except_management(range: &ClusterSubnet) -> impl Iterator<Item = S
 }
 
 pub(crate) fn is_management(range: &ClusterSubnet, address: Prefix) -> bool {
+    has_offset(range, address, MANAGEMENT)
+}
+
+/// Whether an address is that of a gateway or of a management port.
+pub(crate) fn is_of_node(range: &ClusterSubnet, address: Prefix) -> bool {
+    has_offset(range, address, 1) || is_management(range, address)
+}
+
+fn has_offset(range: &ClusterSubnet, address: Prefix, offset: u128) -> bool {
     let subnet = Prefix::new(address.network(), range.host_len.max(range.cidr.bits()));
     range.cidr.contains(&address)
         && subnet
             .ok()
-            .and_then(|subnet| subnet.nth(MANAGEMENT))
+            .and_then(|subnet| subnet.nth(offset))
             .map(Prefix::host)
             == Some(address)
 }

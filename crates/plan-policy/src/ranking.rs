@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::address::ClusterSubnet;
+use model::pod_addresses::PodAddresses;
 use model::{Family, NetworkName, ObjectKey, Prefix};
 
 use crate::admin::{Action, AdminPolicy, AdminRule, Node, Tier, runs};
@@ -29,7 +29,7 @@ pub(crate) struct Ranking {
     pub(crate) nodes: BTreeMap<String, Node>,
     pub(crate) hosts: Hosts,
     pub(crate) subnets: BTreeMap<NetworkName, Vec<Prefix>>,
-    pub(crate) pod_ranges: BTreeMap<NetworkName, Vec<ClusterSubnet>>,
+    pub(crate) pod_ranges: BTreeMap<NetworkName, PodAddresses>,
     pub(crate) has_tiers: bool,
     /// By the name of a namespace, or by the key of a cluster-scoped policy, which has a colon.
     pub(crate) logging: BTreeMap<String, Logging>,
@@ -73,19 +73,25 @@ impl Ranking {
     }
 
     /// The destinations that a tier does not filter.
-    pub(crate) fn exempt(&self, tier: Tier, network: &NetworkName) -> &[Prefix] {
+    pub(crate) fn exempt(&self, tier: Tier, network: &NetworkName) -> Vec<Prefix> {
+        let pods = self.pod_ranges.get(network);
+        let external = pods.map(PodAddresses::external).unwrap_or_default();
         let subnets = self.subnets.get(network).filter(|_| tier == Tier::Firewall);
-        subnets.map_or(&[], Vec::as_slice)
+        let subnets = subnets.into_iter().flatten();
+        subnets
+            .flat_map(|subnet| cidr::subtract(*subnet, external))
+            .collect()
     }
 
     /// Whether a tier filters a destination. Management ports are nodes, although their addresses are in the pods' subnets.
     pub(crate) fn filters(&self, tier: Tier, network: &NetworkName, peer: Prefix) -> bool {
-        let mut ranges = self.pod_ranges.get(network).into_iter().flatten();
+        let pods = self.pod_ranges.get(network);
+        let ranges = pods.map(PodAddresses::ranges).unwrap_or_default();
         !self
             .exempt(tier, network)
             .iter()
             .any(|subnet| subnet.contains(&peer))
-            || ranges.any(|range| is_management(range, peer))
+            || ranges.iter().any(|range| is_management(range, peer))
     }
 
     /// Whether the subnets of this network are unknown, although those of others are. Deny rules then fail closed.
@@ -154,7 +160,7 @@ impl Ranking {
                 let ports = nodes.flat_map(|node| node.management(subjects.network));
                 exclude(
                     &mut traffic,
-                    self.exempt(policy.tier, subjects.network),
+                    &self.exempt(policy.tier, subjects.network),
                     ports.map(Prefix::host),
                 );
             }

@@ -10,9 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use model::address::ClusterSubnet;
-use model::{Family, NetworkName, ObjectKey};
+use model::node::addresses::MANAGEMENT;
+use model::{Family, NetworkName, ObjectKey, Prefix};
 
 use crate::admin::{Action, AdminPolicy, Tier};
+use crate::cidr;
 use crate::logging::Logger;
 use crate::matches::{except_management, on_every_node, one_of};
 use crate::peers::{Filter, PeerIndex};
@@ -133,27 +135,31 @@ impl Renderer<'_> {
         acls
     }
 
-    /// The pod's own network, which a firewall does not filter. Its management ports are nodes.
+    /// The pod addresses of the pod's own network, which a firewall does not filter. Its management ports are nodes.
     fn unfiltered(&mut self, tier: Tier, direction: Direction) -> Terms {
-        let Some(ranges) = self
+        let Some(pods) = self
             .ranking
             .pod_ranges
             .get(self.network)
             .filter(|_| tier == Tier::Firewall)
         else {
             let exempt = Peers {
-                blocks: self.ranking.exempt(tier, self.network).to_vec(),
+                blocks: self.ranking.exempt(tier, self.network),
                 ..Peers::default()
             };
             return self.peers(direction, Some(&exempt));
         };
         let term = |range: &ClusterSubnet| {
-            one_of(
-                &address_field(range.cidr.family(), direction),
-                except_management(range),
-            )
+            let field = address_field(range.cidr.family(), direction);
+            let mut holes = pods.external().to_vec();
+            if !holes.iter().any(|hole| hole.overlaps(&range.cidr)) {
+                return one_of(&field, except_management(range));
+            }
+            // Only a Layer 2 network has external hosts, and all nodes share its management address.
+            holes.extend(range.cidr.nth(MANAGEMENT).map(Prefix::host));
+            one_of(&field, cidr::subtract(range.cidr, &holes))
         };
-        ranges.iter().filter_map(term).collect()
+        pods.ranges().iter().filter_map(term).collect()
     }
 
     /// First fragments that may belong to a rule's ports. They have port 0 until the bridge is configured to read it.
@@ -174,9 +180,9 @@ impl Renderer<'_> {
     /// A pod can send before this node has seen its address, and after a forced deletion. Any Deny rule might select it.
     fn deny_unknown_sources(&mut self, rules: &[Resolved]) -> Vec<Acl> {
         let (direction, mut acls) = (Direction::Ingress, Vec::new());
-        let ranges = match self.ranking.pod_ranges.get(self.network) {
-            Some(ranges) => ranges.as_slice(),
-            None if self.ranking.lacks_ranges(self.network) => &[],
+        let (ranges, external) = match self.ranking.pod_ranges.get(self.network) {
+            Some(pods) => (pods.ranges(), pods.external()),
+            None if self.ranking.lacks_ranges(self.network) => Default::default(),
             None => return acls,
         };
         let in_range = (!ranges.is_empty()).then(|| Peers {
@@ -209,11 +215,12 @@ impl Renderer<'_> {
         if acls.is_empty() {
             return acls;
         }
-        let pods = Peers {
+        let peers = Peers {
             pods: vec![PodPeer::any().or_unknown()],
+            blocks: external.to_vec(),
             ..Peers::default()
         };
-        let mut known = self.peers(direction, Some(&pods));
+        let mut known = self.peers(direction, Some(&peers));
         known.extend(ranges.iter().filter_map(from_nodes));
         // These name no port group, so that all policies on a switch share one flow for each pod.
         let verdict = Verdict::Ranked(Rank::KNOWN_SOURCE);

@@ -9,6 +9,7 @@ from contextlib import ExitStack
 from functools import partial
 
 from . import admin, bypass, egress, features, lifecycle, metallb, paths, table, transport, variants
+from .bridged import evpn_bridged
 from .evpn import evpn, evpn_dual_homed
 from .lab import Lab, run
 from .layer2 import layer2_pods
@@ -54,7 +55,7 @@ STEPS = {
 }
 ON_REQUEST = transport.STEPS | egress.STEPS
 ON_REQUEST |= {step.__name__: step for step in (tenant_networks, layer2_pods, vrf_lite)}
-ON_REQUEST |= {step.__name__: step for step in (evpn, evpn_dual_homed)}
+ON_REQUEST |= {step.__name__: step for step in (evpn, evpn_bridged, evpn_dual_homed)}
 # ICMP errors are results here, so none may be suppressed.
 SETTINGS = """
     sysctl -q net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1

@@ -9,9 +9,11 @@ use kube::ResourceExt;
 use model::NetworkName;
 use model::address::ClusterSubnet;
 use model::node::addresses::NodeAddresses;
-use plan_policy::{AdminDecision, Planner};
+use model::pod_addresses::PodAddresses;
+use plan_policy::{AdminDecision, Connection, Planner};
 
 use super::flow::Check;
+use super::network::segments;
 use crate::snapshot::Snapshot;
 
 pub(super) fn load(snapshot: &Snapshot, client_node: Option<&str>, planner: &mut Planner) {
@@ -37,44 +39,53 @@ pub(super) fn load(snapshot: &Snapshot, client_node: Option<&str>, planner: &mut
     );
     let local = local_addresses(snapshot);
     let mut ranges: BTreeMap<NetworkName, Vec<ClusterSubnet>> = BTreeMap::new();
-    for (network, own) in addresses
-        .values()
-        .chain([&local])
-        .flat_map(|node| &node.subnets)
-    {
+    for (network, own) in addresses.values().flat_map(|node| &node.subnets) {
         let own = own.iter().map(|&cidr| ClusterSubnet {
             cidr,
             host_len: cidr.bits(),
         });
         ranges.entry(network.clone()).or_default().extend(own);
     }
-    planner.set_pod_ranges(&ranges);
+    let mut networks = BTreeMap::new();
+    for (name, own) in ranges {
+        networks.insert(name, PodAddresses::new(own, &[]));
+    }
+    for (name, segment) in segments(snapshot) {
+        networks.insert(name, segment.pods);
+    }
+    planner.set_pod_addresses(networks);
     planner.set_node_addresses(addresses);
     planner.set_local_node(client_node.unwrap_or_default(), local);
 }
 
 /// The addresses that every node has, including the management ports of Layer 2 networks.
 pub(super) fn local_addresses(snapshot: &Snapshot) -> NodeAddresses {
-    let layer2 = snapshot
-        .networks
-        .iter()
-        .map(api::read_cudn)
-        .filter_map(|object| {
-            let name = object.network_name();
-            let network = object
-                .network
-                .into_iter()
-                .find(|network| network.topology == model::network::Topology::Layer2)?;
-            Some((
-                name,
-                network.subnets.iter().map(|subnet| subnet.cidr).collect(),
-            ))
-        });
+    let layer2 = segments(snapshot).into_iter().map(|(name, segment)| {
+        let subnets = segment.pods.ranges().iter().map(|range| range.cidr);
+        (name, subnets.collect())
+    });
     let masquerade = snapshot
         .settings
         .iter()
         .flat_map(|settings| settings.gateway.masquerade_subnets.clone());
     decode::local_addresses(&Vec::from_iter(masquerade), layer2.collect())
+}
+
+/// The check for a client that nodes take for an unknown pod, such as an external host whose address is not reserved.
+pub(super) fn free_address(
+    planner: &Planner,
+    connection: &Connection<'_>,
+    name: &'static str,
+) -> Option<Check> {
+    let (key, rule) = planner.denies_free_address(connection)?;
+    let evidence = format!(
+        "denied by {key} (ingress[{rule}]), which drops all unknown pods; {} is among the network's pod addresses, but no pod has it",
+        connection.peer.network()
+    );
+    let fix = "Give an external host an address in the network's reservedSubnets.".to_owned();
+    let mut check = Check::denied(name, "AdminPolicyDenied", evidence, fix);
+    check.policies = vec![key.to_string()];
+    Some(check)
 }
 
 /// `name` is that of the check, and `field` that of the policy's rules.

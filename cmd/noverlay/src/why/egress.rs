@@ -20,12 +20,17 @@ pub(super) fn dscp_note(
         .filter(|_| source.node() != destination.node())?;
     let object = snapshot.egress_qos.get(&key.namespace)?;
     let pod = snapshot.pods.iter().find(|pod| key_of(*pod) == *key)?;
-    let (to, (index, dscp)) = destination
-        .addresses
-        .iter()
-        .find_map(|to| Some((to, object.decide(pod.labels(), *to)?)))?;
+    let segment = super::network::segments(snapshot).remove(source.network()?);
+    let (to, way, (index, dscp)) = destination.addresses.iter().find_map(|&to| {
+        let way = match segment.as_ref().filter(|own| own.pods.is_in_subnets(to)) {
+            None => "routed",
+            Some(own) if own.is_bridged && own.pods.is_external(to) => "bridged",
+            Some(_) => return None,
+        };
+        Some((to, way, object.decide(pod.labels(), to)?))
+    })?;
     Some(format!(
-        "EgressQoS {}/default (egress[{index}]) sets DSCP {dscp} on routed packets to {to}.",
+        "EgressQoS {}/default (egress[{index}]) sets DSCP {dscp} on {way} packets to {to}.",
         key.namespace
     ))
 }

@@ -3,11 +3,14 @@
 //! Invariant: a setting that no object shows stays unknown.
 //! Not here: anything about a particular node.
 
+use std::collections::BTreeMap;
+
 use api::node_routes::MODE_BUILD;
 use api::route_advertisements::RouteAdvertisements;
 use kube::ResourceExt;
 use model::intent::TargetVrf;
 use model::network::{IN_FORCE, Topology, Transport};
+use model::pod_addresses::PodAddresses;
 use model::user_network::tenant;
 use model::{NetworkName, ObjectKey, intent};
 use settings::{OvnTopology, Settings};
@@ -130,6 +133,32 @@ impl<'a> Network<'a> {
         let mut states = objects.map(api::read_pod_advertisement);
         !states.any(|state| state.accepted == Some(true))
     }
+}
+
+/// A Layer 2 network.
+pub(super) struct Segment {
+    pub(super) pods: PodAddresses,
+    /// Whether it has a MAC-VRF, and so external hosts.
+    pub(super) is_bridged: bool,
+}
+
+/// The Layer 2 networks. EVPN networks count only in build mode.
+pub(super) fn segments(snapshot: &Snapshot) -> BTreeMap<NetworkName, Segment> {
+    let has_evpn = !is_adopt_mode(snapshot);
+    let all = snapshot.networks.iter().filter_map(|object| {
+        let object = if has_evpn {
+            api::read_cudn_with_evpn(object)
+        } else {
+            api::read_cudn(object)
+        };
+        let network = object.network.as_ref().ok()?;
+        let segment = Segment {
+            pods: PodAddresses::declared(network),
+            is_bridged: model::evpn::Evpn::of(&object.annotations).is_some(),
+        };
+        (network.topology == Topology::Layer2).then(|| (object.network_name(), segment))
+    });
+    all.collect()
 }
 
 /// The RouteAdvertisements of a UserDefinedNetwork, as its NetworkAttachmentDefinition records them.

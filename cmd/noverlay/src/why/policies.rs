@@ -129,6 +129,10 @@ impl<'a> Policies<'a> {
         {
             return check.unless(outdated);
         }
+        let free = admin_policies::free_address(&self.planner.borrow(), &connection, name);
+        if let Some(check) = free {
+            return check.unless(self.doubt(node, false));
+        }
         let is_hairpin = end.addresses.iter().any(|own| Prefix::host(*own) == peer);
         let admin = self.lookup.decide(&self.planner.borrow(), &connection);
         let check = match admin.filter(|admin| !is_hairpin || admin.denies_hairpin()) {

@@ -4,6 +4,7 @@ pub(crate) mod cluster;
 mod faults;
 mod ovn_kubernetes;
 mod ports;
+mod segments;
 
 use serde_json::{Value, json};
 

@@ -609,3 +609,14 @@ fn the_host_sends_to_the_gateway_port_of_a_bridged_network_without_asking() {
         next_hops.map(|ip| format!("ovn-k8s-mp4 {ip} {gateway}"))
     );
 }
+
+#[test]
+fn pods_cannot_send_vxlan_to_the_external_hosts_of_their_segment() {
+    let mut view = bridged();
+    view.share.network.layer2.as_mut().unwrap().excluded = vec!["10.153.128.0/17".parse().unwrap()];
+    let snapshot = mk_snapshot(&view.node, std::slice::from_ref(&view.share));
+    let mut plan = plan_node::plan(&snapshot);
+    plan_node::evpn::guard(&snapshot, &mut plan);
+    let rows = format!("{:?}", plan.north);
+    assert!(rows.contains(" 10.152.0.0/16, 10.153.128.0/17, 10.154.0.0/15,"));
+}

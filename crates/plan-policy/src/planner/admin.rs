@@ -7,12 +7,14 @@ use std::sync::Arc;
 
 use model::address::ClusterSubnet;
 use model::node::addresses::NodeAddresses;
+use model::pod_addresses::PodAddresses;
 use model::{NetworkName, ObjectKey, Prefix};
 
 use super::{Applied, Planner};
 use crate::admin::{AdminPolicy, Node};
 use crate::decision::{self, AdminDecision, Connection};
 use crate::logging::{Logger, Logging};
+use crate::matches::is_of_node;
 use crate::peers::in_namespace;
 use crate::ranking::Subjects;
 use crate::render::{Member, Renderer};
@@ -108,14 +110,24 @@ impl Planner {
         }
     }
 
-    /// Like [`Self::set_subnets`]. Ingress Deny rules then also match the addresses in these ranges that no known pod has.
+    /// Calls [`Self::set_pod_addresses`] for networks without external hosts.
     pub fn set_pod_ranges(&mut self, ranges: &BTreeMap<NetworkName, Vec<ClusterSubnet>>) {
-        let subnets = ranges
+        let whole = ranges
             .iter()
-            .map(|(name, own)| (name.clone(), own.iter().map(|range| range.cidr).collect()));
+            .map(|(name, own)| (name.clone(), PodAddresses::new(own.clone(), &[])));
+        self.set_pod_addresses(whole.collect());
+    }
+
+    /// Sets each network's pod addresses. Firewalls do not filter them, and ingress Deny rules match those that no known pod has.
+    pub fn set_pod_addresses(&mut self, networks: BTreeMap<NetworkName, PodAddresses>) {
+        let subnets = networks.iter().map(|(name, pods)| {
+            let own = pods.ranges().iter().map(|range| range.cidr);
+            (name.clone(), own.collect())
+        });
         self.set_subnets(&subnets.collect());
-        if self.ranking.pod_ranges != *ranges {
-            self.ranking.pod_ranges.clone_from(ranges);
+        if self.ranking.pod_ranges != networks {
+            self.ranking.pod_ranges = networks;
+            self.invalidate_hairpins("");
             self.stale.extend(self.ranking.policies.keys().cloned());
         }
     }
@@ -136,7 +148,23 @@ impl Planner {
     /// The policy and index of an ingress rule that drops the connection while the server's node does not know the client pod.
     #[must_use]
     pub fn denies_unknown_source(&self, connection: &Connection<'_>) -> Option<(ObjectKey, usize)> {
+        self.index
+            .owner(connection.network, connection.peer.network())?;
         decision::denies_unknown_source(&self.index, &self.ranking, connection)
+    }
+
+    /// The policy and index of an ingress rule that drops the connection because its source is a pod address that no pod has.
+    #[must_use]
+    pub fn denies_free_address(&self, connection: &Connection<'_>) -> Option<(ObjectKey, usize)> {
+        let Connection { network, peer, .. } = *connection;
+        let (pods, ip) = (self.ranking.pod_ranges.get(network)?, peer.network());
+        let is_free = self.ranking.has_tiers
+            && peer == Prefix::host(ip)
+            && pods.is_in_subnets(ip)
+            && !pods.is_external(ip)
+            && !pods.ranges().iter().any(|range| is_of_node(range, peer))
+            && self.index.owner(network, ip).is_none();
+        decision::denies_unknown_source(&self.index, &self.ranking, connection).filter(|_| is_free)
     }
 
     pub(super) fn apply_admin(&mut self, key: &ObjectKey, policy: &AdminPolicy) -> Applied {

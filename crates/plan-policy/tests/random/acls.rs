@@ -124,7 +124,7 @@ fn comparison(planner: &Planner, direction: Direction, field: &str, values: Vec<
                         .copied()
                         .map(Prefix::host)
                         .collect(),
-                    None => vec![value.parse().unwrap()],
+                    None => vec![prefix(value)],
                 });
             let prefixes: Vec<Prefix> = prefixes.collect();
             assert!(
@@ -152,4 +152,9 @@ fn destination(field: &str, numbers: BTreeSet<u16>) -> Test {
             .destination
             .is_some_and(|(p, n)| p.ovn_name() == protocol && numbers.contains(&n))
     })
+}
+
+/// A prefix, or a single IPv4 address with its mask.
+fn prefix(value: &str) -> Prefix {
+    value.replace("/255.255.255.255", "/32").parse().unwrap()
 }

@@ -11,6 +11,7 @@ mod admin;
 mod budget;
 mod cluster;
 mod naive;
+mod segments;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -18,6 +18,14 @@ fn tenants_reach_only_their_own_hosts() {
 }
 
 #[test]
+fn policies_tell_the_hosts_of_a_bridged_network_from_its_pods() {
+    let script = "LAB up --nodes 2 --no-prove --wait 400 --settings cni-routed --families dual --datapath kernel || exit 1
+        set -- LAB
+        cd ../services && python3 -B -m traffic $1 $3 --only evpn_bridged";
+    drop(in_lab(LIMIT, script));
+}
+
+#[test]
 fn tenants_work_with_either_link_of_a_dual_homed_node() {
     let script = "LAB up --dual-homed --nodes 2 --no-prove --wait 400 --pod-network --families dual --datapath kernel || exit 1
         set -- LAB
