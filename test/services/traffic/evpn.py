@@ -194,7 +194,7 @@ def _faults_are_named(lab: Lab, router: Vtep) -> None:
 
 def _guide_networks_work(lab: Lab, router: Vtep) -> None:
     for name, kind, host in (
-        ("shop", "routed", router.routed_host(170)),
+        ("depot", "routed", router.routed_host(170)),
         ("plant", "bridged", router.bridged_host(171, ("10.171.0.200", "fd71::1"))),
     ):
         _follow(lab, f"Create a {kind} network")

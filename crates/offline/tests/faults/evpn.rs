@@ -21,7 +21,7 @@ fn guide(old: &str, new: &str) -> Objects {
             .read(block.split_once("\nEND\n").unwrap().0)
             .unwrap();
     }
-    for name in ["shop", "plant"] {
+    for name in ["depot", "plant"] {
         objects.get_mut("Namespace", name).unwrap()["metadata"]["labels"]["kubernetes.io/metadata.name"] =
             name.into();
     }
@@ -90,8 +90,8 @@ fn a_mistake_is_named_and_advertises_no_tenant() {
         ("targetVRF: auto", "", "needs spec.targetVRF auto"),
         ("172.30.0.100", "fd00:30::64", "IPv4 or unnumbered neighbor"),
         (
-            "{name: shop, labels: {fabric: evpn}}",
-            "{name: shop}",
+            "{name: depot, labels: {fabric: evpn}}",
+            "{name: depot}",
             "EVPNRouteAdvertisementsIsMissing",
         ),
     ] {
@@ -115,7 +115,7 @@ fn a_running_network_keeps_its_vni_and_its_vtep() {
         json!(["198.18.10.0/24", "10.128.0.0/16"]);
     assert!(
         format!("{:?}", settled(&mut objects))
-            .contains("which ClusterUserDefinedNetwork shop uses")
+            .contains("which ClusterUserDefinedNetwork depot uses")
     );
     assert_eq!(objects.get(NAD, "plant/plant"), None);
     assert_eq!(nodes_with(&objects, "vni 170"), 3);
