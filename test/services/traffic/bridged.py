@@ -99,8 +99,9 @@ def _next_hops_are_pinned_and_repaired(lab: Lab) -> None:
     # The gateway and the masquerade address, in both families.
     found = {node: pinned(node) for node in NODES}
     lab.check("next hops", [len(own) for own in found.values()], [4, 4])
-    for entry in found["n1"]:
-        lab.on("n1", "ip neighbor delete {dst} dev {dev}".format(**entry))
+    # The kernel forgets even permanent entries with their link.
+    for device in {entry["dev"] for entry in found["n1"]}:
+        lab.on("n1", f"ip link set {device} down")
     lab.eventually("repaired next hops", partial(count, "n1"), 4)
 
 
