@@ -1,4 +1,4 @@
-//! The objects and the node's networks, which both loops follow.
+//! The objects and the node's networks, which all loops follow.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -1,6 +1,7 @@
-//! The node-agent's component for EgressIP, EgressService and EgressQoS: one loop steers the node's pods, and one hosts its addresses.
+//! The node-agent's component for EgressIP, EgressService and EgressQoS: one loop steers the node's pods, one hosts its addresses,
+//! and one deletes the connections of pods that no longer use them.
 //!
-//! Without such objects, both remove what is left, close their database sessions and watch nothing else.
+//! Without such objects, they remove what is left, close their database sessions and watch nothing else.
 //! Not here: decisions (`plan-egress`).
 
 mod admission;
@@ -14,8 +15,10 @@ mod north;
 mod optional;
 mod pods;
 mod removal;
+mod senders;
 mod steering;
 mod survey;
+mod sweeping;
 mod switch;
 
 use std::sync::Arc;
@@ -48,6 +51,7 @@ pub fn start(
     let task = async move {
         tokio::join!(
             steering::run(&context, south, inputs.clone(), progress, steers),
+            sweeping::run(&context, inputs.clone()),
             hosting::run(&context, inputs, hosts)
         );
     };

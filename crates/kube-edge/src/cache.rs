@@ -108,7 +108,8 @@ impl<T: Clone> Cache<T> {
     }
 
     /// Whether the map may be old: the watch has failed, and has neither said anything since nor been silent for long enough.
-    pub(crate) fn failing(&self) -> bool {
+    #[must_use]
+    pub fn failing(&self) -> bool {
         *self.failing.borrow()
     }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
+use model::egress::Slot;
 use netlink_packet_core::{
     NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR, NetlinkBuffer, NlasIterator,
 };
@@ -17,9 +18,12 @@ const GET: u16 = 0x0101;
 const DELETE: u16 = 0x0102;
 const CTA_TUPLE_ORIG: u16 = 1;
 const CTA_TUPLE_REPLY: u16 = 2;
+const CTA_MARK: u16 = 8;
 const CTA_ZONE: u16 = 18;
+const CTA_MARK_MASK: u16 = 21;
 const CTA_TUPLE_IP: u16 = 1;
 const CTA_TUPLE_PROTO: u16 = 2;
+const CTA_TUPLE_ZONE: u16 = 3;
 const CTA_IP_V4_SRC: u16 = 1;
 const CTA_IP_V4_DST: u16 = 2;
 const CTA_IP_V6_SRC: u16 = 3;
@@ -59,11 +63,49 @@ pub fn delete_udp(destinations: &BTreeSet<SocketAddr>) -> io::Result<usize> {
 /// # Errors
 /// If the kernel refuses to list or delete entries.
 pub fn delete(is_selected: impl Fn(&Entry) -> bool) -> io::Result<usize> {
+    delete_listed(&[0; HEADER], |entry| {
+        decode(entry).is_some_and(|entry| is_selected(&entry))
+    })
+}
+
+/// Deletes the selected entries of the egress devices. Returns how many it found.
+///
+/// `is_selected` gets an entry's slot, its source, and the address that this is translated to. The kernel lists only entries with
+/// the mark of a slot, but only the zone of the original direction proves that an entry is a device's.
+///
+/// # Errors
+/// If the kernel refuses to list or delete entries.
+pub fn delete_egress(
+    mut is_selected: impl FnMut(Slot, IpAddr, IpAddr) -> bool,
+) -> io::Result<usize> {
+    let mask = !u32::from(Slot::LAST.number());
+    let mut filter = vec![0; HEADER];
+    for (kind, value) in [(CTA_MARK, Slot::FIRST_MARK), (CTA_MARK_MASK, mask)] {
+        filter.extend(8_u16.to_ne_bytes());
+        filter.extend(kind.to_ne_bytes());
+        filter.extend(value.to_be_bytes());
+    }
+    delete_listed(&filter, |entry| {
+        let found = slot_of(entry).zip(decode(entry));
+        found.is_some_and(|(slot, entry)| {
+            is_selected(slot, entry.original.0.ip(), entry.reply.1.ip())
+        })
+    })
+}
+
+fn slot_of(entry: &[u8]) -> Option<Slot> {
+    let original = attribute(entry.get(HEADER..)?, CTA_TUPLE_ORIG)?;
+    let zone = <[u8; 2]>::try_from(attribute(original, CTA_TUPLE_ZONE)?).ok()?;
+    Slot::new(u16::from_be_bytes(zone).checked_sub(model::numbers::zone::EGRESS)?)
+}
+
+/// `filter` is the payload of the dump request.
+fn delete_listed(filter: &[u8], mut is_selected: impl FnMut(&[u8]) -> bool) -> io::Result<usize> {
     let mut socket = Socket::new(NETLINK_NETFILTER)?;
     socket.bind_auto()?;
     let mut entries = Vec::new();
-    request(&socket, GET, NLM_F_DUMP, &[0; HEADER], |entry| {
-        if decode(entry).is_some_and(|entry| is_selected(&entry)) {
+    request(&socket, GET, NLM_F_DUMP, filter, |entry| {
+        if is_selected(entry) {
             entries.push(entry.to_vec());
         }
     })?;

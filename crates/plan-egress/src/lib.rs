@@ -4,7 +4,7 @@
 //!  pod -> cluster router policy -> transit switch -> the address's own port -> egress node's kernel: SNAT -> its routes
 //! ```
 //!
-//! The port identifies the address, so an egress node needs no knowledge of pods, and every gateway mode uses the same path.
+//! The port identifies the address, so an egress node forwards without knowledge of pods, and every gateway mode uses the same path.
 //! Invariant: a selected pod's external traffic reaches such a port or is dropped.
 
 pub mod claims;
@@ -13,6 +13,7 @@ pub mod hosting;
 pub mod neighbor;
 pub mod qos;
 mod site;
+pub mod stale;
 pub mod steering;
 #[cfg(test)]
 mod tests;

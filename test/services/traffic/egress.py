@@ -2,12 +2,13 @@
 
 import re
 import time
+from contextlib import ExitStack
 from functools import cache, partial
 from itertools import product
 
 from . import metallb
 from .lab import NODES, Lab, Object, underlay
-from .sockets import LARGE, SILENCE, Pair, Peer, protocols, serve
+from .sockets import LARGE, SILENCE, TIMEOUT, Pair, Peer, protocols, serve
 from .transport import reports
 
 LABEL = "k8s.ovn.org/egress-assignable"
@@ -118,6 +119,35 @@ def egress_ip(lab: Lab) -> None:
     _delete(lab, ON_SEGMENT)
 
 
+def egress_leftovers(lab: Lab) -> None:
+    """A pod ends while the egress node's agent is down, and a UDP peer keeps its entries alive."""
+    _assign_to_n2(lab, ON_SEGMENT)
+    pods = [lab.pod, lab.add_pod("fresh", "n1")]
+    with ExitStack() as stack:
+        flows = []
+        for ip in SERVER:
+            peer = stack.enter_context(lab.outside.open("UDP", ip))
+            peer.settimeout(TIMEOUT)
+            peer.bind((ip, 5060))
+            for pod in pods:
+                client = stack.enter_context(pod.open("UDP", ip))
+                client.sendto(b"x", (ip, 5060))
+                flows.append((peer, peer.recvfrom(9)[1]))
+
+        def tracked() -> list[bool]:
+            for peer, to in flows:
+                peer.sendto(b"x", to)
+            shown = lab.on("n2", "for f in 4 6; do conntrack -L -f ipv$f -p udp --dport 5060; done")
+            return [f"src={ip} " in shown for pod in pods for ip in pod.addresses]
+
+        with lab.reconfigured("n2", "", ""):
+            lab.check("entries of both pods", tracked(), [True] * 4)
+            lab.call("pod", "remove", "fresh", "-n", "default")
+            lab.check("entries without the node-agent", tracked(), [True] * 4)
+        lab.eventually("entries of the remaining pod", tracked, [True, True, False, False])
+    _delete(lab, ON_SEGMENT)
+
+
 def _advertisement(lab: Lab) -> list[Object]:
     profile = {"name": "out", "transmitInterval": 300, "receiveInterval": 300}
     session = {"asn": 65000, "bfdProfile": "out", "connectTime": "2s"}
@@ -154,4 +184,4 @@ def egress_bgp(lab: Lab) -> None:
         lab.kubectl("delete -n frr-k8s-system routeadvertisements/out frrconfiguration/out")
 
 
-STEPS = {step.__name__: step for step in (egress_ip, egress_bgp)}
+STEPS = {step.__name__: step for step in (egress_ip, egress_leftovers, egress_bgp)}

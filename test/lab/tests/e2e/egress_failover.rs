@@ -10,5 +10,5 @@ fn assigned_addresses_work_and_fail_over_without_an_overlay() {
 #[test]
 fn assigned_addresses_work_and_fail_over_on_geneve() {
     let lab = ["--transport", "geneve", "--gateway-mode", "local"];
-    crate::services::every_path_works(&lab, &["--only", "egress_ip"]);
+    crate::services::every_path_works(&lab, &["--only", "egress_ip", "egress_leftovers"]);
 }
