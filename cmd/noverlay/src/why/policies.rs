@@ -120,18 +120,8 @@ impl<'a> Policies<'a> {
             return Check::unknown(name, evidence);
         };
         let outdated = doubts::outdated(self.diagnosis, node);
-        let guard = self
-            .fabric
-            .as_ref()
-            .filter(|_| direction == Direction::Egress);
-        if let Some(check) =
-            guard.and_then(|guard| fabric::check(self.snapshot, guard, &connection, name))
-        {
-            return check.unless(outdated);
-        }
-        let free = admin_policies::free_address(&self.planner.borrow(), &connection, name);
-        if let Some(check) = free {
-            return check.unless(self.doubt(node, false));
+        if let Some(check) = self.guards(node, &connection) {
+            return check;
         }
         let is_hairpin = end.addresses.iter().any(|own| Prefix::host(*own) == peer);
         let admin = self.lookup.decide(&self.planner.borrow(), &connection);
@@ -157,6 +147,17 @@ impl<'a> Policies<'a> {
             check.policies.push(key.to_string());
         }
         check
+    }
+
+    /// The check of a guard that drops the connection before any policy's rules apply.
+    fn guards(&self, node: &str, connection: &Connection<'_>) -> Option<Check> {
+        let (name, _) = words(connection.direction);
+        if connection.direction == Direction::Egress {
+            let check = fabric::check(self.snapshot, self.fabric.as_ref()?, connection, name)?;
+            return Some(check.unless(doubts::outdated(self.diagnosis, node)));
+        }
+        let check = admin_policies::free_address(&self.planner.borrow(), connection, name)?;
+        Some(check.unless(self.doubt(node, false)))
     }
 
     fn dns_doubt(
