@@ -5,6 +5,7 @@ pub mod conntrack;
 pub mod events;
 pub mod faults;
 pub mod nft;
+pub mod port_groups;
 pub mod ports;
 pub mod readiness;
 pub mod resync;

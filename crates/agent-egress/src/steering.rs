@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_core::port_groups::Deletions;
 use agent_core::readiness::Check;
+use agent_core::sequence::Increments;
 use agent_core::transact::transact;
 use agent_core::{Context, resync, sequence};
 use ovsdb::{Client, ClientConfig, Uuid};
@@ -28,9 +30,12 @@ pub(crate) async fn run(
 ) {
     let mut outcomes = Outcomes::new(check);
     loop {
+        let north = context.connect_north(north::monitor());
         let session = Session {
             context,
-            north: context.connect_north(north::monitor()),
+            deletions: Deletions::new(&context.north),
+            increments: Increments::new(north.clone()),
+            north,
             south: sequence::connect_south(south.clone()),
             wake: Arc::default(),
             pods: None,
@@ -49,6 +54,8 @@ struct Session<'a> {
     context: &'a Context,
     north: Client,
     south: Client,
+    deletions: Deletions,
+    increments: Increments,
     wake: Arc<Notify>,
     /// `None` without EgressIPs.
     pods: Option<Pods>,
@@ -71,12 +78,13 @@ impl Session<'_> {
             let obstacle = result.as_ref().err().map(|error| Chain(error).to_string());
             progress.send_replace(Progress { settled, obstacle });
             let pause = outcomes.record(&result).unwrap_or(resync::PERIOD);
-            if result.is_ok() && self.pods.is_none() {
+            if result.is_ok() && self.pods.is_none() && !self.deletions.is_pending() {
                 return;
             }
             tokio::select! {
                 () = inputs.changed() => {}
                 () = self.wake.notified() => {}
+                () = self.deletions.due() => {}
                 Ok(()) = north.changed() => {}
                 Ok(()) = south.changed() => {}
                 () = tokio::time::sleep(pause) => {}
@@ -127,10 +135,13 @@ impl Session<'_> {
         });
         let transaction = self
             .north
-            .with_replica(|replica| north::diff(replica, &plan.rows, &markings, &unknown))
+            .with_replica(|replica| {
+                north::diff(replica, &plan.rows, &markings, &unknown)
+                    .map(|transaction| self.deletions.defer(replica, transaction))
+            })
             .ok_or_else(offline)??;
         if !transaction.is_empty() {
-            let transaction = sequence::increment(transaction).comment("noverlay: EgressIPs");
+            let transaction = transaction.comment("noverlay: EgressIPs");
             transact(
                 "north",
                 &self.north,
@@ -161,9 +172,9 @@ impl Session<'_> {
             .ok_or_else(offline)?;
         let before = std::mem::take(&mut self.written);
         for pod in selected {
-            let needed = before
-                .get(&pod)
-                .map_or(current, |needed| current.min(*needed));
+            // A recreated database counts from zero again.
+            let known = before.get(&pod).filter(|needed| **needed <= current + 1);
+            let needed = known.map_or_else(|| self.increments.request(current), |needed| *needed);
             settled.extend((reached >= Some(needed)).then(|| pod.clone()));
             self.written.insert(pod, needed);
         }

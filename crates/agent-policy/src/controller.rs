@@ -4,7 +4,7 @@
 //! therefore never unprotected, and concurrent admissions share a transaction without a delay.
 //!
 //! ovn-controller reports a port as installed without knowing that ACLs for it are still on their way through ovn-northd.
-//! An admission therefore increments `nb_cfg`, and completes when `sb_cfg` has caught up. After a failed Southbound
+//! An admission therefore has `nb_cfg` incremented, and completes when `sb_cfg` has caught up. After a failed Southbound
 //! transaction, ovn-northd 25.03.0 can advance `sb_cfg` before its retry commits, so the Southbound copy of `nb_cfg` must agree.
 
 use std::sync::Arc;
@@ -12,9 +12,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use agent_core::Context;
+use agent_core::port_groups::Deletions;
 use agent_core::readiness::Check;
 use agent_core::resync::Resync;
-use agent_core::sequence;
+use agent_core::sequence::{self, Increments};
 use agent_core::transact::TransactionFailed;
 use ovsdb::{AccessError, Client, ClientConfig, OpResult, Replica, Transaction};
 use plan_policy::Planner;
@@ -66,6 +67,8 @@ pub(crate) struct Controller {
     /// The list of administrator policies that admissions wait for.
     unlisted: Option<String>,
     tracker: Tracker,
+    deletions: Deletions,
+    increments: Increments,
     reporter: Reporter,
     /// Admissions that wait for their ports or for a transaction.
     pending: Vec<Request>,
@@ -84,11 +87,14 @@ impl Controller {
         requests: mpsc::UnboundedReceiver<Request>,
     ) -> Result<Self, prometheus::Error> {
         let wake = Arc::default();
+        let client = context.connect_north(north::monitor());
         Ok(Self {
             south: south.map(sequence::connect_south),
             reporter: Reporter::new(context)?,
             context: context.clone(),
-            client: context.connect_north(north::monitor()),
+            deletions: Deletions::new(&context.north),
+            increments: Increments::new(client.clone()),
+            client,
             inputs: Inputs::watch(&context.kube, &context.node, &wake),
             wake,
             dns: Arc::default(),
@@ -142,6 +148,7 @@ impl Controller {
                 tokio::select! {
                     () = self.wake.notified() => {}
                     () = definitions.changed() => {}
+                    () = self.deletions.due() => {}
                     Ok(()) = status.changed() => {}
                     Ok(()) = south.changed() => {}
                     Ok(()) = misses_lookups.changed() => self.planner.set_misses_lookups(*misses_lookups.borrow()),
@@ -257,12 +264,12 @@ impl Controller {
             for request in &self.pending {
                 request.waits_for(ANSWER);
             }
-            transaction = sequence::increment(transaction);
             transaction = transaction.select(GLOBAL, Vec::new(), &["nb_cfg"]);
         }
         if !transaction.is_empty()
-            && let Some(sequence) = self.write(transaction).await?
+            && let Some(current) = self.write(transaction).await?
         {
+            let sequence = self.increments.request(current);
             for request in self.pending.extract_if(.., |request| is_planned(request)) {
                 request.waits_for("ovn-northd to update the Southbound database");
                 self.committed.push((sequence, request));
@@ -317,13 +324,14 @@ impl Controller {
         self.inputs.adjust_remote(&mut self.planner);
         let is_complete = self.inputs.is_complete();
         let transaction = self.tracker.diff(replica, &self.planner, is_complete)?;
+        let transaction = self.deletions.defer(replica, transaction);
         if !self.planner.has_logging() {
             return Ok(transaction);
         }
         north::meter::ensure(transaction, replica, self.log_rate.load(Ordering::Relaxed))
     }
 
-    /// Returns the new `nb_cfg` if the transaction selects it. The server sends its monitor updates before its reply, so the
+    /// Returns `nb_cfg` if the transaction selects it. The server sends its monitor updates before its reply, so the
     /// next pass sees the result.
     async fn write(&self, transaction: Transaction) -> Result<Option<i64>, TransactionFailed> {
         let transaction = transaction.comment("noverlay: network policies");

@@ -43,7 +43,7 @@ pub(crate) async fn run(context: Context, policies: Client, state: Arc<State>) {
         );
         tokio::join!(
             resolvers::run(&context, &state),
-            guard::run(&context, &north, &state),
+            guard::run(&north, &state),
             capture::run(&context, &state),
             lookups::run(&context, &state)
         );

@@ -11,6 +11,7 @@ mod switches;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_core::port_groups::Deletions;
 use agent_core::readiness::Check;
 use agent_core::transact::transact;
 use agent_core::{COMPONENT, Context};
@@ -48,6 +49,7 @@ pub enum Wanted {
 struct Guard {
     context: Context,
     client: Client,
+    deletions: Deletions,
     peers: Peers,
     exempt: Cache<()>,
     /// The destinations, and the nodes and the revision of `peers` that they were made from.
@@ -69,6 +71,7 @@ pub fn start(
     let mut check = Check::new(NAME, &context.readiness);
     let mut guard = Guard {
         client: context.connect_north(monitor()),
+        deletions: Deletions::new(&context.north),
         peers: Peers::watch(
             &context.kube,
             &installed,
@@ -103,6 +106,7 @@ pub fn start(
             tokio::select! {
                 () = wake.notified() => {}
                 () = installed.changed() => {}
+                () = guard.deletions.due() => {}
                 Ok(()) = status.changed() => {}
                 Ok(()) = wanted.changed() => {}
                 () = tokio::time::sleep(RETRY), if cause.is_some() => {}
@@ -153,8 +157,12 @@ impl Guard {
                 self.fabric = (fabric, wanted.clone(), revision);
             }
         }
-        let diff = |replica: &Replica| self.diff(replica, wanted != Wanted::Off, missing.is_none());
-        let Some(transaction) = self.client.with_replica(diff).transpose()? else {
+        let client = self.client.clone();
+        let diff = |replica: &Replica| {
+            self.diff(replica, wanted != Wanted::Off, missing.is_none())
+                .map(|transaction| self.deletions.defer(replica, transaction))
+        };
+        let Some(transaction) = client.with_replica(diff).transpose()? else {
             return Ok(Some(
                 "waiting for a connection to the Northbound database".to_owned(),
             ));

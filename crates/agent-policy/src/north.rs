@@ -298,6 +298,10 @@ impl Tracker {
                 self.groups.postponed.insert(name.clone());
                 continue;
             }
+            // A deletion takes several transactions.
+            if desired.is_none() && actual.is_some() {
+                self.groups.postponed.insert(name.clone());
+            }
             transaction = diff::port_group(transaction, name, planner, actual, replica)?;
         }
         Ok(transaction)

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_core::Context;
+use agent_core::port_groups::Deletions;
 use agent_core::readiness::Check;
 use agent_core::resync::Resync;
 use agent_core::transact::{TransactionFailed, transact};
@@ -58,6 +59,7 @@ enum Error {
 pub(crate) struct Controller {
     context: Context,
     north: Client,
+    deletions: Deletions,
     caches: Caches,
     claims: Claims,
     node: NodeReceiver,
@@ -96,6 +98,7 @@ impl Controller {
             caches: Caches::start(context.kube.clone(), context.node.clone()),
             context: context.clone(),
             north,
+            deletions: Deletions::new(&context.north),
             claims: Claims::default(),
             ingress,
             health: HealthChecks::new(Proxy::new(&context.readiness, &node)),
@@ -161,6 +164,7 @@ impl Controller {
             let event = async {
                 tokio::select! {
                     () = self.caches.changed() => {}
+                    () = self.deletions.due() => {}
                     Ok(()) = status.changed() => {}
                     Ok(()) = networks.changed() => {}
                     Ok(()) = node.changed() => {}
@@ -242,6 +246,10 @@ impl Controller {
     async fn exempt_pods(&mut self, networks: &Networks) -> Result<(), Error> {
         let transaction =
             self.read(|replica| unrestricted::update(replica, networks, &self.node_ports.ports))?;
+        let defer = |replica: &Replica| self.deletions.defer(replica, transaction);
+        let Some(transaction) = self.north.with_replica(defer) else {
+            return Ok(());
+        };
         if !transaction.is_empty() {
             self.transact(&transaction.comment("noverlay: pods without policies"))
                 .await?;
@@ -427,12 +435,9 @@ impl Controller {
     }
 
     async fn commit(&mut self, mut batch: Batch) -> Result<(), Error> {
-        let Some(mut transaction) = batch.take_transaction() else {
+        let Some(transaction) = batch.take_transaction() else {
             return Ok(());
         };
-        if !batch.new_udp.is_empty() {
-            transaction = self.read(|replica| ovn::in_force::counted(replica, transaction))?;
-        }
         self.transact(&transaction).await?;
         self.written.append(&mut batch.touched);
         if !batch.new_udp.is_empty() {

@@ -25,7 +25,7 @@ pub(crate) const LOAD_BALANCER: &str = "Load_Balancer";
 pub(crate) fn monitor() -> Vec<MonitorTable> {
     let columns = ["vips", "protocol", "selection_fields", "options"];
     let balancers = MonitorTable::new(LOAD_BALANCER, &columns).or(acls::is_managed());
-    let counters = MonitorTable::new("NB_Global", &["nb_cfg", "hv_cfg"]);
+    let counters = MonitorTable::new("NB_Global", &["nb_cfg", "sb_cfg", "hv_cfg"]);
     let tables = [balancers, counters, acls::monitor()].into_iter();
     tables.chain(groups::monitor()).collect()
 }

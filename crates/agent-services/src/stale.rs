@@ -19,7 +19,7 @@ use tokio::time::Instant;
 /// cache so that this takes less than two seconds.
 const REVALIDATION: Duration = Duration::from_secs(2);
 
-/// Receives VIPs once their transaction, which must increment `nb_cfg`, is committed.
+/// Receives VIPs once their transaction is committed.
 pub(crate) type NewVips = mpsc::UnboundedSender<BTreeSet<Frontend>>;
 
 /// Also returns the task that flushes. `socket` is the management socket of a bridge.
@@ -34,7 +34,7 @@ pub(crate) fn flusher(north: Client, socket: PathBuf) -> (NewVips, impl Future<O
                     vips.append(&mut more);
                 }
                 // Before the flows are installed, the next packet would recreate the entry.
-                sequence::installed(&north).await;
+                sequence::confirm(&north).await;
                 flush(socket, &Vec::from_iter(vips.iter().map(filter))).await;
                 let filters = vips.iter().map(untranslated).collect();
                 drop(repeat.send((Instant::now() + REVALIDATION, filters)));

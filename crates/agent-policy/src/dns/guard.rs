@@ -1,13 +1,13 @@
 //! Follows for which ports and resolvers OVN drops forged answers. Only their answers can allow an address.
 
-use agent_core::{Context, sequence, transact::transact};
-use ovsdb::{Client, Transaction};
+use agent_core::sequence;
+use ovsdb::Client;
 
-use super::sets::{RETRY, stored_resolvers};
+use super::sets::stored_resolvers;
 use super::state::{Guarded, State, publish};
 
 /// Removals apply at once, and additions after ovn-controller has installed them.
-pub(super) async fn run(context: &Context, north: &Client, state: &State) {
+pub(super) async fn run(north: &Client, state: &State) {
     let (mut written, mut status) = (state.written.subscribe(), north.watch());
     let stored = || {
         let resolvers = north.with_replica(stored_resolvers)?;
@@ -25,14 +25,14 @@ pub(super) async fn run(context: &Context, north: &Client, state: &State) {
         }
         if pending.is_none() {
             let grown = now.filter(|now| *now != *state.guarded.borrow());
-            pending = grown.map(|wanted| Box::pin(confirm(context, north, wanted)));
+            pending = grown.map(|wanted| Box::pin(confirm(north, wanted)));
         }
         tokio::select! {
             _ = written.changed() => {}
             Ok(()) = status.changed() => {}
             Some(confirmed) = async { Some(pending.as_mut()?.await) } => {
                 pending = None;
-                if let Some((confirmed, now)) = confirmed.zip(stored()) {
+                if let Some(now) = stored() {
                     publish(&state.guarded, confirmed.common(&now));
                 }
             }
@@ -41,15 +41,7 @@ pub(super) async fn run(context: &Context, north: &Client, state: &State) {
 }
 
 /// It has no time limit, because each new attempt would add work for a slow OVN.
-async fn confirm(context: &Context, north: &Client, wanted: Guarded) -> Option<Guarded> {
-    let transaction = sequence::increment(Transaction::new("OVN_Northbound"));
-    if transact("north", north, &transaction, &context.transactions)
-        .await
-        .is_err()
-    {
-        tokio::time::sleep(RETRY).await;
-        return None;
-    }
-    sequence::installed(north).await;
-    Some(wanted)
+async fn confirm(north: &Client, wanted: Guarded) -> Guarded {
+    sequence::confirm(north).await;
+    wanted
 }

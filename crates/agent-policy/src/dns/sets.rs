@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use agent_core::{Context, sequence, transact::transact};
+use agent_core::{Context, sequence::Increments, transact::transact};
 use model::Family;
 use ovsdb::{
     AccessError, Client, Condition, Datum, MonitorTable, Record, Replica, Transaction, Uuid,
@@ -29,14 +29,14 @@ type Rows<'a> = BTreeMap<&'a str, (Uuid, &'a Record)>;
 pub(super) fn connect(context: &Context) -> Client {
     let is_own = Condition::includes("external_ids", Datum::map([diff::DNS_OWNER]));
     context.connect_north(vec![
-        MonitorTable::new(GLOBAL, &["nb_cfg", "hv_cfg"]),
+        MonitorTable::new(GLOBAL, &["nb_cfg", "sb_cfg", "hv_cfg"]),
         MonitorTable::new(ADDRESS_SET, &["name", "addresses", "external_ids"]).or(is_own),
     ])
 }
 
 pub(super) async fn run(context: &Context, north: &Client, policies: &Client, state: &State) {
     drop(state.groups.subscribe().wait_for(Option::is_some).await);
-    let mut status = north.watch();
+    let (mut status, increments) = (north.watch(), Increments::new(north.clone()));
     let (mut addresses, mut resolvers) = (state.addresses.subscribe(), state.resolvers.subscribe());
     let (mut sweep, mut warned) = (tokio::time::interval(SWEEP), WarnOnce::default());
     sweep.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -54,7 +54,7 @@ pub(super) async fn run(context: &Context, north: &Client, policies: &Client, st
         if is_sweep {
             delete_unused(context, north, policies, state).await;
         }
-        if let Err(cause) = write(context, north, state, is_sweep).await {
+        if let Err(cause) = write(context, north, &increments, state, is_sweep).await {
             warned.warn(
                 (),
                 format!("cannot write the addresses of DNS names: {cause}"),
@@ -141,6 +141,7 @@ async fn evict(state: &State) {
 async fn write(
     context: &Context,
     north: &Client,
+    increments: &Increments,
     state: &State,
     is_sweep: bool,
 ) -> Result<(), String> {
@@ -160,13 +161,14 @@ async fn write(
         .ok_or("the Northbound database is not connected")?
         .map_err(|error| Chain(&error).to_string())?;
     if !transaction.is_empty() {
-        let transaction = sequence::increment(transaction).comment("noverlay: DNS names");
+        let transaction = transaction.comment("noverlay: DNS names");
         transact("north", north, &transaction, &context.transactions)
             .await
             .map_err(|error| Chain(&error).to_string())?;
+        increments.after_write();
     }
     if *state.installed.borrow() < revision {
-        let installed = timeout(MAX_HOLD, sequence::installed(north)).await;
+        let installed = timeout(MAX_HOLD, increments.installed()).await;
         installed.map_err(|_| format!("OVN has not installed them within {MAX_HOLD:?}"))?;
         publish(&state.installed, revision);
     }
