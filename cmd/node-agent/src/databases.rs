@@ -3,6 +3,7 @@
 //! a server or a file that is not there yet is waited for.
 //! Not here: sessions (`ovsdb`).
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -42,6 +43,12 @@ pub(crate) fn south(settings: &Settings) -> anyhow::Result<ClientConfig> {
     let address = &settings.ovn_south;
     config(address, ovn::south::DATABASE, ovn::south::monitor())
         .with_context(|| format!("[ovnsouth] address = {address:?}"))
+}
+
+/// The Southbound database whose socket is next to the Northbound one, as OVN-Kubernetes runs it.
+pub(crate) fn south_in(directory: &Path) -> anyhow::Result<ClientConfig> {
+    let address = format!("unix:{}", directory.join("ovnsb_db.sock").display());
+    config(&address, ovn::south::DATABASE, Vec::new())
 }
 
 /// The configuration database of the local Open vSwitch.

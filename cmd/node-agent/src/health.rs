@@ -9,14 +9,15 @@ mod monitor;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_core::sequence;
 use anyhow::Context;
 use daemon::Daemon;
 use futures::FutureExt;
 use ovn::progress::{self, Progress};
-use ovsdb::{Client, ClientConfig, MonitorTable, Transaction};
+use ovsdb::{Client, ClientConfig, MonitorTable};
 use prometheus::{IntGaugeVec, Opts};
-use telemetry::{Chain, Readiness};
-use tokio::sync::Notify;
+use telemetry::Readiness;
+use tokio::sync::{Notify, watch};
 use tokio::time::MissedTickBehavior;
 
 pub(crate) use self::monitor::{AgentState, Database, Health, OvnState, Unready};
@@ -76,10 +77,12 @@ struct Observer {
     south: Option<Sessions>,
     switch: Sessions,
     readiness: Readiness,
+    /// A lasting difference between the Northbound and Southbound rows.
+    missing_rules: watch::Receiver<Option<String>>,
 }
 
 impl Observer {
-    fn new(sources: &Sources, readiness: Readiness) -> anyhow::Result<Self> {
+    fn new(daemon: &mut Daemon, sources: &Sources) -> anyhow::Result<Self> {
         let settings = &sources.settings;
         let north = databases::north(settings, &sources.node)?;
         let south = match &sources.mode {
@@ -96,7 +99,8 @@ impl Observer {
             north: Sessions::new(&sources.north, north, global),
             south,
             switch: Sessions::new(&sources.switch, databases::switch(settings)?, table),
-            readiness,
+            readiness: daemon.readiness.clone(),
+            missing_rules: crate::southbound::start(daemon, sources)?,
         })
     }
 
@@ -131,7 +135,7 @@ pub(crate) fn start(daemon: &mut Daemon, sources: &Sources) -> anyhow::Result<()
     let stalled = IntGaugeVec::new(options, &["component"])?;
     let registered = daemon.registry.register(Box::new(stalled.clone()));
     registered.context("cannot register metrics")?;
-    let observer = Observer::new(sources, daemon.readiness.clone())?;
+    let observer = Observer::new(daemon, sources)?;
     let routes_written = Arc::clone(&sources.routes_written);
     let increments = increment_after_writes(observer.north.probe.clone(), routes_written);
     daemon.spawn_source("nb_cfg", increments);
@@ -151,6 +155,7 @@ async fn observe(observer: Observer, sources: Sources, stalled: IntGaugeVec) {
         tick.tick().await;
         let health = Health {
             has_ipsec: has_ipsec(&observer.north.probe),
+            missing_rules: observer.missing_rules.borrow().clone(),
             conditions: observer.readiness.faults().conditions(),
             ..monitor.observe(observer.sample())
         };
@@ -165,6 +170,8 @@ async fn observe(observer: Observer, sources: Sources, stalled: IntGaugeVec) {
             let (agent, ovn) = (&health.agent, health.ovn);
             if health.is_ovn_impaired() {
                 tracing::warn!(?agent, ?ovn, "OVN is not applying changes");
+            } else if let Some(message) = &health.missing_rules {
+                tracing::warn!("{message}");
             } else {
                 tracing::info!(?agent, ?ovn, faults = ?health.faults, "the node's health changed");
             }
@@ -181,25 +188,6 @@ async fn increment_after_writes(north: Client, routes_written: Arc<Notify>) {
         tokio::time::sleep(GATHER).await;
         // This increment also covers the writes during the pause.
         routes_written.notified().now_or_never();
-        if !increment(&north).await {
-            routes_written.notify_one();
-        }
+        sequence::advance(&north).await;
     }
-}
-
-/// Returns false if it must be tried again. A busy ovn-northd first gets to finish the previous increment.
-async fn increment(north: &Client) -> bool {
-    if read_progress(north).is_none_or(|progress| progress.sb_cfg < progress.nb_cfg) {
-        return false;
-    }
-    let transaction = Transaction::new(ovn::north::DATABASE).comment("noverlay node-agent nb_cfg");
-    let counted = north.with_replica(|replica| ovn::in_force::counted(replica, transaction));
-    let Some(Ok(transaction)) = counted else {
-        return false;
-    };
-    let result = north.transact(&transaction).await;
-    if let Err(error) = &result {
-        tracing::debug!(error = %Chain(error), "cannot increment nb_cfg");
-    }
-    result.is_ok()
 }

@@ -46,6 +46,7 @@ mod service_facts;
 mod service_state;
 mod services;
 mod sources;
+mod southbound;
 mod spawn;
 mod world;
 

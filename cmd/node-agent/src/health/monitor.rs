@@ -61,6 +61,8 @@ pub(crate) struct Health {
     pub(crate) faults: BTreeMap<Fault, String>,
     /// The conditions that they add.
     pub(crate) conditions: telemetry::Conditions,
+    /// A difference between the Northbound and Southbound rows that could not be repaired.
+    pub(crate) missing_rules: Option<String>,
     /// `NB_Global.ipsec`.
     pub(crate) has_ipsec: bool,
 }

@@ -96,6 +96,8 @@ catalog! {
         "Read the log of ovn-northd on the node, and restart it.";
     ControllerStalled = "ControllerStalled", Node, OvnRoute, Routing, OVN,
         "Read the log of ovn-controller on the node, and restart it.";
+    RulesNotInstalled = "RulesNotInstalled", Node, OvnRoute, Routing, OVN,
+        "Restart ovn-northd on the node. If the difference remains, its log names the row that it rejects.";
     AgentNotReporting = "AgentNotReporting", Node, OvnRoute, Reports, NODE_DOWN,
         "Check the node-agent's pod, its log and its access to the API server, and restart it if it hangs.";
     FrrDaemonUnresponsive = "FrrDaemonUnresponsive", Node, Session, Routing, SESSIONS,

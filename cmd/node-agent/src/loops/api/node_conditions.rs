@@ -38,7 +38,15 @@ pub(super) fn conditions(
         }
     };
     let agent = condition(AGENT_READY, health.agent.as_ref().map(agent_state));
-    let ovn = condition(OVN_APPLIED, health.ovn.map(ovn_state));
+    let ovn = health
+        .ovn
+        .map(|state| match (state, &health.missing_rules) {
+            (OvnState::Applied, Some(message)) => {
+                ("False", Cause::RulesNotInstalled.name(), message.clone())
+            }
+            _ => ovn_state(state),
+        });
+    let ovn = condition(OVN_APPLIED, ovn);
     let has_failed =
         !health.faults.is_empty() || existing.iter().any(|c| c.type_ == PODS_ATTACHABLE);
     let pods = has_failed.then(|| condition(PODS_ATTACHABLE, pods_state(health)));
