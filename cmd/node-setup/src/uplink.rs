@@ -163,6 +163,10 @@ impl Uplink {
                 .is_none_or(|kind| kind != "dummy"),
             "it is a dummy interface, which carries no traffic; name a NIC with --uplink"
         );
+        ensure!(
+            !link.ifname.contains(['"', '\\', '*']),
+            "nftables rules cannot match its name; allowed: names without a double quote, backslash or asterisk"
+        );
         if let Some(master) = &link.master {
             bail!("it is already a port of {master}");
         }

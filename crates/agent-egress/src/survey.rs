@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use host::nft;
 use host::nft::forward_rules::ForwardRules;
-use host::nft::{self, NftError};
 use model::egress::{DEVICE_PREFIX, Requests, Slot};
 use model::route::{MAIN_TABLE, PROTOCOL_BGP};
 use model::{Family, Prefix};
@@ -52,7 +52,7 @@ pub(crate) async fn read(site: &Site, flows: &[Flow]) -> Result<(Host, BTreeSet<
         .filter(|family| is_not_forwarding(*family))
         .collect();
     // An nft that cannot list other programs' rules is no reason to stop serving.
-    host.dropping = dropping(site.default_subnets())
+    host.dropping = nft::dropping_forwarded(site.default_subnets())
         .await
         .unwrap_or_else(|error| {
             tracing::debug!(%error, "cannot read the forward chains");
@@ -62,6 +62,8 @@ pub(crate) async fn read(site: &Site, flows: &[Flow]) -> Result<(Host, BTreeSet<
         tracing::debug!(%error, "cannot read the forward rules");
         ForwardRules::default()
     });
+    host.dropping
+        .retain(|(chain, _)| !rules.accepts_devices(chain, DEVICE_PREFIX));
     for &(address, slot, subnet) in flows {
         if let Some(rule) = rules.dropping(subnet, &slot.device(), host.uplink(address)) {
             host.drop_rules.insert(address, (rule, subnet));
@@ -77,25 +79,4 @@ fn is_not_forwarding(family: Family) -> bool {
         Family::V6 => "/proc/sys/net/ipv6/conf/all/forwarding",
     };
     std::fs::read_to_string(file).is_ok_and(|value| value.trim() == "0")
-}
-
-/// Leaves out the tables that accept the egress devices by name.
-async fn dropping(subnets: &[Prefix]) -> Result<Vec<(String, Vec<Prefix>)>, NftError> {
-    let mut chains = Vec::new();
-    for (chain, lacking) in nft::dropping_forwarded(subnets).await? {
-        let mut words = chain.split(' ');
-        let listing = nft::elements::listing(
-            words.next().unwrap_or_default(),
-            words.next().unwrap_or_default(),
-        )
-        .await?;
-        let accepting = listing.lines().filter(|line| line.contains(" accept"));
-        let mut patterns = accepting
-            .flat_map(|line| line.split('"'))
-            .filter_map(|word| word.strip_suffix('*'));
-        if !patterns.any(|start| DEVICE_PREFIX.starts_with(start)) {
-            chains.push((chain, lacking));
-        }
-    }
-    Ok(chains)
 }

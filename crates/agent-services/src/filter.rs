@@ -135,7 +135,8 @@ impl Rules {
         );
         // A multihomed node can return it through a different uplink.
         self.untranslated.extend(routing.uplinks.iter().map(|link| {
-            format!("iifname \"{link}\" {ip} daddr @addresses-{v} ct state new ct status & dnat == 0 fib daddr type != local drop")
+            let link = model::nft::interface(link);
+            format!("iifname {link} {ip} daddr @addresses-{v} ct state new ct status & dnat == 0 fib daddr type != local drop")
         }));
         let subnets = routing
             .masquerade_subnets

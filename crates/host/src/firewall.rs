@@ -18,8 +18,8 @@ pub use self::flow::Flow;
 use self::iptables::Saved;
 pub use self::iptables::has_legacy_tables;
 pub use self::transit::{chain_for_forwarded, is_own_table};
-use crate::nft::walk::{Table, list, objects, text};
-use crate::nft::{NftError, protocol};
+use crate::nft::walk::{Table, list, list_table, objects, text};
+use crate::nft::{NftError, is_expressible, protocol};
 
 /// The program through which an administrator changes a table.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -33,6 +33,8 @@ pub enum Manager {
     Iptables(&'static str),
     /// nft, with the family, table and name of the chain.
     Nft(String),
+    /// nft, with the same three names, if only its JSON syntax can express them.
+    NftJson([String; 3]),
 }
 
 /// The rules at one moment.
@@ -46,13 +48,17 @@ pub struct Firewall {
     filters: Vec<(Saved, Table)>,
     /// The legacy commands whose NAT table has kube-proxy's rules.
     legacy_proxies: Vec<&'static str>,
+    /// The base chains that nft's own syntax cannot name.
+    json_only: BTreeSet<[String; 3]>,
+    /// The tables that could not be read, each with its error.
+    unreadable: Vec<String>,
 }
 
 impl Firewall {
     /// Reads the rules. A table that iptables cannot read is read with nft.
     ///
     /// # Errors
-    /// If nft cannot be run or fails.
+    /// If nft cannot list the chains. A table that it cannot list is left out, and named by [`Self::unreadable`].
     pub async fn read() -> Result<Self, NftError> {
         let chains = list(&["--json", "list", "chains"]).await?;
         let filters = objects(&chains, "chain")
@@ -81,14 +87,32 @@ impl Firewall {
             firewall.legacy_proxies.extend(nat.map(|nat| nat.command));
         }
         for (family, name) in names {
-            if !name.starts_with("noverlay")
-                && !["ovn-kubernetes", "kube-proxy", "nat"].contains(&name)
+            if is_own_table(name) || ["kube-proxy", "nat"].contains(&name) {
+                continue;
+            }
+            match list_table(family, name).await {
+                Ok(listing) => firewall.tables.extend(Table::decode(&listing)),
+                Err(error) => firewall
+                    .unreadable
+                    .push(format!("{family} {name:?}: {error}")),
+            }
+            for chain in filters
+                .iter()
+                .filter(|chain| table_of(chain) == (family, name))
             {
-                let listing = list(&["--json", "--terse", "list", "table", family, name]).await?;
-                firewall.tables.extend(Table::decode(&listing));
+                let words = [family, name, text(chain, "name")];
+                if !is_expressible(words).await {
+                    firewall.json_only.insert(words.map(str::to_owned));
+                }
             }
         }
         Ok(Self { chains, ..firewall })
+    }
+
+    /// The tables that could not be read, each with its error.
+    #[must_use]
+    pub fn unreadable(&self) -> &[String] {
+        &self.unreadable
     }
 
     fn add(&mut self, saved: Saved) {
@@ -101,12 +125,16 @@ impl Firewall {
     pub fn dropping(&self, flow: &Flow) -> BTreeSet<Manager> {
         let mut found = BTreeSet::new();
         for table in &self.tables {
-            found.extend(
-                dropping_chains(table, flow).map(|chain| match table.name.as_str() {
-                    "firewalld" => Manager::Firewalld,
-                    name => Manager::Nft(format!("{} {name} {chain}", table.family)),
-                }),
-            );
+            found.extend(dropping_chains(table, flow).map(|chain| {
+                let words = [&table.family, &table.name, chain].map(str::to_owned);
+                if table.name == "firewalld" {
+                    Manager::Firewalld
+                } else if self.json_only.contains(&words) {
+                    Manager::NftJson(words)
+                } else {
+                    Manager::Nft(words.join(" "))
+                }
+            }));
         }
         for (saved, table) in &self.filters {
             found.extend(dropping_chains(table, flow).map(|_| {

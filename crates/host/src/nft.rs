@@ -183,6 +183,19 @@ async fn confined(script: String, table: &str) -> Result<String, NftError> {
     })
 }
 
+/// Whether nft's own syntax, and a shell, can name the chain with this family, table and name.
+pub(crate) async fn is_expressible([family, table, chain]: [&str; 3]) -> bool {
+    let is_identifier = |name: &str| {
+        name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
+            && name
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || "_-./".contains(c))
+    };
+    // Only nft knows its keywords.
+    let arguments = ["--terse", "list", "chain", family, table, chain];
+    is_identifier(table) && is_identifier(chain) && run(&arguments, None).await.is_ok()
+}
+
 async fn is_before_1_1() -> Result<bool, NftError> {
     static KNOWN: OnceLock<bool> = OnceLock::new();
     if let Some(known) = KNOWN.get() {

@@ -70,6 +70,25 @@ pub const CHAINS: [&str; 4] = [
     "ovn-kube-udn-masq",
 ];
 
+/// Whether a rule can match exactly the interface with this name. nft's strings have no escape for a double quote.
+#[must_use]
+pub fn can_match(interface: &str) -> bool {
+    !interface.contains(UNQUOTABLE)
+}
+
+const UNQUOTABLE: [char; 3] = ['"', '\\', char::REPLACEMENT_CHARACTER];
+
+/// An interface's name as a value for `iifname` and `oifname`. Unless [`can_match`] holds, it matches nothing.
+#[must_use]
+pub fn interface(name: &str) -> String {
+    // No interface has a slash in its name.
+    let name = name.replace(UNQUOTABLE, "/");
+    match name.strip_suffix('*') {
+        Some(start) => format!("\"{start}\\*\""),
+        None => format!("\"{name}\""),
+    }
+}
+
 /// A set of addresses (flags interval, auto-merge).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AddressSet {

@@ -188,7 +188,9 @@ fn set_name(address: IpAddr) -> String {
 #[must_use]
 pub fn yield_set(address: IpAddr) -> String {
     let (name, seconds) = (set_name(address), CLAIM_LIFETIME.as_secs());
-    format!("set {name} {{ type ether_type; flags dynamic,timeout; timeout {seconds}s; size 16; }}")
+    format!(
+        "set {name} {{ typeof meta protocol; flags dynamic,timeout; timeout {seconds}s; size 16; }}"
+    )
 }
 
 /// The input and output rules by which the kernel stops answering after a newer claim, even if the node-agent is down.
@@ -205,7 +207,8 @@ pub fn yield_rules(
         .iter()
         .fold(0, |rank, byte| rank << 8 | u64::from(*byte));
     let newer = |field| format!("{field} > {own:#x} {field} <= {:#x}", own | VERSIONS);
-    let (index, set) = (link.index, set_name(address));
+    // A saved ruleset with `iif` would not load before the link exists.
+    let (name, set) = (model::nft::interface(&link.name), set_name(address));
     let (asks, claims, sends, source) = match address {
         IpAddr::V4(ip) => (
             format!("arp operation request arp daddr ip {ip}"),
@@ -228,7 +231,7 @@ pub fn yield_rules(
         ),
     };
     let input = vec![
-        format!("iif {index} {asks} {claims} update @{set} {{ meta protocol }}"),
+        format!("iifname {name} {asks} {claims} update @{set} {{ meta protocol }}"),
         format!("{asks} meta protocol @{set} drop"),
     ];
     let node = link

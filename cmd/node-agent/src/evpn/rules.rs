@@ -39,7 +39,7 @@ pub(super) fn tables(site: &Site) -> [(&'static str, Option<ElementTable>); 2] {
 fn pod_sources(site: &Site) -> String {
     let sources = String::from_iter(site.pod_sources.iter().map(|source| format!(", {source}")));
     format!(
-        "set pods {{ type ipv4_addr; flags interval; auto-merge; elements = {{ 0.0.0.0{sources} }}; }}"
+        "set pods {{ typeof ip saddr; flags interval; auto-merge; elements = {{ 0.0.0.0{sources} }}; }}"
     )
 }
 

@@ -137,7 +137,7 @@ impl<'a> Planner<'a> {
                 && link.mtu >= self.port.mtu
                 && self.routes.within(*peer).next().is_none()
             {
-                let elements = maps.entry((mask(*peer), &link.name)).or_default();
+                let elements = maps.entry((mask(*peer), link.index)).or_default();
                 elements.push(format!("{} : {hop}", peer.network()));
             } else {
                 rules.is_partial |= !paths.is_empty();
@@ -153,7 +153,7 @@ impl<'a> Planner<'a> {
                 elements.join(", ")
             ));
             lines.extend(self.own(Family::of(mask)).map(|own| {
-                format!("{ip} saddr {own} {is_alive} fwd {ip} to {ip} daddr & {mask} map @hops-{index} device \"{link}\"")
+                format!("{ip} saddr {own} {is_alive} fwd {ip} to {ip} daddr & {mask} map @hops-{index} device {}", by_index(link))
             }));
         }
         rules.packets.push(ingress(self.port, &lines));
@@ -188,8 +188,8 @@ impl<'a> Planner<'a> {
             {
                 // The hook also sees the frames of the link's VLAN and macvlan devices.
                 lines.extend(self.sizes(link, family).iter().map(|fits| format!(
-                    "ether type {ip} {ip} daddr {own} {ip} saddr {range} {exceptions}{is_alive} meta pkttype host {fits}fwd {ip} to {ip} daddr device \"{}\"",
-                    self.port.name
+                    "ether type {ip} {ip} daddr {own} {ip} saddr {range} {exceptions}{is_alive} meta pkttype host {fits}fwd {ip} to {ip} daddr device {}",
+                    by_index(self.port.index)
                 )));
             }
         }
@@ -278,6 +278,12 @@ impl<'a> Planner<'a> {
             format!("chain forward {{ type filter hook forward priority {PRIORITY}; {lines}}}"),
         ]
     }
+}
+
+/// An expression whose value is always `index`. nft would list a plain index as the link's name, and a saved ruleset would then
+/// not load before that link exists.
+fn by_index(index: u32) -> String {
+    format!("jhash meta protocol mod 1 seed 0x0 offset {index}")
 }
 
 /// The name has the link's index, so that the rules change if the link is recreated.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use host::firewall::{Flow, Manager};
 use model::{Family, Prefix};
+use serde_json::{Value, json};
 
 use crate::host_needs::{ALL_PORTS, HostNeeds, VXLAN};
 
@@ -50,6 +51,13 @@ fn message(
         Manager::Ufw => "ufw".to_owned(),
         Manager::Iptables(command) => (*command).to_owned(),
         Manager::Nft(chain) => format!("the nftables chain {chain}"),
+        Manager::NftJson([family, table, chain]) => {
+            format!(
+                "the nftables chain {family} {} {}",
+                quote(table),
+                quote(chain)
+            )
+        }
         _ => "a firewall".to_owned(),
     }));
     let is_saved = managers
@@ -65,6 +73,20 @@ fn message(
         "{traffic} is dropped by {}; {saving}run: {commands}",
         names.join(" and ")
     ))
+}
+
+/// One word for the shell. Names from the kernel have no NUL byte, which is the only error.
+fn quote(word: &str) -> String {
+    shlex::try_quote(word).unwrap_or_default().into_owned()
+}
+
+/// The command that makes a chain accept the packets with this value in a header field.
+fn insert_json([family, table, chain]: &[String; 3], field: [&str; 2], value: &Value) -> String {
+    let left = json!({"payload": {"protocol": field[0], "field": field[1]}});
+    let expr = json!([{"match": {"op": "==", "left": left, "right": value}}, {"accept": null}]);
+    let rule = json!({"family": family, "table": table, "chain": chain, "expr": expr});
+    let request = json!({"nftables": [{"insert": {"rule": rule}}]});
+    format!("nft --json {}", quote(&request.to_string()))
 }
 
 fn firewalld(changes: impl IntoIterator<Item = String>) -> Vec<String> {
@@ -91,6 +113,7 @@ fn input_commands(manager: &Manager, needs: &HostNeeds) -> Vec<String> {
             let inputs = needs.flows.iter().filter(|flow| flow.port.is_some());
             let links = BTreeSet::from_iter(inputs.flat_map(|flow| &flow.inputs));
             firewalld(links.iter().map(|link| {
+                let link = quote(link);
                 format!("--zone=$(firewall-cmd --get-zone-of-interface={link} 2>/dev/null || firewall-cmd --get-default-zone) {ports}")
             }))
         }
@@ -106,6 +129,9 @@ fn input_commands(manager: &Manager, needs: &HostNeeds) -> Vec<String> {
             .map(|(protocol, port)| {
                 format!("nft insert rule {chain} {protocol} dport {port} accept")
             })
+            .collect(),
+        Manager::NftJson(chain) => ports
+            .map(|(protocol, port)| insert_json(chain, [protocol, "dport"], &port.into()))
             .collect(),
         _ => Vec::new(),
     }
@@ -151,6 +177,14 @@ fn forward_commands(manager: &Manager, needs: &HostNeeds) -> Vec<String> {
                 ["saddr", "daddr"].map(|end| {
                     format!("nft insert rule {chain} {} {end} {range} accept", ip(range))
                 })
+            })
+            .collect(),
+        Manager::NftJson(chain @ [family, ..]) => ranges
+            .filter(|range| ["inet", ip(range)].contains(&family.as_str()))
+            .flat_map(|range| {
+                let prefix =
+                    json!({"prefix": {"addr": range.network().to_string(), "len": range.bits()}});
+                ["saddr", "daddr"].map(|end| insert_json(chain, [ip(range), end], &prefix))
             })
             .collect(),
         _ => Vec::new(),

@@ -30,7 +30,11 @@ fn may_call_noverlay(text: &str) -> bool {
 }
 
 fn rename<'a>(names: impl Iterator<Item = &'a String>) -> Option<String> {
-    let quoted = names.map(|name| name.replace('\'', "'\\''"));
+    let quoted = names.map(|name| {
+        // mv would take a leading dash for an option.
+        let directory = if name.starts_with('-') { "./" } else { "" };
+        format!("{directory}{}", name.replace('\'', "'\\''"))
+    });
     let commands = Vec::from_iter(quoted.map(|name| format!("mv '{name}' '{name}.disabled'")));
     (!commands.is_empty()).then(|| format!("run: cd /etc/cni/net.d && {}", commands.join(" && ")))
 }

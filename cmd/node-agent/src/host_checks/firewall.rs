@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use agent_core::faults::report;
 use agent_core::nft::Keeper;
-use api::reports::host::{FORWARD, INPUT, PROXY};
+use api::reports::host::{FORWARD, INPUT, LINK_NAMES, PROXY, READABLE};
 use host::firewall::{Firewall, has_legacy_tables};
-use nix::net::if_::if_nametoindex;
+use nix::net::if_::{if_nameindex, if_nametoindex};
 use telemetry::{Chain, Faults, WarnOnce};
 use tokio::time::{Instant, sleep};
 
@@ -28,6 +28,7 @@ pub(super) async fn run(
 ) {
     let (mut keeper, mut warned, mut checked) = (Keeper::of_ruleset(), WarnOnce::default(), None);
     loop {
+        report(&faults, LINK_NAMES, unusable_links());
         let inputs = needs(&planned).map(|needs| (needs, if_nametoindex(IPVS_DEVICE).is_ok()));
         if let Some((needs, has_ipvs)) = inputs
             .as_ref()
@@ -35,6 +36,12 @@ pub(super) async fn run(
         {
             let start = Instant::now();
             let (firewall, error) = repair(needs, accepts).await;
+            let unreadable = match &firewall {
+                Some(firewall) => unreadable(firewall),
+                None => error.clone(),
+            };
+            let is_done = error.is_none() && unreadable.is_none();
+            report(&faults, READABLE, unreadable);
             if let Some(firewall) = firewall {
                 let [forward, input] = advice::messages(needs, |flow| firewall.dropping(flow));
                 report(&faults, FORWARD, forward);
@@ -45,7 +52,7 @@ pub(super) async fn run(
                     kube_proxy(&firewall, *has_ipvs).filter(|_| has_services),
                 );
             }
-            checked = inputs.filter(|_| error.is_none());
+            checked = inputs.filter(|_| is_done);
             match error {
                 Some(error) => {
                     warned.warn((), error);
@@ -88,6 +95,20 @@ async fn repair(needs: &HostNeeds, accepts: bool) -> (Option<Firewall>, Option<S
             )),
         ),
     }
+}
+
+fn unreadable(firewall: &Firewall) -> Option<String> {
+    let tables = firewall.unreadable().join("; ");
+    (!tables.is_empty()).then(|| format!("cannot check the nftables table {tables}"))
+}
+
+fn unusable_links() -> Option<String> {
+    let links = if_nameindex().ok()?;
+    let names = links.iter().map(|link| link.name().to_string_lossy());
+    let names = Vec::from_iter(names.filter(|name| !model::nft::can_match(name)));
+    (!names.is_empty()).then(|| {
+        format!("nftables rules cannot match the interfaces {names:?}; allowed: UTF-8 names without a double quote or backslash")
+    })
 }
 
 fn kube_proxy(firewall: &Firewall, has_ipvs: bool) -> Option<String> {

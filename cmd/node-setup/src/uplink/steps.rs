@@ -11,6 +11,9 @@ use super::{Address, Route, Uplink};
 const UPLINK_PORT: u32 = 1;
 /// Keeps the kernel from processing the packets that the userspace datapath also reads from the uplink.
 const FILTER_TABLE: &str = "netdev noverlay-uplink";
+/// That table drops only the frames of a NIC in this device group. A reboot resets the group, so a saved ruleset cannot cut the
+/// node off before Open vSwitch runs.
+const FILTER_GROUP: u32 = 0x6e6f;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 pub(crate) enum Datapath {
@@ -116,8 +119,12 @@ impl Record {
             steps.push(Step::Run(format!("ethtool -K {bridge} tx off")));
             steps.extend(self.set_offloads("off"));
             steps.push(Step::Run(format!(
-                "nft add table {FILTER_TABLE} ; add chain {FILTER_TABLE} ingress \
-                 {{ type filter hook ingress device \"{name}\" priority 0 ; policy drop ; }}"
+                "ip link set dev {name} group {FILTER_GROUP}"
+            )));
+            steps.push(Step::Run(format!(
+                "nft add table {FILTER_TABLE} ; flush table {FILTER_TABLE} ; add chain {FILTER_TABLE} ingress \
+                 {{ type filter hook ingress device \"{name}\" priority 0 ; policy accept ; }} ; \
+                 add rule {FILTER_TABLE} ingress iifgroup {FILTER_GROUP} drop"
             )));
         }
         steps.extend(self.move_to_bridge());
@@ -216,7 +223,9 @@ impl Record {
             Datapath::Userspace => {
                 steps.push(Step::Try(format!("nft delete table {FILTER_TABLE}")));
                 steps.push(Step::Try(format!("ip link del dev {bridge}")));
-                steps.push(Step::Try(format!("ip link set dev {name} promisc off")));
+                steps.push(Step::Try(format!(
+                    "ip link set dev {name} promisc off group default"
+                )));
                 steps.extend(self.set_offloads("on"));
             }
         }

@@ -27,10 +27,10 @@ pub(super) struct Hooks {
 /// The chain `packets` returns only for those to divert.
 fn declarations() -> [String; 8] {
     [
-        "set ip4_resolvers { type ipv4_addr; }".to_owned(),
-        "set ip6_resolvers { type ipv6_addr; }".to_owned(),
-        "set alive { type iface_index; flags dynamic, timeout; timeout 5s; }".to_owned(),
-        "set rates { type mark; flags dynamic, timeout; timeout 1m; }".to_owned(),
+        "set ip4_resolvers { typeof ip saddr; }".to_owned(),
+        "set ip6_resolvers { typeof ip6 saddr; }".to_owned(),
+        "set alive { typeof meta oifname; flags dynamic, timeout; timeout 5s; }".to_owned(),
+        "set rates { typeof meta mark; flags dynamic, timeout; timeout 1m; }".to_owned(),
         format!(
             "chain divert {{ update @rates {{ meta mark limit rate over {RATE}/second burst {RATE} packets }} counter drop; \
              log group {LOG_GROUP} queue-threshold 1; }}"
@@ -42,7 +42,7 @@ fn declarations() -> [String; 8] {
              udp sport 53 return; tcp sport 53 return; goto fragments; }}"
         ),
         format!(
-            "chain packets {{ meta mark {DNS_HEARTBEAT} update @alive {{ meta oif }} drop; \
+            "chain packets {{ meta mark {DNS_HEARTBEAT} update @alive {{ meta oifname }} drop; \
              ip saddr @ip4_resolvers goto answers; ip6 saddr @ip6_resolvers goto answers; accept; }}"
         ),
     ]
@@ -107,7 +107,7 @@ impl Hooks {
             let chain = format!("{TABLE} pod{index}");
             let line = format!(
                 "add chain {chain} {{ type filter hook egress device \"{name}\" priority 0; }}; add rule {chain} jump packets; \
-                 add rule {chain} meta mark set {tenant} jump divert; add rule {chain} meta oif @alive {discard}"
+                 add rule {chain} meta mark set {tenant} jump divert; add rule {chain} meta oifname @alive {discard}"
             );
             let result = self.owner.change(TABLE, line).await;
             // The pod may have been deleted meanwhile.

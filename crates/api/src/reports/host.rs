@@ -17,6 +17,10 @@ pub const PROXY: Check = ("OnlyServiceProxy", Cause::KubeProxyRules);
 pub const FORWARD: Check = ("FirewallForwards", Cause::FirewallDropsPodTraffic);
 /// A firewall closes a port that other nodes need.
 pub const INPUT: Check = ("FirewallPortsOpen", Cause::FirewallClosesPorts);
+/// The host's firewall, or one of its tables, cannot be read.
+pub const READABLE: Check = ("FirewallReadable", Cause::FirewallUnreadable);
+/// An interface has a name that nftables rules cannot express.
+pub const LINK_NAMES: Check = ("InterfaceNamesUsable", Cause::InterfaceNameUnusable);
 /// A peer's ICMP probes arrive without their UDP datagrams.
 pub const PROTOCOLS: Check = ("UdpPasses", Cause::OnlyIcmpPasses);
 /// Another program listens on the BGP port.
@@ -25,7 +29,8 @@ pub const BGP_PORT: Check = ("BgpPortAvailable", Cause::BgpPortInUse);
 pub const CONNTRACK: Check = ("ConntrackAvailable", Cause::ConntrackTableFull);
 /// All faults.
 pub const ALL: &[Check] = &[
-    PODS, ADDRESSES, CNI, PROXY, FORWARD, INPUT, PROTOCOLS, BGP_PORT, CONNTRACK,
+    PODS, ADDRESSES, CNI, PROXY, FORWARD, INPUT, PROTOCOLS, BGP_PORT, CONNTRACK, READABLE,
+    LINK_NAMES,
 ];
 
 /// `[pod-network] migrate` is on. The message has the other plugin's files.

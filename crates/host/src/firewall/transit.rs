@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::iptables::{Saved, legacy_tables};
 use super::table_of;
 use crate::nft::NftError;
-use crate::nft::walk::{list, objects, text};
+use crate::nft::walk::{list, list_table, objects, text};
 
 const HOOKS: [&str; 3] = ["prerouting", "forward", "postrouting"];
 
@@ -66,7 +66,7 @@ pub async fn chain_for_forwarded() -> Result<Option<String>, NftError> {
         }
     }
     for ((family, table), chains) in tables {
-        let listing = list(&["--json", "--terse", "list", "table", family, table]).await?;
+        let listing = list_table(family, table).await?;
         if let Some(chain) = chains.iter().find(|chain| !only_accepts(&listing, chain)) {
             return Ok(Some(format!("{family} {table} {}", text(chain, "name"))));
         }

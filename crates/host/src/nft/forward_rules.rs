@@ -13,7 +13,7 @@ use model::Prefix;
 
 use self::condition::Packet;
 use super::NftError;
-use super::walk::{Table, list, objects, text};
+use super::walk::{Table, list, list_table, objects, text};
 
 /// The tables that have a chain at the forward hook.
 #[derive(Debug, Default)]
@@ -34,11 +34,23 @@ impl ForwardRules {
         let mut tables = Vec::new();
         for (family, name) in names {
             if !name.starts_with("noverlay") && name != "ovn-kubernetes" {
-                let listing = list(&["--json", "--terse", "list", "table", family, name]).await?;
+                // The host checks report a table that cannot be read.
+                let listing = list_table(family, name).await.unwrap_or_default();
                 tables.extend(Table::decode(&listing));
             }
         }
         Ok(Self(tables))
+    }
+
+    /// Whether the table of a chain from [`super::dropping_forwarded`] accepts the devices with this prefix by a wildcard.
+    #[must_use]
+    pub fn accepts_devices(&self, chain: &str, prefix: &str) -> bool {
+        let has_chain =
+            |table: &&Table| chain.starts_with(&format!("{} {} ", table.family, table.name));
+        self.0
+            .iter()
+            .filter(has_chain)
+            .any(|table| table.accepts_devices(prefix))
     }
 
     /// Names the rule that drops every new connection from `subnet` on `device`, or every reply.

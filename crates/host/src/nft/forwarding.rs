@@ -8,7 +8,8 @@ use model::Prefix;
 use model::address::Family;
 use serde_json::{Value, json};
 
-use super::{NO_TABLE, NftError, protocol, run};
+use super::walk::{objects, request, text};
+use super::{NftError, protocol, run};
 
 /// Returns the base chains at the forward hook with policy drop, as `family table chain`. Each comes with those of `subnets`
 /// that it does not accept unconditionally in both directions.
@@ -18,24 +19,22 @@ use super::{NO_TABLE, NftError, protocol, run};
 pub async fn dropping_forwarded(
     subnets: &[Prefix],
 ) -> Result<Vec<(String, Vec<Prefix>)>, NftError> {
-    let chains = run(&["--numeric-priority", "list", "chains"], None).await?;
+    let chains = parse(
+        &run(&["--json", "list", "chains"], None).await?,
+        "the list of chains",
+    )?;
     let mut found = Vec::new();
-    for chain in forward_drops(&chains) {
-        let mut arguments = vec!["--json", "list", "chain"];
-        arguments.extend(chain.split(' '));
-        let listing = match run(&arguments, None).await {
-            Ok(listing) => listing,
-            // The chain was deleted after the first listing.
-            Err(NftError::Failed(message)) if message.contains(NO_TABLE) => continue,
-            Err(error) => return Err(error),
+    for [family, table, name] in forward_drops(&chains) {
+        let chain = format!("{family} {table} {name}");
+        let object = json!({"chain": {"family": family, "table": table, "name": name}});
+        let Some(listing) = request(&object).await? else {
+            continue;
         };
-        let listing: Value = serde_json::from_str(&listing).map_err(|error| {
-            NftError::Failed(format!("invalid JSON for chain {chain}: {error}"))
-        })?;
+        let listing = parse(&listing, &format!("chain {chain}"))?;
         let lacking = subnets.iter().filter(|subnet| {
-            let of_family = match (chain.split(' ').next(), subnet.family()) {
-                (Some("ip"), family) => family == Family::V4,
-                (Some("ip6"), family) => family == Family::V6,
+            let of_family = match (family, subnet.family()) {
+                ("ip", family) => family == Family::V4,
+                ("ip6", family) => family == Family::V6,
                 _ => true,
             };
             of_family && !accepts(&listing, subnet)
@@ -48,20 +47,17 @@ pub async fn dropping_forwarded(
     Ok(found)
 }
 
-/// Base chains at hook forward whose policy is drop, out of `nft list chains`.
-fn forward_drops(listing: &str) -> Vec<String> {
-    let (mut table, mut chain, mut found) = ("", "", Vec::new());
-    for line in listing.lines() {
-        let line = line.trim();
-        if let Some(name) = line.strip_prefix("table ") {
-            table = name.trim_end_matches(" {");
-        } else if let Some(name) = line.strip_prefix("chain ") {
-            chain = name.trim_end_matches(" {");
-        } else if line.contains("hook forward ") && line.contains("policy drop") {
-            found.push(format!("{table} {chain}"));
-        }
-    }
-    found
+fn parse(listing: &str, subject: &str) -> Result<Value, NftError> {
+    serde_json::from_str(listing)
+        .map_err(|error| NftError::Failed(format!("invalid JSON for {subject}: {error}")))
+}
+
+/// The family, table and name of each base chain at the forward hook whose policy is drop.
+fn forward_drops(chains: &Value) -> Vec<[&str; 3]> {
+    objects(chains, "chain")
+        .filter(|chain| (text(chain, "hook"), text(chain, "policy")) == ("forward", "drop"))
+        .map(|chain| ["family", "table", "name"].map(|key| text(chain, key)))
+        .collect()
 }
 
 /// Whether a chain has, for each direction, a rule that matches exactly this subnet and accepts.
@@ -134,7 +130,12 @@ mod tests {
 
     #[test]
     fn only_forward_chains_with_policy_drop_are_found() {
-        let listing = "table ip filter {\n\tchain INPUT {\n\t\ttype filter hook input priority 0; policy drop;\n\t}\n\tchain FORWARD {\n\t\ttype filter hook forward priority 0; policy drop;\n\t}\n}\ntable inet own {\n\tchain guard {\n\t\ttype filter hook forward priority 0; policy accept;\n\t}\n}\n";
-        assert_eq!(forward_drops(listing), ["ip filter FORWARD"]);
+        let chain = |name, hook, policy| json!({"chain": {"family": "ip", "table": "site rules", "name": name, "hook": hook, "policy": policy}});
+        let listing = json!({"nftables": [
+            chain("INPUT", "input", "drop"),
+            chain("FORWARD", "forward", "drop"),
+            chain("guard", "forward", "accept"),
+        ]});
+        assert_eq!(forward_drops(&listing), [["ip", "site rules", "FORWARD"]]);
     }
 }

@@ -8,7 +8,7 @@ use model::{Family, Prefix};
 use serde_json::{Value, json};
 
 use super::forwarding::is_neutral;
-use super::{NftError, protocol, run};
+use super::{NO_TABLE, NftError, protocol, run};
 
 /// The kernel's limit of nested jumps.
 const DEPTH: u8 = 16;
@@ -39,6 +39,23 @@ pub(crate) struct Outcome {
 /// Some versions of nft print invalid JSON for iptables extensions. Such a table counts as empty.
 pub(crate) async fn list(arguments: &[&str]) -> Result<Value, NftError> {
     Ok(serde_json::from_str(&run(arguments, None).await?).unwrap_or_default())
+}
+
+/// Lists a table or chain without its sets' elements. It is `None` if the object has been deleted.
+///
+/// Other programs can choose any name, so the request is JSON and not nft's own syntax.
+pub(crate) async fn request(object: &Value) -> Result<Option<String>, NftError> {
+    let request = json!({"nftables": [{"list": object}]}).to_string();
+    match run(&["--json", "--terse", &request], None).await {
+        Err(NftError::Failed(message)) if message.contains(NO_TABLE) => Ok(None),
+        listing => listing.map(Some),
+    }
+}
+
+/// Another program's table. A deleted one counts as empty, and so does invalid JSON, as in [`list`].
+pub(crate) async fn list_table(family: &str, name: &str) -> Result<Value, NftError> {
+    let listing = request(&json!({"table": {"family": family, "name": name}})).await?;
+    Ok(serde_json::from_str(&listing.unwrap_or_default()).unwrap_or_default())
 }
 
 fn items<'a>(value: &'a Value, key: &str) -> &'a [Value] {
@@ -98,6 +115,15 @@ impl Table {
                 .cloned()
                 .collect(),
             chains,
+        })
+    }
+
+    /// Whether an accept rule names these devices by a wildcard.
+    pub(crate) fn accepts_devices(&self, prefix: &str) -> bool {
+        let mut rules = self.chains.values().flatten().map(Value::to_string);
+        rules.any(|rule| {
+            let mut patterns = rule.split('"').filter_map(|word| word.strip_suffix('*'));
+            rule.contains("{\"accept\":") && patterns.any(|start| prefix.starts_with(start))
         })
     }
 

@@ -120,6 +120,10 @@ catalog! {
         "Find the program with ss -ltnp 'sport = 179', stop it, and restart FRR on the node.";
     ConntrackTableFull = "ConntrackTableFull", Node, Network, PodNetwork, HOST,
         "Raise the sysctl net.netfilter.nf_conntrack_max, or find the busiest client with conntrack -L.";
+    FirewallUnreadable = "FirewallUnreadable", Node, Probe, Routing, HOST,
+        "Run nft list ruleset on the node, and correct or delete the table that it cannot list.";
+    InterfaceNameUnusable = "InterfaceNameUnusable", Node, Network, Routing, HOST,
+        "Rename the interface.";
     FrrConfigurationRejected = "FrrConfigurationRejected", Node, FrrConfiguration, Routing, "frr-rejects-the-configuration",
         "Correct or delete the FRRConfiguration that the message names.";
     NoClusterManager = "NoClusterManager", Node, FrrConfiguration, Installation, NEW_NODE,

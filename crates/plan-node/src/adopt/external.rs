@@ -149,7 +149,10 @@ pub fn ruleset(view: NetworkView<'_>, external: External<'_>) -> Ruleset {
         let rule = format!("{of_pods} {ip} daddr @{server_set} accept");
         put(&mut keep, has_servers, rule);
         for link in host::external_links(view) {
-            let rule = format!("oifname \"{link}\" {leaves} {unchanged}");
+            let rule = format!(
+                "oifname {} {leaves} {unchanged}",
+                model::nft::interface(link)
+            );
             put(&mut keep, external.own_addresses, rule);
         }
         put(

@@ -259,17 +259,22 @@ fn untracked(view: NetworkView<'_>, family: Family, uplinks: &[String]) -> Vec<S
         .chain([&port])
         .chain(vrf)
         .chain(uplinks);
-    let rule = |device| format!("iifname \"{device}\" {between} {ip} daddr != {own} notrack");
+    let rule = |device: &String| {
+        format!(
+            "iifname {} {between} {ip} daddr != {own} notrack",
+            model::nft::interface(device)
+        )
+    };
     devices.map(rule).collect()
 }
 
 /// What the host sends to pods of other nodes.
 fn of_the_host(view: NetworkView<'_>, family: Family) -> Vec<String> {
     let (ip, pods) = (nft_family(family), pods(view, family));
-    let rule = |link| {
-        let address = port_address(view, family)?;
+    let rule = |link: &String| {
+        let (link, address) = (model::nft::interface(link), port_address(view, family)?);
         Some(format!(
-            "oifname \"{link}\" {ip} daddr @{pods} fib saddr type local snat {ip} to {address}"
+            "oifname {link} {ip} daddr @{pods} fib saddr type local snat {ip} to {address}"
         ))
     };
     external_links(view).filter_map(rule).collect()
@@ -281,7 +286,8 @@ fn guarded(view: NetworkView<'_>, family: Family) -> Vec<String> {
     let (ip, pods) = (nft_family(family), pods(view, family));
     let device = management_device(view.share.network.id);
     let (from_outside, from_port) = if view.name().is_default() {
-        let links = external_links(view).map(|link| format!("iifname \"{link}\""));
+        let links =
+            external_links(view).map(|link| format!("iifname {}", model::nft::interface(link)));
         (links.collect(), format!("iifname \"{device}\""))
     } else {
         (

@@ -147,7 +147,8 @@ fn to_node_address(node: &NodeView, family: Family, matches: &str) -> Vec<String
     let fixed = gateway.routed_links.iter().filter_map(|link| {
         let address = gateway.address(family)?;
         Some(format!(
-            "oifname \"{link}\" {matches} snat {ip} to {address}"
+            "oifname {} {matches} snat {ip} to {address}",
+            model::nft::interface(link)
         ))
     });
     fixed.chain([format!("{matches} masquerade")]).collect()

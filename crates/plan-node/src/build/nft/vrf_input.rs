@@ -29,7 +29,10 @@ pub(super) fn plan(views: &[NetworkView<'_>], links: &[LinkFact]) -> Ruleset {
             sources.push(format!("iifname \"{vrf}\" meta sdifname != \"{port}\""));
         }
         // Link-local packets can keep their link's name.
-        sources.extend(own.iter().map(|link| format!("iifname \"{}\"", link.name)));
+        sources.extend(
+            own.iter()
+                .map(|link| format!("iifname {}", model::nft::interface(&link.name))),
+        );
     }
     let drops = |from: &String| {
         CLOSED.map(|ports| {
@@ -70,7 +73,8 @@ fn management_address(view: NetworkView<'_>, all: &[NetworkView<'_>]) -> Vec<Str
             });
             let others = others.filter_map(|other| Some(other.vrf.as_ref()?.device.as_str()));
             let exempt = std::iter::once("lo").chain(others);
-            Vec::from_iter(exempt.map(|link| format!("iifname != \"{link}\""))).join(" ")
+            Vec::from_iter(exempt.map(|link| format!("iifname != {}", model::nft::interface(link))))
+                .join(" ")
         } else {
             format!("iifname \"{}\"", vrf.device)
         };
