@@ -307,12 +307,18 @@ fn runs(lab: &Lab, program: &str) -> bool {
 
 /// Starts both managers.
 pub(crate) fn start_managers(lab: &Lab) -> Result<()> {
-    managers().try_for_each(|spec| start(lab, &spec))
+    managers().try_for_each(|spec| start(lab, &spec))?;
+    publish_config(lab)
 }
 
 /// Writes the managers' configuration files anew, under the running managers.
 pub(crate) fn configure_managers(lab: &Lab) -> Result<()> {
-    managers().try_for_each(|spec| write_config(lab, &spec).map(drop))
+    managers().try_for_each(|spec| write_config(lab, &spec).map(drop))?;
+    publish_config(lab)
+}
+
+fn publish_config(lab: &Lab) -> Result<()> {
+    crate::objects::set_configuration(lab, &common_config(lab, "underlay")?)
 }
 
 /// The same with the node-agents'.
@@ -508,15 +514,21 @@ pub(crate) fn become_container(file: &Path) -> Result<()> {
 fn write_config(lab: &Lab, spec: &Spec<'_>) -> Result<PathBuf> {
     let folder = lab.node_dir(spec.node).join(spec.name).join("config");
     std::fs::create_dir_all(&folder)?;
-    let mut content = cluster_sections(lab, spec.node)? + &own_section(lab, spec, &folder)?;
+    let content = common_config(lab, spec.node)? + &own_section(lab, spec, &folder)?;
     if lab.outward.pod_network {
         std::fs::create_dir_all(crate::pods::plugin::run_dir(lab, spec.node))?;
     }
+    write_whole(&folder.join("noverlay.conf"), &content)?;
+    Ok(folder)
+}
+
+/// The part of the file that all daemons of a node have.
+fn common_config(lab: &Lab, node: &str) -> Result<String> {
+    let mut content = cluster_sections(lab, node)?;
     if lab.outward.pod_network && lab.outward.settings.is_none() {
         content += "\n[pod-network]\ncni = true\nservices = true\nnetwork-policy = true\n";
     }
-    write_whole(&folder.join("noverlay.conf"), &content)?;
-    Ok(folder)
+    Ok(content)
 }
 
 /// The `[gateway]` keys that lead out of a node.

@@ -53,6 +53,30 @@ pub(crate) fn install(lab: &Lab) -> Result<()> {
     write_accounts(lab)
 }
 
+/// Puts the daemons' configuration into their ConfigMap, from which `noverlay` reads it. A user's own manifests stay unchanged.
+pub(crate) fn set_configuration(lab: &Lab, content: &str) -> Result<()> {
+    if !lab.places.manifests.ends_with("overlays/standalone") {
+        return Ok(());
+    }
+    let run = |line: &str| kubectl(lab).words("-n noverlay-system").words(line);
+    let volume = "{.spec.template.spec.volumes[?(@.configMap)].configMap.name}";
+    let name = run(&format!(
+        "get deployment cluster-manager -o jsonpath={volume}"
+    ))
+    .run()?;
+    let map = json!({
+        "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name.trim()}, "data": {"noverlay.conf": content},
+    });
+    run("apply --server-side --force-conflicts --validate=false -f -")
+        .input(map.to_string())
+        .run()?;
+    // Without pods, `noverlay` could not tell which of several is in use.
+    let all = run("get configmaps -o name").run()?;
+    let is_unused = |line: &&str| line.contains("/noverlay-config") && !line.ends_with(name.trim());
+    let mut unused = all.lines().filter(is_unused);
+    unused.try_for_each(|map| run("delete").args([map]).run().map(drop))
+}
+
 /// Writes a kustomization that adds the component `pod-network` to an overlay, and returns its directory.
 fn with_pod_network(lab: &Lab, overlay: &Path) -> Result<PathBuf> {
     let folder = lab.dir().join("manifests");

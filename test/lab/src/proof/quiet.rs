@@ -183,6 +183,8 @@ fn differs(lab: &Lab, node: &Node) -> Option<String> {
         let unset = unset || lab.is_host_routed() && *line == "zebra nexthop kernel enable";
         let hidden = has_mgmtd() && line.ends_with(" nht resolve-via-default");
         let hidden = hidden && !line.starts_with("no ");
+        // frr-agent sets this itself while bgpd starts.
+        let hidden = hidden || line.contains("bgp graceful-restart select-defer-time");
         !(line.is_empty() || head || host || unset || hidden || line.contains("  INFO: "))
     });
     lines
