@@ -3,6 +3,7 @@
 cni-routed and cni run on kubeadm machines. adopt-shared and adopt-local run in a lab with the
 OVN-Kubernetes simulator. lab is cni's configuration on the userspace datapath, for development.
 With the prefix vm-, a lane runs in a lab on the kernel datapath, which needs only one core.
+short is vm-cni-routed with the steps that every change needs, and one that the seed chooses.
 """
 
 import argparse
@@ -10,24 +11,27 @@ import os
 import secrets
 import signal
 import sys
+from random import Random
 
 from machinelab import host, images
 
 from .checks import Checker
 from .events import EVENTS, populate
-from .lab import RELEASE_DIR, Lab
+from .lab import OLDEST_ROOT, RELEASE_DIR, Lab, oldest_root
 from .machines import SETUPS, Machines
 from .population import Population
 from .site import RELEASE, Site
 
 IN_VM = "NOVERLAY_LANE_IN_VM"
+SHORT = ("password", "idle", "egress", "dns-names", "host-tools", "recreate", "southbound")
+SAMPLED = ("default-services", "rollout", "fast-path", "flows", "flush", "restarts", "policies")
 
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="hack/lane", description=__doc__)
     add = parser.add_argument
     names = [*SETUPS, "adopt-shared", "adopt-local"]
-    add("lane", choices=[*names, *(f"vm-{name}" for name in names), "lab"])
+    add("lane", choices=[*names, *(f"vm-{name}" for name in names), "lab", "short"])
     seed = os.environ.get("NOVERLAY_SEED") or secrets.randbelow(1_000_000)
     add("--seed", type=int, default=seed, help="default: NOVERLAY_SEED, or a random one")
     add("--only", nargs="+", choices=EVENTS, help="run these steps, in this order")
@@ -38,6 +42,9 @@ def parse_arguments() -> argparse.Namespace:
     add("--keep", action="store_true", help="leave the cluster running")
     add("--reuse", action="store_true", help="use and keep the cluster of --keep, with its seed")
     arguments = parser.parse_args()
+    if arguments.lane == "short":
+        arguments.lane = "vm-cni-routed"
+        arguments.only = arguments.only or [*SHORT, Random(arguments.seed).choice(SAMPLED)]
     if arguments.ovn_kubernetes and not arguments.lane.startswith("vm-adopt"):
         parser.error("--ovn-kubernetes needs vm-adopt-shared or vm-adopt-local")
     if arguments.unmanaged and "adopt" not in arguments.lane:
@@ -71,11 +78,17 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
     applies = {
         "password": not (arguments.from_release or site.is_adopted),
         "upgrade": arguments.from_release,
+        "idle": isinstance(site, Lab) and site.has_features,
+        "recreate": not site.is_adopted,
+        "southbound": not site.is_adopted,
+        "deny-rounds": False,
         "policies": site.has_features,
         "fast-path": is_routed,
         "path-mtu": is_routed,
         "dns-names": not site.is_adopted,
+        "default-services": not site.is_adopted,
         "egress": not site.is_adopted,
+        "rollout": not site.is_adopted,
         "flows": not site.is_adopted,
         "mistakes": not site.is_adopted,
     }
@@ -105,6 +118,7 @@ def enter_vm(arguments: argparse.Namespace) -> None:
     words = [vm, "--timeout", "7200", "--memory", "5120", "--debian", f"{IN_VM}=1", "GOGC=400"]
     words += [f"NOVERLAY_BIN_DIR={images.programs()}", f"NOVERLAY_SEED={arguments.seed}"]
     words += [f"NOVERLAY_TOOLS_DIR={host.tools('--print-dir')}", "NOVERLAY_SLOWER=10"]
+    words += [f"{OLDEST_ROOT}={oldest_root()}"]
     words += [f"{RELEASE_DIR}={images.released(RELEASE)}"] if arguments.from_release else []
     os.execv(vm, [*words, str(host.CHECKOUT / "hack/lane"), *sys.argv[1:]])
 

@@ -12,11 +12,17 @@ from machinelab import host
 
 from . import evpn, known, policies
 from .checks import Checker
+from .default_services import default_services
+from .deny_rounds import deny_rounds
 from .dns_names import dns_names
 from .flows import flows
+from .host_tools import host_tools
+from .lab import Lab
 from .oracle import PASS, SPEAKER_LABEL
 from .population import BALANCERS, NEWER_KINDS, NODES, Population, crd, egress_ip, having
 from .probe import LARGE, SMALL, VXLAN
+from .recreation import recreate, southbound
+from .rollout import rollout
 from .site import Site, routes
 
 ASSIGNABLE = "k8s.ovn.org/egress-assignable"
@@ -89,6 +95,12 @@ def _passwords(site: Site) -> set[bool]:
 
 def password(check: Checker) -> None:
     host.require(_passwords(check.site) == {True}, "a BGP session has no password")
+
+
+def idle(check: Checker) -> None:
+    if not isinstance(check.site, Lab):
+        raise host.Failure("the step idle needs a lab, because kubelets write all the time")
+    check.site.check_idle()
 
 
 def upgrade(check: Checker) -> None:
@@ -309,12 +321,19 @@ EVENTS: dict[str, Callable[[Checker], None]] = {
     "password": password,
     "upgrade": upgrade,
     "table": Checker.table,
+    "idle": idle,
     "fast-path": fast_path,
     "path-mtu": path_mtu,
     "why": partial(Checker.why, count=100),
+    "default-services": default_services,
     "egress": egress,
+    "rollout": rollout,
     "dns-names": dns_names,
     "flows": flows,
+    "host-tools": host_tools,
+    "recreate": recreate,
+    "southbound": southbound,
+    "deny-rounds": deny_rounds,
     "flush": flush,
     "restarts": restarts,
     "policies": new_policies,

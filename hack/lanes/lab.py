@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import signal
 import subprocess
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
@@ -22,17 +23,27 @@ DAEMONS = {
 }
 # Names the built release in hack/vm, where the cache cannot be locked.
 RELEASE_DIR = "NOVERLAY_LANE_RELEASE"
+OLDEST_ROOT = "NOVERLAY_LANE_OLDEST_ROOT"
 COMMON = "--no-prove --nodes 2 --families dual --wait 400"
+
+
+def oldest_root() -> str:
+    """The root file system of the oldest supported Debian release."""
+    command = ("env", "NOVERLAY_DEBIAN=12", host.CHECKOUT / "hack/debian", "--print-root")
+    return os.environ.get(OLDEST_ROOT) or host.run(*command).strip()
 
 
 class Lab(Site):
     api_server = "172.30.0.250"
+    metrics_port = 9101
 
     def __init__(self, *options: str) -> None:
         # hack/test sets the variable, which keeps the labs of simultaneous runs apart.
         self.is_shared = "--settings=cni" in options or "--gateway-mode=shared" in options
         self.name = os.environ.get("NOVERLAY_E2E_NAME", "lane") + ("xs" if self.is_shared else "xl")
         self.options = options
+        # The last process that was started in each place.
+        self.started: dict[str, subprocess.Popen[bytes]] = {}
         numbers = {"n1": 1, "n2": 2, "outside": 100, "free": 210, "spare": 211}
         self.segment = {name: (f"172.30.0.{n}", f"fd00:30::{n:x}") for name, n in numbers.items()}
         self.directory = Path("/run/noverlay-lab", self.name)
@@ -48,6 +59,7 @@ class Lab(Site):
             "--name",
             self.name,
         ]
+        self.host_nft = f"chroot {oldest_root()} nft"
         super().__init__()
 
     def exists(self) -> bool:
@@ -74,8 +86,7 @@ class Lab(Site):
         shutil.rmtree(self.programs, ignore_errors=True)
 
     def client(self, program: str, words: Sequence[str]) -> list[str]:
-        config = [f"--config={self.directory}/underlay/cm-a/config/noverlay.conf"]
-        return [*self.command, program, *words, *(config if program == "noverlay" else ())]
+        return [*self.command, program, *words]
 
     def shell(self, place: str, script: str, stdin: str = "") -> str:
         return host.run(*self.command, "exec", place, "sh", "-ec", script, stdin=stdin)
@@ -90,7 +101,8 @@ class Lab(Site):
         """`hack/lab down` ends it with its network namespace."""
         with (self.directory / "probes.log").open("a") as log:
             command = [*self.command, "exec", place, "sh", "-c", script]
-            subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
+            process = subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
+        self.started[place] = process
 
     def start_probes(self, pods: Sequence[Object]) -> None:
         Path(self.probes).mkdir(exist_ok=True)
@@ -111,11 +123,20 @@ class Lab(Site):
                 cidrs = json.dumps([f"{v4}/24", f"{v6}/64", f"{second_v4}/32", f"{second_v6}/128"])
                 self.kubectl(f"annotate --overwrite node {node} 'k8s.ovn.org/host-cidrs={cidrs}'")
         if pods:
-            self.apply(pods)
+            self.add_pods(pods)
+
+    def add_pods(self, pods: Sequence[Object]) -> None:
+        self.apply(pods)
         for pod in pods:
             name, namespace = pod["metadata"]["name"], pod["metadata"]["namespace"]
             host.run(*self.command, "pod", "add", pod["spec"]["nodeName"], name, "-n", namespace)
             self._start_probe(f"{namespace}.{name}", f"{namespace}.{name}")
+
+    def remove_pod(self, namespace: str, name: str) -> None:
+        probe = self.started.pop(f"{namespace}.{name}")
+        os.killpg(probe.pid, signal.SIGKILL)
+        probe.wait()
+        host.run(*self.command, "pod", "remove", name, "-n", namespace)
 
     def flows(self) -> str:
         command = [*self.command, "noverlay", "flows", "--output=json", "--log-file"]
@@ -156,17 +177,33 @@ class Lab(Site):
                 continue
             file.with_suffix(".new").write_text(file.read_text() + text)
             file.with_suffix(".new").replace(file)
+        self._publish_configuration()
+
+    def _publish_configuration(self) -> None:
+        """`noverlay` reads the only ConfigMap."""
+        own = "-n noverlay-system"
+        names = self.kubectl(f"get configmaps {own} -o name").split()
+        self.kubectl(f"delete {own} {' '.join(n for n in names if '/noverlay-config' in n)}")
+        file = self.directory / "underlay/cm-a/config/noverlay.conf"
+        self.kubectl(f"create configmap {own} noverlay-config --from-file={file}")
 
     def use_configuration(self) -> None:
         self.restart(dict.fromkeys(NODES, ("noverlay",)))
 
     @contextmanager
-    def agent_frozen(self, node: str) -> Iterator[None]:
-        self._daemons("freeze", node, ["node-agent"])
+    def frozen(self, node: str, daemon: str) -> Iterator[None]:
+        self._daemons("freeze", node, [daemon])
         try:
             yield
         finally:
-            self._daemons("thaw", node, ["node-agent"])
+            self._daemons("thaw", node, [daemon])
+
+    def beside_ovn(self, node: str, script: str) -> str:
+        return self.shell(node, script)
+
+    def check_idle(self) -> None:
+        """Fails if the cluster writes anything but Leases, or FRR differs from its file."""
+        host.run(*self.command, "prove", "--only", "steady-state")
 
     def _daemons(self, verb: str, place: str, names: Sequence[str]) -> None:
         for name in names:
@@ -186,6 +223,7 @@ class Lab(Site):
             content = {"resources": [f"{root}/overlays/{name}"], "components": components}
             Path(self.probes, "kustomization.yaml").write_text(json.dumps(content))
             self.kubectl(f"apply --server-side --force-conflicts -k {self.probes}")
+        self._publish_configuration()
         self._install(images.programs())
         self.restart(dict.fromkeys(NODES, ("noverlay",)))
         # The changelog's last step: any new pod starts the plugin's restorer.

@@ -1,6 +1,7 @@
 """Two kubeadm machines, installed as the README's quick start says."""
 
 import json
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import groupby
@@ -77,6 +78,9 @@ class Machines(Site):
             self.shell(
                 node, "cat >/etc/systemd/system/lane.service; systemctl enable --now lane", unit
             )
+        self.add_pods(pods)
+
+    def add_pods(self, pods: Sequence[Object]) -> None:
         for pod in pods:
             # The images have no Python, so the pods use their node's.
             command = "chroot /host /usr/bin/{} {namespace}.{name}".format(
@@ -95,6 +99,9 @@ class Machines(Site):
             self.apply(group)
             self.kubectl("wait --for=condition=Ready pods -A -l lane --timeout=10m")
 
+    def remove_pod(self, namespace: str, name: str) -> None:
+        self.kubectl(f"delete pod {name} -n {namespace} --grace-period=1")
+
     def configure(self, text: str) -> None:
         self.shell("n1", f"cat >>{self.directory}/noverlay.conf", text)
         self._roll_out()
@@ -106,14 +113,20 @@ class Machines(Site):
         host.start(name, "sh", "-c", f"exec {command}")
 
     @contextmanager
-    def agent_frozen(self, node: str) -> Iterator[None]:
-        pid = self.shell(node, "pidof node-agent").strip()
+    def frozen(self, node: str, daemon: str) -> Iterator[None]:
+        pid = self.shell(node, f"pidof {daemon}").strip()
         self.shell(node, f"kill -STOP {pid}")
         try:
             yield
         finally:
             # Its liveness probe may have replaced it.
             self.shell(node, f"kill -CONT {pid} || true")
+
+    def beside_ovn(self, node: str, script: str) -> str:
+        """The image has no shell, so only OVN's commands run in its file system."""
+        enter = 'nsenter --target "$(pidof ovn-controller)" --mount --root'
+        script = re.sub(r"\bovn-(nb|sb|app)ctl\b", rf"{enter} \g<0>", script)
+        return self.shell(node, f"OVN_RUNDIR=/run/ovn; {script}")
 
     def _roll_out(self) -> None:
         self.shell("n1", f"{cluster.ADMIN}; kubectl apply -k {self.directory}")

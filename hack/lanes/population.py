@@ -74,6 +74,18 @@ def egress_ip(name: str, addresses: Pair, namespaces: Sequence[str], pods: Objec
     return document("EgressIP", name, spec=spec)
 
 
+def plain_pod(path: str, node: str, *labels: str) -> Object:
+    """A pod without traits, for one step."""
+    spec = {
+        "nodeName": node,
+        "automountServiceAccountToken": False,
+        "tolerations": [{"operator": "Exists"}],
+        "containers": [{"name": "lab", "image": "none", "ports": [{"containerPort": PORTS[0]}]}],
+    }
+    own = {"app": path.partition("/")[2]} | dict.fromkeys(labels, "")
+    return document("Pod", path, own, spec=spec)
+
+
 def slices(service: Object, addresses: Pair, **endpoint: object) -> Iterator[Object]:
     name, namespace = service["metadata"]["name"], service["metadata"]["namespace"]
     ports = [

@@ -203,6 +203,13 @@ class Probe:
             await asyncio.wait(tasks[-1:], timeout=request[-1] / 6)
         return await asyncio.gather(*tasks)
 
+    async def send(self, datagrams: list[tuple[str, int, str, int, str]]) -> None:
+        """Each has a source address and port, a destination address and port, and a token."""
+        for source, source_port, address, port, token in datagrams:
+            with open_socket(address, *KINDS["UDP"]) as client:
+                client.bind((source, source_port))
+                client.sendto(f"lane {token}\n".encode(), (address, port))
+
     async def resolve(self, server: str, protocol: str, name: str, is_v6: bool) -> str:
         """Asks once, and returns the address in the last record."""
         labels = b"".join(bytes([len(label)]) + label for label in name.encode().split(b"."))

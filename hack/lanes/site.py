@@ -50,6 +50,10 @@ class Site(ABC):
     segment: Mapping[str, Pair]
     api_server: str
     probes: str
+    # The command for the oldest nft that a host may have.
+    host_nft = "nft"
+    # That of the node-agent.
+    metrics_port = 9161
     # Advice on how to remove the cluster.
     removal: str
 
@@ -78,6 +82,13 @@ class Site(ABC):
     def start_probes(self, pods: Sequence[Object]) -> None: ...
 
     @abstractmethod
+    def add_pods(self, pods: Sequence[Object]) -> None:
+        """Creates pods that run a probe."""
+
+    @abstractmethod
+    def remove_pod(self, namespace: str, name: str) -> None: ...
+
+    @abstractmethod
     def configure(self, text: str) -> None:
         """Appends to noverlay.conf, in which the last value of a key wins."""
 
@@ -90,7 +101,14 @@ class Site(ABC):
         """Starts a server on the router, which ends with the cluster."""
 
     @abstractmethod
-    def agent_frozen(self, node: str) -> AbstractContextManager[None]: ...
+    def frozen(self, node: str, daemon: str) -> AbstractContextManager[None]: ...
+
+    @abstractmethod
+    def beside_ovn(self, node: str, script: str) -> str:
+        """Runs a script with OVN's commands, and with its run directory in `OVN_RUNDIR`."""
+
+    def agent_frozen(self, node: str) -> AbstractContextManager[None]:
+        return self.frozen(node, "node-agent")
 
     @abstractmethod
     def restart(self, components: Mapping[str, Sequence[str]]) -> None:
