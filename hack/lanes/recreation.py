@@ -34,8 +34,8 @@ def recomputes(site: Site) -> int:
 
 
 def _sizes(site: Site) -> list[int]:
-    commands = " ".join(f"-- --bare --columns=_uuid list {table}" for table in TABLES)
-    return [len(site.beside_ovn(node, f"ovn-nbctl {commands}").split()) for node in NODES]
+    commands = " ".join(f"-- --columns=_uuid list {table}" for table in TABLES)
+    return [len(site.beside_ovn(node, f"ovn-nbctl --bare {commands}").split()) for node in NODES]
 
 
 def _require_sizes(site: Site, before: Sequence[int], holds: Callable[[int, int], bool]) -> None:
