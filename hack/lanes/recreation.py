@@ -2,20 +2,22 @@
 
 import json
 import re
+import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
 from machinelab import host
 
-from . import policies
+from . import cases, policies
 from .checks import Checker
-from .oracle import DROP
+from .oracle import DROP, Prediction
 from .population import NEWER_KINDS, NODES
 from .site import NETWORKS, Site
 from .world import Object
 
-TABLES = ("ACL", "Load_Balancer", "Logical_Router_Policy", "QoS", "Logical_Switch")
+# Their new rows wait until ovn-northd has processed the deletion, or it would crash.
+HELD_BACK = ("Load_Balancer", "Logical_Switch")
 FETCH = "import sys, urllib.request as r; print(r.urlopen(sys.argv[1]).read().decode())"
 # The sets that ACLs name for their peers, and the groups that they apply to.
 OWN_ROWS = "ovn-sbctl --bare --columns=name list {} | grep noverlay_np_"
@@ -33,14 +35,9 @@ def recomputes(site: Site) -> int:
     return sum(int(n) for node in NODES for n in re.findall(pattern, of(node), re.MULTILINE))
 
 
-def _sizes(site: Site) -> list[int]:
-    commands = " ".join(f"-- --columns=_uuid list {table}" for table in TABLES)
-    return [len(site.beside_ovn(node, f"ovn-nbctl --bare {commands}").split()) for node in NODES]
-
-
-def _require_sizes(site: Site, before: Sequence[int], holds: Callable[[int, int], bool]) -> None:
-    now = _sizes(site)
-    host.require(all(map(holds, now, before)), f"the nodes have {now} rows, and had {before}")
+def _sizes(site: Site, table: str) -> list[int]:
+    command = f"ovn-nbctl --bare --columns=_uuid list {table}"
+    return [len(site.beside_ovn(node, command).split()) for node in NODES]
 
 
 @contextmanager
@@ -61,15 +58,24 @@ def _as_new(item: Object) -> Object:
     return {key: value for key, value in item.items() if key != "status"} | {"metadata": metadata}
 
 
-def _recreate(check: Checker, objects: Sequence[Object]) -> None:
-    """Returns when both nodes have written the deletion, and then the creation."""
-    site, before = check.site, _sizes(check.site)
+def _recreate(check: Checker, objects: Sequence[Object], table: str) -> None:
+    """Waits for both nodes' rows in `table` after the deletion, and after the creation."""
+    site, before = check.site, _sizes(check.site, table)
+
+    def compare(holds: Callable[[int, int], bool]) -> None:
+        now = _sizes(site, table)
+        host.require(all(map(holds, now, before)), f"{table} has {now} rows, and had {before}")
+
     site.kubectl("delete -f -", "\n".join(map(json.dumps, objects)))
-    host.until("the deletion", partial(_require_sizes, site, before, int.__lt__), check.patience)
+    host.until("the deletion", partial(compare, int.__lt__), check.patience)
     site.apply(map(_as_new, objects))
     if services := [item for item in objects if item["kind"] == "Service"]:
         site.add_services([_as_new(item) | {"status": item["status"]} for item in services])
-    host.until("the creation", partial(_require_sizes, site, before, int.__eq__), check.patience)
+    if table in HELD_BACK:
+        # The time in which a node-agent that does not hold these rows back would write them.
+        time.sleep(5)
+    else:
+        host.until("the creation", partial(compare, int.__eq__), check.patience)
 
 
 def _own(site: Site, kinds: Sequence[str]) -> list[Object]:
@@ -89,21 +95,33 @@ def _network_and_pods(check: Checker) -> None:
             site.remove_pod(pod["metadata"]["namespace"], pod["metadata"]["name"])
         networks = _own(site, NETWORKS)
         if chosen := [n for n in networks if n["metadata"]["name"] in ("net", "flat")]:
-            _recreate(check, chosen)
+            _recreate(check, chosen, "Logical_Switch")
     site.add_pods(pods)
     site.add_services([])
 
 
+def _decided_by_policies(check: Checker) -> list[Prediction]:
+    """One denied connection for each pod, direction and kind of policy."""
+
+    def keys(item: Prediction) -> list[tuple[str, str]]:
+        return [(item.reason, item.server if "ingress" in item.reason else item.case.client)]
+
+    denied = [item for item in check.candidates if item.reason.endswith((" ingress", " egress"))]
+    return cases.cover([item for item in denied if item.verdict == DROP], keys, check.random)
+
+
 def recreate(check: Checker) -> None:
     site, repairs = check.site, recomputes(check.site)
-    # ovn-northd sees only the final state, so no denied packet may ever arrive.
-    with check.guarded("the recreation of all policies"):
+    everything = _own(site, policies.KINDS)
+    # ovn-northd reads at most 50 updates per iteration, so only a few are sure to share one.
+    few = [item for item in everything if item["metadata"].get("namespace") == "shop"]
+    for objects in few, everything:
         with _northd_stopped(site):
-            _recreate(check, _own(site, policies.KINDS))
-        denied = [item for item in check.sample() if item.verdict == DROP]
-        check.packets("the recreation of all policies", denied)
+            _recreate(check, objects, "ACL")
+        check.packets("the recreation of policies", _decided_by_policies(check))
     with _northd_stopped(site):
-        _recreate(check, _own(site, ("Service", "EndpointSlice", "EgressIP", *NEWER_KINDS)))
+        _recreate(check, _own(site, ("EgressIP", *NEWER_KINDS)), "Logical_Router_Policy")
+        _recreate(check, _own(site, ("Service", "EndpointSlice")), "Load_Balancer")
     check.status("Healthy")
     host.require(recomputes(site) == repairs, "a node-agent had to repair the Southbound database")
     _network_and_pods(check)
@@ -133,5 +151,4 @@ def southbound(check: Checker) -> None:
     finally:
         site.beside_ovn(node, f"mv {pid_file}.away {pid_file}")
     check.status("Healthy")
-    items = [item for item in check.sample() if item.reason.endswith(("ingress", "egress"))]
-    check.packets("the loss of Southbound rows", items)
+    check.packets("the loss of Southbound rows", _decided_by_policies(check))

@@ -164,7 +164,7 @@ pub async fn serve(
     let world = world(&kube, &sources, nodes.clone(), tell, blocked.clone(), adopt);
     start_components(&mut daemon, &kube, &sources, &planned, &world, leave)?;
     daemon.spawn_source("plan", world.run(sources.facts.clone(), publish));
-    spawn::north(&mut daemon, &sources, planned.clone(), tell_blocked);
+    spawn::north(&mut daemon, &sources, planned.clone(), tell_blocked)?;
     let reports = spawn::import(&mut daemon, &sources, planned.clone());
     let probe_metrics = probing::start(&mut daemon, &sources, planned.clone(), reports.clone())
         .context("cannot register metrics")?;

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_core::reuse::Reuse;
 use anyhow::Context;
 use daemon::Daemon;
 use model::NodeName;
@@ -52,11 +53,12 @@ pub(crate) fn north(
     sources: &Sources,
     planned: PlannedReceiver,
     tell: watch::Sender<Blocked>,
-) {
+) -> anyhow::Result<()> {
+    let address = crate::databases::north(&sources.settings, &sources.node)?;
     let topology = NorthReconciler::new(
         planned,
         sources.node.clone(),
-        sources.north.clone(),
+        (sources.north.clone(), Reuse::new(&address)),
         sources.queues.clone(),
         &sources.metrics,
         (daemon.readiness.clone(), tell, sources.facts.clone()),
@@ -65,6 +67,7 @@ pub(crate) fn north(
     let queue = sources.queues.north.clone();
     let work = reconcile::run(topology, queue, timing(100, 200, 10_000), daemon.stopped());
     daemon.spawn_loop("OVN", work);
+    Ok(())
 }
 
 pub(crate) fn south(

@@ -9,6 +9,7 @@ pub mod port_groups;
 pub mod ports;
 pub mod readiness;
 pub mod resync;
+pub mod reuse;
 pub mod rows;
 pub mod sequence;
 pub mod transact;

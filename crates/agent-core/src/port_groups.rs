@@ -83,8 +83,6 @@ impl Deletions {
             let connect = || Client::connect(self.config.clone());
             let counters = self.counters.get_or_insert_with(connect).clone();
             self.waits.spawn(async move {
-                let mut status = counters.watch();
-                drop(status.wait_for(|now| now.connection.is_synced()).await);
                 sequence::processed(&counters, None).await;
                 is_seen.store(true, Ordering::Release);
             });

@@ -51,7 +51,7 @@ pub async fn advance(north: &Client) {
 async fn advance_from(north: &Client, mut start: Option<i64>) {
     let mut status = north.watch();
     loop {
-        status.mark_unchanged();
+        drop(status.wait_for(|now| now.connection.is_synced()).await);
         let Ok(reply) = north.transact(&attempt(start)).await else {
             tokio::time::sleep(RETRY).await;
             continue;

@@ -11,6 +11,7 @@ use agent_core::Context;
 use agent_core::port_groups::Deletions;
 use agent_core::readiness::Check;
 use agent_core::resync::Resync;
+use agent_core::reuse::Reuse;
 use agent_core::transact::{TransactionFailed, transact};
 use model::ObjectKey;
 use ovsdb::{AccessError, Changes, Client, MonitorTable, Replica, Transaction, Uuid};
@@ -60,6 +61,7 @@ pub(crate) struct Controller {
     context: Context,
     north: Client,
     deletions: Deletions,
+    reuse: Reuse<Uuid>,
     caches: Caches,
     claims: Claims,
     node: NodeReceiver,
@@ -99,6 +101,7 @@ impl Controller {
             context: context.clone(),
             north,
             deletions: Deletions::new(&context.north),
+            reuse: Reuse::new(&context.north),
             claims: Claims::default(),
             ingress,
             health: HealthChecks::new(Proxy::new(&context.readiness, &node)),
@@ -446,7 +449,9 @@ impl Controller {
         Ok(())
     }
 
-    async fn transact(&self, transaction: &Transaction) -> Result<(), Error> {
+    async fn transact(&mut self, transaction: &Transaction) -> Result<(), Error> {
+        let (created, deleted) = north::created_and_deleted(transaction);
+        self.reuse.before(&created, deleted).await;
         let counter = &self.context.transactions;
         Ok(transact("north", &self.north, transaction, counter).await?)
     }

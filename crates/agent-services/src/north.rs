@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use agent_core::rows::{self, Owned};
 use model::ObjectKey;
 use model::network::Network;
+use ovsdb::notation::RowId;
 use ovsdb::{
     AccessError, Atom, Condition, Datum, MonitorTable, Mutation, Operation, Record, Replica, Row,
     Schema, Transaction, Uuid,
@@ -338,6 +339,26 @@ impl Batch {
         }
         Some(transaction)
     }
+}
+
+/// The rows that a transaction creates, and the load balancers and groups that it deletes.
+pub(crate) fn created_and_deleted(transaction: &Transaction) -> (Vec<Uuid>, Vec<Uuid>) {
+    let (mut created, mut deleted) = (Vec::new(), Vec::new());
+    for operation in transaction.operations() {
+        if let Operation::Insert {
+            id: RowId::Uuid(uuid),
+            ..
+        } = operation
+        {
+            created.push(*uuid);
+        } else if let Operation::Delete { table, conditions } = operation
+            && [LOAD_BALANCER, groups::GROUP].contains(&&**table)
+            && let Some([Atom::Uuid(uuid)]) = conditions.first().and_then(|c| c.value.as_set())
+        {
+            deleted.push(*uuid);
+        }
+    }
+    (created, deleted)
 }
 
 /// Column `vips`. Backends are sorted, unless clients are hashed to their positions in `record`.

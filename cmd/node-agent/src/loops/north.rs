@@ -12,6 +12,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
 use agent_core::readiness::{Failing, Outcome};
+use agent_core::reuse::Reuse;
 use model::diff::Diff;
 use model::nb::{self, Columns, CtInvMatch, ImportTarget, Owner, Rows, Table, Value};
 use model::{NetworkName, NodeName, Prefix, Problem};
@@ -106,6 +107,13 @@ fn fallbacks<'a>(plan: &'a Plan, name: &NetworkName) -> Option<&'a BTreeMap<Pref
     plan.learn.get(name).map(|inputs| &inputs.scope.fallbacks)
 }
 
+/// One entry for each switch or router.
+fn datapaths<'a>(keys: impl Iterator<Item = &'a nb::RowKey>) -> Vec<()> {
+    let is_datapath =
+        |key: &&nb::RowKey| [nb::Table::Switch, nb::Table::Router].contains(&key.table);
+    keys.filter(is_datapath).map(drop).collect()
+}
+
 /// Whether it is known what an owner is to have.
 fn is_known(owner: &Owner, planned: &Planned) -> bool {
     match owner {
@@ -119,6 +127,8 @@ pub(crate) struct NorthReconciler {
     planned: watch::Receiver<Option<Arc<Planned>>>,
     node: NodeName,
     north: Client,
+    /// Any switch or router can take the place of any other in ovn-northd.
+    datapaths: Reuse<()>,
     queues: Queues,
     transactions: IntCounterVec,
     problems: ProblemGauge,
@@ -144,7 +154,7 @@ impl NorthReconciler {
     pub(crate) fn new(
         planned: watch::Receiver<Option<Arc<Planned>>>,
         node: NodeName,
-        north: Client,
+        (north, datapaths): (Client, Reuse<()>),
         queues: Queues,
         metrics: &Metrics,
         (readiness, blocked, facts): (Readiness, watch::Sender<Blocked>, FactsChanged),
@@ -153,6 +163,7 @@ impl NorthReconciler {
             planned,
             node,
             north,
+            datapaths,
             queues,
             transactions: metrics.transactions.clone(),
             problems: metrics.problems.clone(),
@@ -277,6 +288,9 @@ impl NorthReconciler {
         let stands = transaction.operations().is_empty();
         if !stands {
             self.tell(owner, &wanted, &diff);
+            let created = datapaths(diff.create.iter().map(|(key, _)| key));
+            let deleted = datapaths(diff.delete.iter().map(|(_, key)| key));
+            self.datapaths.before(&created, deleted).await;
             if self.feedback.is_some() {
                 let counted = |replica: &Replica| ovn::in_force::counted(replica, transaction);
                 transaction = self
