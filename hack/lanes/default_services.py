@@ -8,6 +8,7 @@ from itertools import product
 from machinelab import host
 
 from .checks import TIMEOUT, Checker
+from .host_tools import oldest_nft_works
 from .oracle import DROP
 from .policies import NETWORK_POLICY
 from .population import NODES, document, named, plain_pod, slices
@@ -39,6 +40,7 @@ def _bridged_network(site: Site) -> Iterator[None]:
     site.add_pods([plain_pod(f"{BRIDGED}/{node}", node) for node in NODES])
     try:
         yield
+        oldest_nft_works(site, NODES[0])
     finally:
         for node in NODES:
             site.remove_pod(BRIDGED, node)

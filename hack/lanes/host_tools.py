@@ -1,6 +1,7 @@
 """The host's own nftables must stay usable, whatever noverlay and other programs have installed."""
 
 import json
+import shlex
 
 from machinelab import host
 
@@ -18,6 +19,7 @@ CHANGES = (
 )
 # The lab's wiring is not part of a node.
 WITHOUT_WIRING = "sed '/^table netdev lab /,/^}/d'"
+LINK = shlex.quote('odd";name')
 INJECTED = "/tmp/lane-injected"
 # Programs that use netlink or JSON can choose such names. The last two chains drop BGP.
 CHAINS = (
@@ -29,7 +31,7 @@ CHAINS = (
 )
 
 
-def _oldest_nft_works(site: Site, node: str) -> None:
+def oldest_nft_works(site: Site, node: str) -> None:
     nft = site.host_nft
     site.shell(node, "\n".join(f"{nft} '{change}'" for change in CHANGES))
     tables = set(site.shell(node, f"{nft} list tables").splitlines()) - {"table netdev lab"}
@@ -57,8 +59,10 @@ def _names_stay_data(check: Checker, node: str) -> None:
     rule = {"family": "inet", "expr": [{"match": port}, {"drop": None}]}
     objects += [{"rule": rule | {"table": table, "chain": chain}} for table, chain in CHAINS[-2:]]
     site.shell(node, "nft --json -f -", _request("add", objects))
+    site.shell(node, f"ip link add {LINK} type bridge")
     try:
-        check.status("Degraded or Broken", "FirewallClosesPorts", "site rules", "counter")
+        check.status("Degraded or Broken", "FirewallClosesPorts", "site rules", "counter", "odd")
+        site.shell(node, f"ip link delete {LINK}")
         findings = site.noverlay("status")["verdict"]["findings"]
         (message,) = (f["message"] for f in findings if f["cause"] == "FirewallClosesPorts")
         site.shell(node, message.partition("run: ")[2])
@@ -75,6 +79,6 @@ def _names_stay_data(check: Checker, node: str) -> None:
 
 def host_tools(check: Checker) -> None:
     for node in NODES:
-        _oldest_nft_works(check.site, node)
+        oldest_nft_works(check.site, node)
     if not check.site.is_adopted:
         _names_stay_data(check, check.random.choice(NODES))

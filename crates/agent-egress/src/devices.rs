@@ -10,7 +10,7 @@ use host::nft::elements::{BaseChain, ElementTable, Elements};
 use model::egress::Hosted;
 use netlink::egress::LinkRoutes;
 use ovsdb::{Client, ClientConfig};
-use plan_egress::hosting::{TABLE, chains_with};
+use plan_egress::hosting::{self, TABLE};
 use prometheus::IntCounterVec;
 
 use crate::error::{Error, waiting};
@@ -53,13 +53,15 @@ impl Devices {
             chains: Vec::new(),
         };
         if !wanted.is_empty() {
-            table.chains.extend(
-                chains_with(wanted, balanced).map(|(name, hook, rules)| BaseChain {
-                    name,
-                    hook,
-                    rules,
-                }),
-            );
+            let planned = hosting::table(wanted, balanced);
+            table.sets = planned.maps;
+            table
+                .chains
+                .extend(
+                    planned
+                        .chains
+                        .map(|(name, hook, rules)| BaseChain { name, hook, rules }),
+                );
             self.keeper
                 .write(table.sync(&Elements::new(), false))
                 .await?;

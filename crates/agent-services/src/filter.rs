@@ -143,7 +143,8 @@ impl Rules {
             .iter()
             .filter(|s| s.family() == family);
         self.untranslated.extend(subnets.map(|subnet| {
-            format!("{ip} daddr @addresses-{v} {ip} saddr != {subnet} ct state new ct status & dnat == 0 fib daddr type != local fib daddr . iif oif exists drop")
+            // nft 1.0 cannot save a newer nft's `oif exists`.
+            format!("{ip} daddr @addresses-{v} {ip} saddr != {subnet} ct state new ct status & dnat == 0 fib daddr type != local fib daddr . iif oif != 0 drop")
         }));
     }
 }

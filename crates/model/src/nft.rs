@@ -202,6 +202,19 @@ mod tests {
     }
 
     #[test]
+    fn an_interfaces_name_never_ends_its_string_or_becomes_a_wildcard() {
+        for (name, value, is_exact) in [
+            ("bond0.7", r#""bond0.7""#, true),
+            ("a;$b", r#""a;$b""#, true),
+            ("eth*", r#""eth\*""#, true),
+            ("a\";drop#", r#""a/;drop#""#, false),
+            ("a\\*", r#""a/\*""#, false),
+        ] {
+            assert_eq!((&*interface(name), can_match(name)), (value, is_exact));
+        }
+    }
+
+    #[test]
     fn what_overlaps_or_touches_is_one_stretch() {
         let ranges = |elements: &[&str]| set(elements).ranges();
         assert_eq!(

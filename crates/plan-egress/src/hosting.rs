@@ -55,20 +55,63 @@ pub fn chains(hosted: &[Hosted]) -> [(&'static str, &'static str, Vec<String>); 
 }
 
 /// Like [`chains`]. The `balanced` addresses belong to Services, and therefore also accept connections.
+///
+/// Its rules have anonymous maps, on which nft 1.0 crashes if a newer nft has written them. Prefer [`table`].
 #[must_use]
 pub fn chains_with(
     hosted: &[Hosted],
     balanced: &BTreeSet<IpAddr>,
 ) -> [(&'static str, &'static str, Vec<String>); 7] {
+    build(hosted, balanced, |_, _, elements| elements)
+}
+
+/// The name, hook and rules of each chain.
+type Chains = [(&'static str, &'static str, Vec<String>); 7];
+
+/// The contents of [`TABLE`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Table {
+    /// The declarations of the maps, with their elements.
+    pub maps: Vec<String>,
+    /// The name, hook and rules of each chain.
+    pub chains: Chains,
+}
+
+/// `hosted` must not be empty. The `balanced` addresses belong to Services, and therefore also accept connections.
+#[must_use]
+pub fn table(hosted: &[Hosted], balanced: &BTreeSet<IpAddr>) -> Table {
+    let mut maps = Vec::new();
+    let chains = build(hosted, balanced, |name, types, elements| {
+        maps.push(format!(
+            "map {name} {{ typeof {types}; elements = {elements}; }}"
+        ));
+        format!("@{name}")
+    });
+    Table { maps, chains }
+}
+
+/// `map` takes a map's name, types and elements, and returns how a rule refers to it.
+fn build(
+    hosted: &[Hosted],
+    balanced: &BTreeSet<IpAddr>,
+    mut map: impl FnMut(&str, &str, String) -> String,
+) -> Chains {
     let from_pods = format!("iifname \"{DEVICE_PREFIX}*\"");
     let is_egress = format!("ct mark {}-{}", Slot::FIRST_MARK, Slot::LAST.mark());
     // Networks may share pod addresses, so each device has its own zone. Replies are unique, and use zone 0.
     let zones = by_device(hosted, |slot| slot.zone().into());
-    let zones = vec![format!("ct original zone set {zones}")];
+    let zones = map("device-zones", "iifname : ct zone", zones);
+    let zones = vec![format!("ct original zone set iifname map {zones}")];
     let restore = vec![format!("{is_egress} meta mark set ct mark accept")];
     let unmark = vec![format!("{is_egress} meta mark set 0")];
     let drop = vec![format!("{from_pods} drop")];
-    let mut mark = vec![format!("ct mark set {}", by_device(hosted, Slot::mark))];
+    let marks = map(
+        "device-marks",
+        "iifname : ct mark",
+        by_device(hosted, Slot::mark),
+    );
+    let mut mark = vec![format!("ct mark set iifname map {marks}")];
     mark.extend(restore.iter().chain(&drop).cloned());
     mark.push("icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept".to_owned());
     let mut forward = vec![
@@ -91,6 +134,11 @@ pub fn chains_with(
             mark.push(format!("{ip} daddr {} drop", list(closed)));
         }
         let by_mark = list(own().map(|one| format!("{} : {}", one.slot.mark(), one.address)));
+        let by_mark = map(
+            &format!("sources-{ip}"),
+            &format!("ct mark : {ip} saddr"),
+            by_mark,
+        );
         snat.push(format!("snat {ip} to ct mark map {by_mark}"));
     }
     // The table of Services sets marks at priority -150.
@@ -117,7 +165,7 @@ fn by_device(hosted: &[Hosted], value: fn(Slot) -> u32) -> String {
     let elements = hosted
         .iter()
         .map(|one| format!("\"{}\" : {}", one.slot.device(), value(one.slot)));
-    format!("iifname map {}", list(elements))
+    list(elements)
 }
 
 /// External servers often filter the ICMP errors of path MTU discovery.
