@@ -222,8 +222,14 @@ fn configure(options: &Options, datapath: Datapath) -> Result<()> {
         // Milliseconds for which a restarted ovn-controller keeps the old flows while it computes the new ones.
         "ovn-ofctrl-wait-before-clear=2000".to_owned(),
     ];
+    // The userspace datapath learns a tunnel's next hop only from an ARP reply that has no cached flow. Open vSwitch 4.0 asks
+    // every second, which would keep that flow, and the tunnel down, forever.
+    let cache = match datapath {
+        Datapath::Userspace => "set open . other_config:max-idle=500",
+        Datapath::Kernel => "remove open . other_config max-idle=500",
+    };
     let words = format!(
-        "set open . external_ids:{} \
+        "{cache} -- set open . external_ids:{} \
          -- --may-exist add-br {INTEGRATION_BRIDGE} \
          -- set bridge {INTEGRATION_BRIDGE} datapath_type={kind} fail_mode=secure other_config:disable-in-band=true",
         external_ids.join(" external_ids:")

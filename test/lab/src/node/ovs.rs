@@ -57,6 +57,12 @@ pub(super) fn up_switch(lab: &Lab, node: &Node) -> Result<()> {
         node.name,
         text(&dir.join("ovnsb_db.sock")),
     );
+    // As node-setup does, so that a tunnel can learn its next hop again.
+    let ids = if lab.outward.by_kernel() {
+        ids
+    } else {
+        ids + " other_config:max-idle=500"
+    };
     // OVN-Kubernetes finds a bridge that forwards by itself, and knows it by these.
     let (mode, known) = match lab.ovn_kubernetes {
         Some(_) => (
