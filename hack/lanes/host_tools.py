@@ -19,7 +19,7 @@ CHANGES = (
 )
 # The lab's wiring is not part of a node.
 WITHOUT_WIRING = "sed '/^table netdev lab /,/^}/d'"
-LINK = shlex.quote('odd";name')
+LINK = shlex.quote("odd\\;name")
 INJECTED = "/tmp/lane-injected"
 # Programs that use netlink or JSON can choose such names. The last two chains drop BGP.
 CHAINS = (
