@@ -1,13 +1,13 @@
 //! Counts the denials of logged policy rules, and the records that the rate limit dropped.
 //!
-//! Each logged ACL has its own meter, whose counters include the packets above the limit.
+//! Each denying ACL has its own meter, whose counters include the packets above the limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use agent_core::{Context, events};
-use agent_policy::{LOG_METER, RECORDS_DROPPED, SHARED_LOG_METER};
+use agent_policy::RECORDS_DROPPED;
 use anyhow::Context as _;
 use host::BridgeControl;
 use model::ObjectKey;
@@ -63,8 +63,8 @@ impl Counter {
         )?;
         context.registry.register(Box::new(denied.clone()))?;
         context.registry.register(Box::new(dropped.clone()))?;
-        let logged =
-            MonitorTable::new("ACL", &["name", "action"]).or(Condition::includes("log", true));
+        let logged = MonitorTable::new("ACL", &["name", "action", "meter"])
+            .or(Condition::includes("log", true));
         Ok(Self {
             north: context.connect_north(vec![logged]),
             directory,
@@ -157,21 +157,29 @@ impl Counter {
 }
 
 fn rules(replica: &Replica) -> Rules {
-    let rows = replica.table("ACL").into_iter().flatten();
-    let mut rules: Rules = rows
-        .filter_map(|(uuid, row)| {
-            let name = row.get::<Vec<String>>("name").ok()?.pop()?;
-            Some((
-                format!("{LOG_METER}__{uuid}"),
-                (name, row.get::<&str>("action").ok()? == "drop"),
-            ))
-        })
-        .collect();
-    if !rules.is_empty() {
-        rules.insert(
-            SHARED_LOG_METER.to_owned(),
-            ("rules with a shared limit".to_owned(), false),
-        );
+    let mut rules = Rules::new();
+    // For each meter of allowing ACLs, their names.
+    let mut shared = BTreeMap::<String, BTreeSet<String>>::new();
+    for (uuid, row) in replica.table("ACL").into_iter().flatten() {
+        let text = |column| row.get::<Vec<String>>(column).ok()?.pop();
+        let Some((name, meter)) = text("name").zip(text("meter")) else {
+            continue;
+        };
+        if row
+            .get::<&str>("action")
+            .is_ok_and(|action| action == "drop")
+        {
+            rules.insert(format!("{meter}__{uuid}"), (name, true));
+        } else {
+            shared.entry(meter).or_default().insert(name);
+        }
+    }
+    for (meter, mut names) in shared {
+        let mut name = names.pop_first().unwrap_or_default();
+        if !names.is_empty() {
+            name += " or a rule that shares its limit";
+        }
+        rules.insert(meter, (name, false));
     }
     rules
 }

@@ -1,11 +1,12 @@
 //! Publishes the node's state to the Services component.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_policy::LocalResolvers;
 use agent_services::NodeReceiver;
 use daemon::Daemon;
 use kube::config::{KubeConfigOptions, Kubeconfig};
@@ -27,20 +28,20 @@ pub(crate) fn start(
     let kubeconfig = sources.settings.kubeconfig.clone();
     let (name, text) = sources.configuration.now().file.clone().unwrap_or_default();
     // The daemon has validated the file.
-    let resolvers = settings::parse_resolvers(&name, &text)
-        .unwrap_or_default()
-        .addresses;
+    let resolvers = settings::parse_resolvers(&name, &text).unwrap_or_default();
+    let mut local = LocalResolvers::new(&resolvers.services);
     daemon.spawn_source("node state", async move {
         let mut resolve = tokio::time::interval(RESOLVE);
         let mut api_frontends = BTreeSet::new();
         resolve.tick().await;
         update_api_frontends(kubeconfig.as_deref(), &mut api_frontends).await;
+        let mut caches = local.poll().clone();
         loop {
             let state = planned.borrow_and_update().as_ref().and_then(|plan| plan.services.clone());
             if let Some(mut state) = state {
                 state.is_ovn_impaired = health.borrow_and_update().is_ovn_impaired();
                 state.cluster.api_frontends.clone_from(&api_frontends);
-                state.cluster.api_frontends.extend(resolvers.iter().map(|ip| SocketAddr::new(*ip, 53)));
+                state.cluster.api_frontends.extend(resolvers.addresses.union(&caches).map(|ip| SocketAddr::new(*ip, 53)));
                 let state = Some(Arc::new(state));
                 if state != *sender.borrow() {
                     sender.send_replace(state);
@@ -49,11 +50,20 @@ pub(crate) fn start(
             tokio::select! {
                 Ok(()) = planned.changed() => {}
                 Ok(()) = health.changed() => {}
+                () = follow(&mut local, &mut caches) => {}
                 _ = resolve.tick() => update_api_frontends(kubeconfig.as_deref(), &mut api_frontends).await,
             }
         }
     });
     receiver
+}
+
+/// Returns when the node's DNS caches have changed. Policies trust their addresses, so no Service may take one.
+async fn follow(local: &mut LocalResolvers, known: &mut BTreeSet<IpAddr>) {
+    while local.poll() == known {
+        tokio::time::sleep(LocalResolvers::INTERVAL).await;
+    }
+    known.clone_from(local.poll());
 }
 
 /// Resolves the API server's URL. A failure keeps the old addresses; the API client reports its cause.

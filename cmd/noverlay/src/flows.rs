@@ -198,6 +198,7 @@ impl Session<'_> {
     fn take(&mut self, item: Item) -> anyhow::Result<Option<Record>> {
         match item {
             Item::Record(record) => return Ok(Some(record)),
+            Item::Gap(warning) => self.warn([warning]),
             Item::Forbidden(message) => anyhow::bail!("cannot read the policy logs: {message}"),
             Item::End(node, error) => self.warn(
                 error.map(|error| format!("records of {node} are missing: {}", one_line(&error))),

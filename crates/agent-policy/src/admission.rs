@@ -113,7 +113,7 @@ fn has_any<T: Clone>(cache: &Cache<T>, namespace: &str) -> bool {
 }
 
 impl Policies {
-    /// Sets how many records each ACL may log per second. Call it before running the loop.
+    /// Sets how many records one ACL may log per second. A namespace gets a multiple. Call it before running the loop.
     pub fn set_log_rate(&self, rate: u32) {
         self.log_rate.store(rate.max(1), Ordering::Relaxed);
     }

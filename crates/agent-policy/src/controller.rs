@@ -34,7 +34,7 @@ use crate::subnets::Known;
 const TURN: usize = 1_000_000;
 const CONNECTION: &str = "a connection to the Northbound database";
 const REMOTE_PODS: &str = "the API server to list the pods of other nodes";
-/// No event shows that a refused kind has turned out to have no CRD.
+/// No event shows that a refused kind has turned out to have no CRD, or that DNS names have their addresses.
 const RECHECK: Duration = Duration::from_millis(250);
 
 /// Why a pass failed.
@@ -172,6 +172,7 @@ impl Controller {
             failure.map(|failure| failure.retry_at),
             self.inputs.stop_at(),
             self.unlisted.as_ref().map(|_| Instant::now() + RECHECK),
+            (!self.tracker.waiting.is_empty()).then(|| Instant::now() + RECHECK),
         ];
         timers.into_iter().flatten().filter(|at| *at > after).min()
     }
@@ -241,7 +242,6 @@ impl Controller {
             return Ok(());
         };
         let mut transaction = transaction?;
-        self.dns.set_groups(self.planner.dns_groups());
         if !self.planner.unfinished().is_empty() {
             self.wake.notify_one();
             tokio::task::yield_now().await;
@@ -323,12 +323,11 @@ impl Controller {
             .planned(&changes.policies, &self.planner, &self.inputs);
         self.inputs.adjust_remote(&mut self.planner);
         let is_complete = self.inputs.is_complete();
+        self.tracker.waiting = self.dns.set_groups(self.planner.dns_groups());
         let transaction = self.tracker.diff(replica, &self.planner, is_complete)?;
         let transaction = self.deletions.defer(replica, transaction);
-        if !self.planner.has_logging() {
-            return Ok(transaction);
-        }
-        north::meter::ensure(transaction, replica, self.log_rate.load(Ordering::Relaxed))
+        let rate = self.log_rate.load(Ordering::Relaxed);
+        north::meter::ensure(transaction, replica, &self.planner, rate)
     }
 
     /// Returns `nb_cfg` if the transaction selects it. The server sends its monitor updates before its reply, so the

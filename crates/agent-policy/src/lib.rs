@@ -23,6 +23,7 @@ use ovsdb::ClientConfig;
 use tokio::sync::watch;
 
 pub use admission::{AdmitError, Policies};
+pub use dns::LocalResolvers;
 pub use north::meter::{LOG_METER, SHARED_LOG_METER};
 pub use removal::remove_rows;
 pub use subnets::{Subnets, Unbuilt};

@@ -123,6 +123,8 @@ pub(crate) struct Tracker {
     echo: BTreeMap<String, BTreeSet<IpAddr>>,
     /// The namespaces that the last transaction left out.
     held: BTreeSet<String>,
+    /// The namespaces that wait for the addresses of DNS names. All wait with the empty one, as in `hold`.
+    pub(crate) waiting: BTreeSet<String>,
 }
 
 impl Tracker {
@@ -201,9 +203,11 @@ impl Tracker {
         ports.iter().all(|port| self.ports.contains_key(port))
     }
 
-    /// Whether the rows of a namespace wait for the pods of other nodes.
+    /// Whether the rows of a namespace wait for the pods of other nodes, or for DNS names.
     pub(crate) fn holds(&self, namespace: &str) -> bool {
         self.held.contains(namespace)
+            || self.waiting.contains(namespace)
+            || self.waiting.contains("")
     }
 
     /// Marks rows whose desired state changed.
@@ -275,7 +279,7 @@ impl Tracker {
             };
             let desired = planner.address_sets().get(name);
             if !is_complete && desired.is_some() != actual.is_some()
-                || desired.is_none() && in_use.contains(name.as_str())
+                || desired.is_none() && (in_use.contains(name.as_str()) || !self.waiting.is_empty())
             {
                 self.sets.postponed.insert(name.clone());
                 continue;

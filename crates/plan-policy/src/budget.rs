@@ -31,12 +31,6 @@ impl Budget {
         MAX_ADDRESSES.saturating_sub(self.used(namespace).addresses)
     }
 
-    /// Whether each of these rules may have its own rate limit for logs. Many limits would add up to a flood.
-    pub(crate) fn affords_meters(&self, namespace: &str, cost: Cost) -> bool {
-        const MAX_METERED: usize = 100;
-        self.used(namespace).rows + cost.rows <= MAX_METERED
-    }
-
     /// Why the namespace cannot afford a policy.
     pub(crate) fn problem(&self, namespace: &str, cost: Cost) -> Option<String> {
         let excess = if self.used(namespace).entries + cost.entries > MAX_ENTRIES {

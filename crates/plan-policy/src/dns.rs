@@ -47,7 +47,24 @@ impl Pattern {
         self.wildcard.is_none().then_some(&self.domain)
     }
 
-    /// `name` must come from [`normalize`].
+    /// The name, or what follows its wildcard.
+    #[must_use]
+    pub fn domain(&self) -> &str {
+        &self.domain
+    }
+
+    /// A text that another pattern matches only if it matches all names of this one.
+    #[must_use]
+    pub fn general_name(&self) -> String {
+        let labels = match self.wildcard {
+            None => "",
+            Some(Wildcard::OneLabel) => "*.",
+            Some(Wildcard::AnyLabels) => "*.*.",
+        };
+        format!("{labels}{}", self.domain)
+    }
+
+    /// `name` must be in lowercase and without the final dot, as from [`normalize`].
     #[must_use]
     pub fn matches(&self, name: &str) -> bool {
         let Some(wildcard) = self.wildcard else {

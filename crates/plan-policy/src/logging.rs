@@ -9,6 +9,9 @@ use model::ObjectKey;
 use crate::admin::Action;
 use crate::rows::{self, Acl, Direction};
 
+/// The start of the meters' names.
+pub const METER_PREFIX: &str = "noverlay_np_log";
+
 /// OVN's limit for the name of an ACL.
 const LONGEST: usize = 63;
 const NETWORK_POLICY: &str = "NetworkPolicy";
@@ -32,8 +35,10 @@ pub struct Log {
     pub name: String,
     /// The `severity` column.
     pub severity: &'static str,
-    /// Whether it shares one rate limit with other ACLs.
+    /// Whether it shares one rate limit with other ACLs. A denying ACL does not, because its meter also counts its packets.
     pub is_shared: bool,
+    /// The `meter` column. A namespace or a cluster-scoped policy has one meter for denials, and one for the rest.
+    pub meter: String,
 }
 
 /// The logged ACLs of a policy.
@@ -63,7 +68,8 @@ impl<'a> Logger<'a> {
         let log = Log {
             name: name(self.policy, acl.direction, rule),
             severity,
-            is_shared: false,
+            is_shared: action != Action::Deny,
+            meter: meter(self.policy, action),
         };
         if action == Action::Deny {
             self.logs.entry(acl.clone()).or_insert(log);
@@ -77,6 +83,24 @@ impl<'a> Logger<'a> {
         self.logs.entry(new.clone()).or_insert(log);
         vec![old, new]
     }
+}
+
+fn meter(policy: &ObjectKey, action: Action) -> String {
+    let owner = if policy.namespace.is_empty() {
+        &policy.name
+    } else {
+        &policy.namespace
+    };
+    let kind = if action == Action::Deny {
+        "deny"
+    } else {
+        "allow"
+    };
+    let hash = rows::name(owner);
+    format!(
+        "{METER_PREFIX}_{kind}_{}",
+        hash.trim_start_matches(rows::NAME_PREFIX)
+    )
 }
 
 fn kind_and_name(policy: &ObjectKey) -> (&str, &str) {

@@ -13,7 +13,7 @@ use model::{NetworkName, ObjectKey};
 
 use crate::budget::{Budget, Cost};
 use crate::decision::{self, Connection, Decision};
-use crate::logging::{Logger, Logs};
+use crate::logging::{Log, Logger, Logs};
 use crate::peers::{Filter, PeerIndex, in_namespace};
 use crate::pod::{Pod, PortId, SwitchPort};
 use crate::policy::Policy;
@@ -412,10 +412,6 @@ impl Planner {
             applied.cost.rows += policy.rows();
             applied.cost.entries += policy.entries();
         }
-        for (acl, log) in &mut applied.logs {
-            log.is_shared = acl.verdict == rows::Verdict::Allow
-                && !self.budget.affords_meters(&key.namespace, applied.cost);
-        }
         applied.cost.addresses = self.index.acquired;
         applied.has_peers = !applied.sets.is_empty();
         applied
@@ -431,6 +427,13 @@ impl Planner {
     #[must_use]
     pub fn logs(&self, policy: &ObjectKey) -> Option<&Logs> {
         self.applied.get(policy).map(|applied| &applied.logs)
+    }
+
+    /// The logs of all ACLs.
+    pub fn all_logs(&self) -> impl Iterator<Item = &Log> {
+        self.applied
+            .values()
+            .flat_map(|applied| applied.logs.values())
     }
 
     /// Whether logging is on for any namespace or policy.

@@ -11,9 +11,14 @@ use kube::api::{Api, LogParams};
 use super::record::Record;
 use crate::snapshot::NAMESPACE;
 use crate::source::cluster::Cluster;
+use crate::source::one_line;
+
+const CONTAINER: &str = "controller";
 
 pub(super) enum Item {
     Record(Record),
+    /// Why the log may lack records from the requested time.
+    Gap(String),
     /// The last item of a node's stream.
     End(String, Option<anyhow::Error>),
     Forbidden(String),
@@ -57,7 +62,7 @@ impl Readers {
         match item {
             Item::Record(record) => self.last.extend([(record.node.clone(), record.time)]),
             Item::End(node, _) => self.open.retain(|name| name != node),
-            Item::Forbidden(_) => {}
+            Item::Gap(_) | Item::Forbidden(_) => {}
         }
     }
 }
@@ -70,7 +75,7 @@ async fn read(
     follow: bool,
 ) -> LocalBoxStream<'_, Item> {
     let params = LogParams {
-        container: Some("controller".to_owned()),
+        container: Some(CONTAINER.to_owned()),
         // The request has whole seconds, and must not round up.
         since_time: Timestamp::from_second(after.as_second()).ok(),
         timestamps: true,
@@ -87,6 +92,10 @@ async fn read(
         Ok(Err(error)) => return only(Item::End(node, Some(cluster.describe(error)))),
         Err(error) => return only(Item::End(node, Some(error))),
     };
+    // It is checked second, so that a rotation in between causes a warning instead of hiding a gap.
+    let gap = gap(cluster, &api, [&node, &pod], after)
+        .await
+        .map(Item::Gap);
     let items = stream::unfold(Some((lines, node)), move |state| async move {
         let (mut lines, node) = state?;
         loop {
@@ -108,5 +117,38 @@ async fn read(
             }
         }
     });
-    items.boxed_local()
+    stream::iter(gap).chain(items).boxed_local()
+}
+
+/// The kubelet serves only the current file of the current container.
+async fn gap(
+    cluster: &Cluster,
+    api: &Api<Pod>,
+    [node, pod]: [&str; 2],
+    after: Timestamp,
+) -> Option<String> {
+    let params = LogParams {
+        container: Some(CONTAINER.to_owned()),
+        timestamps: true,
+        // Enough for the first line's timestamp.
+        limit_bytes: Some(40),
+        ..LogParams::default()
+    };
+    let head = match cluster.call(api.logs(pod, &params)).await {
+        Ok(head) => head,
+        Err(error) => {
+            return Some(format!(
+                "cannot tell when the log of {node} starts: {}",
+                one_line(&error)
+            ));
+        }
+    };
+    let start = match head.split(' ').next()?.parse::<Timestamp>() {
+        Ok(start) if start <= after => return None,
+        Ok(start) => format!("starts at {start:.0}, which is later than --since"),
+        Err(_) => "is empty".to_owned(),
+    };
+    Some(format!(
+        "the log of {node} {start}; any earlier records were lost when it was rotated or ovn-controller started"
+    ))
 }

@@ -1,21 +1,23 @@
-//! The learned addresses of each name, and their lifetimes. No I/O.
+//! Distributes answers to the names of all policies. No I/O.
+//!
+//! Invariant: an allowed name has only addresses from authentic answers to the node, or to pods that its policy selects.
+
+mod changes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use plan_policy::dns::{Age, Group, Target};
+use plan_policy::dns::{Group, Target};
 use tokio::time::Instant;
 
-use super::answer::Answer;
+use super::history::{History, Seen};
+use super::index::Index;
+use super::name::{Fact, MAX_ADDRESSES, Name, Value};
 
-/// Clients keep answers beyond their TTL, such as Java for 30 s.
-pub(super) const GRACE: Duration = Duration::from_secs(30);
-/// The longest TTL. It also applies to denied names, and after a restart.
-pub(super) const LONGEST: Duration = Duration::from_hours(1);
-/// A name with more addresses forgets a tenth of them.
-pub(super) const MAX_ADDRESSES: usize = 2000;
+/// A pod's history outlasts its last policy with names, which may be about to be replaced.
+pub(super) const KEEP_HISTORY: Duration = Duration::from_mins(10);
 
 /// The revisions that have the addresses of an answer.
 #[derive(Debug, Clone, Copy, Default)]
@@ -33,45 +35,13 @@ impl Needed {
     }
 }
 
-#[derive(Debug, Clone, Copy)]
-struct Entry {
-    expires: Instant,
-    /// The revision since which it is current, or `None` after it has expired.
-    since: Option<u64>,
-}
-
-#[derive(Debug)]
-pub(super) struct Name {
-    pub(super) target: Target,
-    entries: BTreeMap<IpAddr, Entry>,
-    is_restored: bool,
-}
-
-impl Name {
-    pub(super) fn addresses(&self, age: Age) -> impl Iterator<Item = IpAddr> {
-        let entries = self
-            .entries
-            .iter()
-            .filter(move |(_, entry)| age == Age::Any || entry.since.is_some());
-        entries.map(|(address, _)| *address)
-    }
-
-    /// On the first call, takes over the addresses that an earlier process has written.
-    pub(super) fn restore(&mut self, stored: impl Fn(Age) -> Vec<IpAddr>, now: Instant) {
-        if std::mem::replace(&mut self.is_restored, true) {
-            return;
-        }
-        for (age, expires, since) in [
-            (Age::Current, now + LONGEST, Some(0)),
-            (Age::Any, now, None),
-        ] {
-            for address in stored(age) {
-                self.entries
-                    .entry(address)
-                    .or_insert(Entry { expires, since });
-            }
-        }
-    }
+/// Why the sets of a name are not ready for its ACLs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// No transaction has all of its first addresses yet.
+    Filling,
+    /// That transaction is under way.
+    Writing,
 }
 
 #[derive(Debug, Default)]
@@ -80,116 +50,159 @@ pub(super) struct Addresses {
     pub(super) names: BTreeMap<String, Name>,
     /// The IDs whose sets may differ.
     pub(super) dirty: BTreeSet<String>,
+    /// By the target's ID.
+    pub(super) unready: BTreeMap<String, Stage>,
     /// Counts the addresses that became current.
     pub(super) revision: u64,
+    /// The node's latest answers for each name that it has tried to resolve.
+    pub(super) resolved: BTreeMap<String, Vec<Seen>>,
+    groups: Vec<Arc<Group>>,
+    /// By logical switch port.
+    histories: BTreeMap<String, History>,
+    by_domain: Index,
+    by_alias: Index,
 }
 
-impl Addresses {
-    pub(super) fn set_targets(&mut self, groups: &[Arc<Group>]) {
-        let mut old = std::mem::take(&mut self.names);
-        for (id, target) in groups.iter().flat_map(|group| &group.targets) {
-            let name = old.remove(id).unwrap_or_else(|| {
-                self.dirty.insert(id.clone());
-                Name {
-                    target: target.clone(),
-                    entries: BTreeMap::new(),
-                    is_restored: false,
-                }
-            });
-            self.names.insert(id.clone(), name);
-        }
-    }
+type Filter<'a> = &'a dyn Fn(&str, &Name) -> bool;
 
-    pub(super) fn learn<'a>(
-        &mut self,
-        targets: impl Iterator<Item = (&'a String, &'a Target)>,
-        answer: &Answer,
-        now: Instant,
-    ) -> Needed {
-        let mut needed = Needed::default();
-        for (id, target) in targets
-            .filter(|(_, target)| answer.names.iter().any(|name| target.pattern.matches(name)))
-        {
-            let Some(name) = self.names.get_mut(id) else {
-                continue;
-            };
-            let expires = now
-                + GRACE
-                + if target.denies {
-                    LONGEST
-                } else {
-                    answer.ttl.min(LONGEST)
-                };
-            for address in &answer.addresses {
-                // Nothing is evicted while a write hangs.
-                if name.entries.len() >= 2 * MAX_ADDRESSES && !name.entries.contains_key(address) {
-                    continue;
+impl Addresses {
+    pub(super) fn add(&mut self, id: &str, fact: &Fact, now: Instant) -> Needed {
+        let Some(name) = self.names.get_mut(id) else {
+            return Needed::default();
+        };
+        match &fact.value {
+            Value::Alias(alias) => {
+                self.by_alias.insert(alias, id);
+                if let Some(evicted) = name.add_alias(alias, fact) {
+                    self.by_alias.remove(&evicted, id);
                 }
-                let entry = name.entries.entry(*address).or_insert(Entry {
-                    expires,
-                    since: None,
-                });
-                entry.expires = entry.expires.max(expires);
-                let since = entry.since.get_or_insert_with(|| {
-                    self.dirty.insert(id.clone());
+                Needed::default()
+            }
+            Value::Address(address) => {
+                let before = (name.len(), self.revision);
+                let since = name.add_address(*address, fact, now, || {
                     self.revision += 1;
                     self.revision
                 });
-                needed = needed.and(Needed {
-                    all: *since,
-                    denied: if target.denies { *since } else { 0 },
-                });
+                if before != (name.len(), self.revision) {
+                    self.dirty.insert(id.to_owned());
+                }
+                Needed {
+                    all: since.unwrap_or(0),
+                    denied: since.filter(|_| name.target.denies).unwrap_or(0),
+                }
+            }
+        }
+    }
+
+    fn distribute(&mut self, seen: &Seen, now: Instant, counts: Filter<'_>) -> Needed {
+        let names = &seen.answer.names;
+        let direct = names.iter().flat_map(|name| self.by_domain.above(name));
+        let cached = names.iter().take(1).flat_map(|name| self.by_alias.at(name));
+        let mut found = Vec::new();
+        for id in BTreeSet::from_iter(direct.chain(cached)) {
+            let name = self.names.get(id);
+            let name = name.filter(|name| seen.is_authentic || name.target.denies);
+            if let Some(name) = name.filter(|name| counts(id, name)) {
+                found.push((id.clone(), name.read(&seen.answer, seen.at)));
+            }
+        }
+        let mut needed = Needed::default();
+        for (id, facts) in &found {
+            for fact in facts {
+                needed = needed.and(self.add(id, fact, now));
             }
         }
         needed
     }
 
-    /// Ends the lifetimes that are over, and marks all sets for comparison.
-    pub(super) fn expire(&mut self, now: Instant) {
-        for name in self.names.values_mut() {
-            name.entries.retain(|_, entry| {
-                entry.since.take_if(|_| entry.expires <= now);
-                entry.since.is_some() || !name.target.denies
+    /// Adds an answer that a pod is about to receive from `resolver`.
+    pub(super) fn learn(&mut self, port: &str, resolver: IpAddr, seen: Seen) -> Needed {
+        let group = self.groups.iter().find(|group| group.ports.contains(port));
+        if group.is_none_or(|group| group.untrusted.iter().any(|net| net.contains_ip(resolver))) {
+            return Needed::default();
+        }
+        let needed = self.distribute(&seen, seen.at, &|_, name| name.group.ports.contains(port));
+        let history = self.histories.entry(port.to_owned());
+        history.or_insert_with(|| History::new(seen.at)).add(seen);
+        needed
+    }
+
+    /// Adds the result of the node's own lookup to the groups that have this name. A failed one has no answers.
+    pub(super) fn resolve(&mut self, domain: &str, answers: Vec<Seen>, now: Instant) {
+        let mut groups = Vec::new();
+        for id in self.by_domain.at(domain) {
+            if let Some(name) = self.names.get(id)
+                && name.target.pattern.exact().is_some()
+            {
+                groups.push(Arc::clone(&name.group));
+                self.dirty
+                    .extend(self.unready.contains_key(id).then(|| id.clone()));
+            }
+        }
+        for seen in &answers {
+            self.distribute(seen, now, &|_, name| {
+                groups.iter().any(|group| Arc::ptr_eq(group, &name.group))
             });
         }
+        let latest = self.resolved.entry(domain.to_owned()).or_default();
+        if !answers.is_empty() {
+            *latest = answers;
+        }
+    }
+
+    /// Returns the IDs to write. Call [`Self::written`] when that has succeeded.
+    pub(super) fn take_dirty(&mut self) -> BTreeSet<String> {
+        for (id, stage) in &mut self.unready {
+            let is_filled = self.names.get(id).is_some_and(|name| {
+                let exact = name.target.pattern.exact();
+                name.was_stored == Some(true) || exact.is_none_or(|n| self.resolved.contains_key(n))
+            });
+            if is_filled && self.dirty.contains(id) {
+                *stage = Stage::Writing;
+            }
+        }
+        std::mem::take(&mut self.dirty)
+    }
+
+    pub(super) fn written(&mut self) {
+        self.unready.retain(|_, stage| *stage != Stage::Writing);
+    }
+
+    /// Ends the lifetimes that are over, and marks all sets for comparison.
+    pub(super) fn expire(&mut self, now: Instant) {
+        for (id, name) in &mut self.names {
+            for alias in name.expire(now) {
+                self.by_alias.remove(&alias, id);
+            }
+        }
+        self.histories.retain(|port, history| {
+            if self.groups.iter().any(|group| group.ports.contains(port)) {
+                history.selected = now;
+            }
+            now < history.selected + KEEP_HISTORY
+        });
         self.dirty.extend(self.names.keys().cloned());
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.names
-            .values()
-            .any(|name| name.entries.len() > MAX_ADDRESSES)
+        self.names.values().any(|name| name.len() > MAX_ADDRESSES)
     }
 
-    /// Forgets expired addresses first, and connected ones last. Returns the names that lost a current or connected address.
+    /// Shrinks the full names. Returns those that lost a current or connected address.
     pub(super) fn evict(&mut self, connected: &BTreeSet<IpAddr>) -> Vec<Target> {
         let mut harmed = Vec::new();
-        for (id, name) in self
-            .names
-            .iter_mut()
-            .filter(|(_, name)| name.entries.len() > MAX_ADDRESSES)
-        {
-            let rank = |(address, entry): (&IpAddr, &Entry)| {
-                (
-                    (connected.contains(address), entry.since.is_some()),
-                    entry.expires,
-                    *address,
-                )
-            };
-            let mut victims = Vec::from_iter(name.entries.iter().map(rank));
-            victims.sort_unstable();
-            victims.truncate(victims.len() - MAX_ADDRESSES * 9 / 10);
-            harmed.extend(
-                victims
-                    .last()
-                    .filter(|(uses, ..)| uses.0 || uses.1)
-                    .map(|_| name.target.clone()),
-            );
-            for (.., address) in victims {
-                name.entries.remove(&address);
+        for (id, name) in &mut self.names {
+            if name.len() > MAX_ADDRESSES {
+                harmed.extend(name.evict(connected).then(|| name.target.clone()));
+                self.dirty.insert(id.clone());
             }
-            self.dirty.insert(id.clone());
         }
         harmed
     }
+}
+
+/// All targets of a group belong to one policy.
+pub(super) fn policy(group: &Group) -> Option<&model::ObjectKey> {
+    group.targets.values().next().map(|target| &target.policy)
 }

@@ -6,17 +6,15 @@ use std::time::Duration;
 use agent_core::Context;
 use api::reports::DNS_LOOKUPS_OBSERVED;
 use model::Cause;
-use ovsdb::{Client, Condition, MonitorTable, Replica};
+use ovsdb::Client;
 use telemetry::{Chain, WarnOnce};
 use tokio::time::Instant;
 
 use super::hooks::{Hooks, LOG_GROUP};
 use super::relay::{Device, Devices, Relay};
 use super::state::{State, publish};
-use crate::north::Ids;
+use super::switch::{self, is_userspace};
 
-const INTERFACE: &str = "Interface";
-const BRIDGE: &str = "Bridge";
 const RETRY: Duration = Duration::from_secs(5);
 /// Longer than a call of nft may take.
 const REPEATED: Duration = Duration::from_mins(2);
@@ -45,10 +43,7 @@ pub(super) fn report(context: &Context, state: &State, problem: Option<String>) 
 }
 
 pub(super) async fn run(context: &Context, state: &State) {
-    let switch = context.connect_switch(vec![
-        MonitorTable::new(BRIDGE, &["name"]).or(Condition::equal("datapath_type", "netdev")),
-        MonitorTable::new(INTERFACE, &["name", "external_ids", "ifindex"]),
-    ]);
+    let switch = state.switch.get_or_init(|| switch::connect(context));
     let (mut groups, mut warned) = (state.groups.subscribe(), WarnOnce::default());
     let mut failed = None;
     loop {
@@ -64,7 +59,7 @@ pub(super) async fn run(context: &Context, state: &State) {
             let relay = Relay::open()?;
             tokio::select! {
                 result = relay.run(state) => Ok(result?),
-                result = follow(context, state, &switch, &relay) => result,
+                result = follow(context, state, switch, &relay) => result,
             }
         };
         let result = session.await;
@@ -81,7 +76,7 @@ pub(super) async fn run(context: &Context, state: &State) {
             report(context, state, Some(message));
             publish(
                 &state.settled,
-                ports(state, &switch)
+                ports(state, switch)
                     .unwrap_or_default()
                     .into_keys()
                     .collect(),
@@ -93,22 +88,9 @@ pub(super) async fn run(context: &Context, state: &State) {
 
 /// The logical switch ports with DNS names, by device.
 fn ports(state: &State, switch: &Client) -> Option<BTreeMap<String, String>> {
-    switch.with_replica(|replica| {
-        let rows = replica.table(INTERFACE).into_iter().flatten();
-        let ports = rows.filter_map(|(_, row)| {
-            let port = row
-                .get::<Ids<'_>>("external_ids")
-                .ok()?
-                .remove("iface-id")
-                .filter(|port| state.has_names(port))?;
-            Some((row.get("name").ok()?, port.to_owned()))
-        });
-        ports.collect()
-    })
-}
-
-fn is_userspace(replica: &Replica) -> bool {
-    replica.table(BRIDGE).is_ok_and(|rows| !rows.is_empty())
+    let mut ports = switch::ports(switch)?;
+    ports.retain(|_, port| state.has_names(port));
+    Some(ports)
 }
 
 fn devices(ports: &BTreeMap<String, String>) -> nix::Result<Devices> {

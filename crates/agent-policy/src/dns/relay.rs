@@ -17,6 +17,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 use super::addresses::Needed;
 use super::answer::Answer;
 use super::frame::without_offloads;
+use super::history::Seen;
 use super::hooks::LOG_GROUP;
 use super::reassembly::{Flow, Reassembly};
 use super::state::State;
@@ -64,20 +65,18 @@ impl Queue {
                 .iter()
                 .rfind(|held| stream.is_some() && held.stream == stream)
                 .map_or(revision, |held| held.revision);
-            let is_guarded = state.guarded.borrow().covers(port, received.source);
+            let is_authentic = state.guarded.borrow().covers(port, received.source);
             for answer in received
                 .messages
                 .iter()
                 .filter_map(|message| Answer::parse(message))
             {
-                revision = revision.and(state.learn(&answer, now, |group, target| {
-                    (is_guarded || target.denies)
-                        && group.ports.contains(port)
-                        && !group
-                            .untrusted
-                            .iter()
-                            .any(|subnet| subnet.contains_ip(received.source))
-                }));
+                let seen = Seen {
+                    answer,
+                    at: now,
+                    is_authentic,
+                };
+                revision = revision.and(state.learn(port, received.source, seen));
             }
         }
         if revision.all <= *state.installed.borrow()

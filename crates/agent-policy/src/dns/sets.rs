@@ -6,25 +6,23 @@ use std::time::Duration;
 
 use agent_core::{Context, sequence::Increments, transact::transact};
 use model::Family;
-use ovsdb::{
-    AccessError, Client, Condition, Datum, MonitorTable, Record, Replica, Transaction, Uuid,
-};
+use ovsdb::{AccessError, Client, Condition, Datum, MonitorTable, Replica, Transaction};
 use plan_policy::AddressSet;
 use plan_policy::dns::{Age, resolver_set, set_name};
 use telemetry::{Chain, WarnOnce};
 use tokio::time::{Instant, MissedTickBehavior, sleep, timeout};
 
-use super::addresses::{Addresses, MAX_ADDRESSES};
+use super::addresses::Addresses;
+use super::name::MAX_ADDRESSES;
 use super::relay::MAX_HOLD;
 use super::state::{State, publish};
+use super::stored::{self, rows};
 use crate::north::diff::{self, Extent};
 use crate::north::{ACL, ADDRESS_SET, GLOBAL};
 
 /// The interval for expiring addresses, and for comparing all sets.
 const SWEEP: Duration = Duration::from_secs(10);
 pub(super) const RETRY: Duration = Duration::from_millis(500);
-
-type Rows<'a> = BTreeMap<&'a str, (Uuid, &'a Record)>;
 
 pub(super) fn connect(context: &Context) -> Client {
     let is_own = Condition::includes("external_ids", Datum::map([diff::DNS_OWNER]));
@@ -122,12 +120,6 @@ async fn delete_unused(context: &Context, north: &Client, policies: &Client, sta
     }
 }
 
-fn rows(replica: &Replica) -> Rows<'_> {
-    let rows = replica.table(ADDRESS_SET).into_iter().flatten();
-    rows.filter_map(|(uuid, row)| Some((row.get("name").ok()?, (*uuid, row))))
-        .collect()
-}
-
 async fn evict(state: &State) {
     let connected = tokio::task::spawn_blocking(netlink::conntrack::destinations).await;
     let connected = connected.ok().and_then(Result::ok).unwrap_or_default();
@@ -157,7 +149,11 @@ async fn write(
         revision = all.revision;
         false
     });
-    let transaction = planned
+    let Planned {
+        transaction,
+        changes_sets,
+        unnoted,
+    } = planned
         .ok_or("the Northbound database is not connected")?
         .map_err(|error| Chain(&error).to_string())?;
     if !transaction.is_empty() {
@@ -165,8 +161,15 @@ async fn write(
         transact("north", north, &transaction, &context.transactions)
             .await
             .map_err(|error| Chain(&error).to_string())?;
+    }
+    if changes_sets {
         increments.after_write();
     }
+    state.addresses.send_if_modified(|all| {
+        all.written();
+        all.dirty.extend(unnoted);
+        !all.dirty.is_empty()
+    });
     if *state.installed.borrow() < revision {
         let installed = timeout(MAX_HOLD, increments.installed()).await;
         installed.map_err(|_| format!("OVN has not installed them within {MAX_HOLD:?}"))?;
@@ -176,15 +179,15 @@ async fn write(
 }
 
 pub(super) fn stored_resolvers(replica: &Replica) -> BTreeSet<IpAddr> {
-    BTreeSet::from_iter(stored(&rows(replica), resolver_set))
+    stored::addresses(&rows(replica), resolver_set)
 }
 
-fn stored(rows: &Rows<'_>, name: impl Fn(Family) -> String) -> Vec<IpAddr> {
-    let own = Family::ALL
-        .into_iter()
-        .filter_map(|family| rows.get(name(family).as_str()));
-    let texts = own.flat_map(|(_, row)| row.get::<Vec<&str>>("addresses").unwrap_or_default());
-    texts.filter_map(|text| text.parse().ok()).collect()
+struct Planned {
+    transaction: Transaction,
+    /// Whether it has more than notes, which OVN ignores.
+    changes_sets: bool,
+    /// The IDs whose notes must wait until their rows exist.
+    unnoted: Vec<String>,
 }
 
 fn plan(
@@ -192,65 +195,52 @@ fn plan(
     all: &mut Addresses,
     resolvers: Option<&BTreeSet<IpAddr>>,
     is_sweep: bool,
-) -> Result<Transaction, AccessError> {
-    let mut rows = rows(replica);
-    let (mut wanted, now) = (Vec::new(), Instant::now());
+) -> Result<Planned, AccessError> {
+    let (rows, now) = (rows(replica), Instant::now());
     if is_sweep {
         all.expire(now);
     }
-    let mut want =
-        |name: String, description: String, family, addresses: &mut dyn Iterator<Item = IpAddr>| {
-            wanted.push((
-                name,
-                AddressSet {
-                    description,
-                    addresses: addresses
-                        .filter(|address| Family::of(*address) == family)
-                        .collect(),
-                },
-            ));
+    stored::restore(all, &rows, now);
+    let dirty = all.take_dirty();
+    let names = || dirty.iter().filter_map(|id| all.names.get_key_value(id));
+    let mut wanted = Vec::new();
+    for family in Family::ALL {
+        let set = |description: String, addresses: &mut dyn Iterator<Item = IpAddr>| AddressSet {
+            description,
+            addresses: addresses.filter(|ip| Family::of(*ip) == family).collect(),
         };
-    for id in std::mem::take(&mut all.dirty) {
-        let Some(name) = all.names.get_mut(&id) else {
-            continue;
-        };
-        name.restore(
-            |age| stored(&rows, |family| set_name(&id, age, family)),
-            now,
-        );
-        for age in [Age::Current]
-            .into_iter()
-            .chain((!name.target.denies).then_some(Age::Any))
-        {
-            for family in Family::ALL {
-                want(
-                    set_name(&id, age, family),
-                    format!("{} in {}", name.target.pattern, name.target.policy),
-                    family,
-                    &mut name.addresses(age),
-                );
+        for (id, name) in names() {
+            let ages = [Age::Current].into_iter();
+            for age in ages.chain((!name.target.denies).then_some(Age::Any)) {
+                let set = set(stored::description(name), &mut name.addresses(age));
+                wanted.push((set_name(id, age, family), set));
             }
         }
-    }
-    if let Some(resolvers) = resolvers.filter(|_| !all.names.is_empty()) {
-        for family in Family::ALL {
-            want(
-                resolver_set(family),
-                "DNS resolvers".to_owned(),
-                family,
-                &mut resolvers.iter().copied(),
-            );
+        if let Some(resolvers) = resolvers.filter(|_| !all.names.is_empty()) {
+            let set = set("DNS resolvers".to_owned(), &mut resolvers.iter().copied());
+            wanted.push((resolver_set(family), set));
         }
     }
     let mut transaction = Transaction::new("OVN_Northbound");
     for (name, set) in &wanted {
-        transaction = diff::address_set(
-            transaction,
-            name,
-            Some(set),
-            rows.remove(name.as_str()),
-            Extent::All,
-        )?;
+        let row = rows.get(name.as_str()).copied();
+        transaction = diff::address_set(transaction, name, Some(set), row, Extent::All)?;
     }
-    Ok(transaction)
+    let (changes_sets, mut unnoted) = (!transaction.is_empty(), Vec::new());
+    for (id, name) in names() {
+        let notes = stored::notes(name);
+        let Some((uuid, row)) = rows.get(stored::noted_set(id).as_str()) else {
+            unnoted.extend((!notes.is_empty()).then(|| id.clone()));
+            continue;
+        };
+        let changes = stored::note_changes(notes, row);
+        if !changes.is_empty() {
+            transaction = transaction.mutate(ADDRESS_SET, vec![Condition::uuid(*uuid)], changes);
+        }
+    }
+    Ok(Planned {
+        transaction,
+        changes_sets,
+        unnoted,
+    })
 }

@@ -1,16 +1,19 @@
 //! What the DNS tasks and the policy loop share.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
-use std::sync::{Arc, OnceLock};
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use model::ObjectKey;
-use plan_policy::dns::{Group, Target};
+use ovsdb::Client;
+use plan_policy::dns::Group;
 use tokio::sync::watch::Sender;
 use tokio::time::Instant;
 
 use super::addresses::{Addresses, Needed};
-use super::answer::Answer;
+use super::history::Seen;
+use super::switch;
+use super::versions::Versions;
 
 const FIRST_LOOKUP: std::time::Duration = std::time::Duration::from_secs(10);
 
@@ -38,10 +41,15 @@ impl Guarded {
 pub(crate) struct State {
     /// The resolvers' Services and further addresses.
     pub(crate) configured: OnceLock<(BTreeSet<ObjectKey>, BTreeSet<IpAddr>)>,
-    /// `None` until the first plan.
+    /// The groups that learn addresses. `None` until the first plan.
     pub(super) groups: Sender<Option<Vec<Arc<Group>>>>,
     /// `None` until their Services are listed.
     pub(super) resolvers: Sender<Option<BTreeSet<IpAddr>>>,
+    /// The resolvers that the node asks itself.
+    pub(super) servers: Sender<Option<Vec<SocketAddr>>>,
+    /// The session with Open vSwitch, once a policy has had names.
+    pub(super) switch: OnceLock<Client>,
+    versions: Mutex<Versions>,
     /// The ports of `groups` whose ACLs are in the Northbound database.
     pub(super) written: Sender<BTreeSet<String>>,
     pub(super) guarded: Sender<Guarded>,
@@ -51,8 +59,6 @@ pub(crate) struct State {
     pub(super) installed: Sender<u64>,
     /// The pods' devices that need not wait for their hook any longer.
     pub(super) settled: Sender<BTreeSet<String>>,
-    /// For the targets that the node has looked up, whether any resolver has responded lately.
-    pub(super) looked_up: Sender<BTreeMap<String, bool>>,
     pub(crate) misses_lookups: Sender<bool>,
 }
 
@@ -62,54 +68,61 @@ pub(super) fn publish<T: PartialEq>(sender: &Sender<T>, value: T) {
 }
 
 impl State {
-    pub(crate) fn set_groups(&self, groups: Vec<Arc<Group>>) {
+    fn versions(&self) -> MutexGuard<'_, Versions> {
+        self.versions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn update_groups(&self, groups: Vec<Arc<Group>>) {
         if self.groups.borrow().as_ref() != Some(&groups) {
             self.addresses
-                .send_modify(|addresses| addresses.set_targets(&groups));
+                .send_modify(|addresses| addresses.set_targets(&groups, Instant::now()));
             self.groups.send_replace(Some(groups));
         }
     }
 
-    /// Call it after each write of the policies. A postponed policy keeps its rows, and therefore its ports.
-    pub(crate) fn set_written(&self, is_postponed: impl Fn(&ObjectKey) -> bool) {
-        let mut ports = BTreeSet::new();
-        for group in self.groups.borrow().iter().flatten() {
-            let waits = group
-                .targets
-                .values()
-                .take(1)
-                .any(|target| is_postponed(&target.policy));
-            let before = self.written.borrow();
-            ports.extend(
-                group
-                    .ports
-                    .iter()
-                    .filter(|port| !waits || before.contains(*port))
-                    .cloned(),
-            );
+    /// Takes the groups of a plan. Returns the namespaces whose ACLs must wait, because their running pods would lose
+    /// addresses that are still on their way into the sets. Cluster-scoped policies have the empty one.
+    pub(crate) fn set_groups(&self, groups: Vec<Arc<Group>>) -> BTreeSet<String> {
+        let mut versions = self.versions();
+        versions.plan(groups);
+        self.update_groups(versions.learning());
+        let mut namespaces = BTreeSet::new();
+        if !self.addresses.borrow().unready.is_empty() {
+            let running = self.switch.get().and_then(switch::ports);
+            let running = running.map(|ports| BTreeSet::from_iter(ports.into_values()));
+            let all = self.addresses.borrow();
+            for name in all.unready.keys().filter_map(|id| all.names.get(id)) {
+                let ports = &name.group.ports;
+                if running.as_ref().is_none_or(|all| !all.is_disjoint(ports)) {
+                    namespaces.insert(name.target.policy.namespace.clone());
+                }
+            }
         }
-        publish(&self.written, ports);
+        versions.wait(namespaces, Instant::now())
     }
 
-    /// Adds an answer to the targets for which it `counts`.
-    pub(super) fn learn(
-        &self,
-        answer: &Answer,
-        now: Instant,
-        counts: impl Fn(&Group, &Target) -> bool,
-    ) -> Needed {
-        let (groups, mut needed) = (self.groups.borrow(), Needed::default());
+    /// Call it after each write of the policies.
+    pub(crate) fn set_written(&self, is_postponed: impl Fn(&ObjectKey) -> bool) {
+        let mut versions = self.versions();
+        versions.apply(&is_postponed);
+        self.update_groups(versions.learning());
         self.addresses.send_if_modified(|all| {
-            needed = all.learn(
-                groups.iter().flatten().flat_map(|group| {
-                    group
-                        .targets
-                        .iter()
-                        .filter(|(_, target)| counts(group, target))
-                }),
-                answer,
-                now,
-            );
+            let waits = |id: &String| {
+                all.names
+                    .get(id)
+                    .is_some_and(|n| is_postponed(&n.target.policy))
+            };
+            all.unready.retain(|id, _| waits(id));
+            false
+        });
+        publish(&self.written, versions.applied_ports());
+    }
+
+    /// Adds an answer that a pod is about to receive.
+    pub(super) fn learn(&self, port: &str, resolver: IpAddr, seen: Seen) -> Needed {
+        let mut needed = Needed::default();
+        self.addresses.send_if_modified(|all| {
+            needed = all.learn(port, resolver, seen);
             !all.dirty.is_empty()
         });
         needed
@@ -150,18 +163,24 @@ impl State {
             .into_iter()
             .flatten()
             .filter(|group| group.ports.contains(port));
-        let denied = Vec::from_iter(
-            own.flat_map(|group| group.targets.clone())
-                .filter(|(_, target)| target.denies && target.pattern.exact().is_some()),
-        );
-        let mut looked_up = self.looked_up.subscribe();
-        // With a limit, because the pod may be the resolver.
-        drop(
-            tokio::time::timeout(
-                FIRST_LOOKUP,
-                looked_up.wait_for(|all| denied.iter().all(|(id, _)| all.contains_key(id))),
-            )
-            .await,
-        );
+        let targets = own.flat_map(|group| group.targets.clone().into_values());
+        let denied = targets.filter(|target| target.denies);
+        let denied = Vec::from_iter(denied.filter_map(|t| t.pattern.exact().map(str::to_owned)));
+        if !denied.is_empty() {
+            // With a limit, because the pod may be the resolver.
+            drop(tokio::time::timeout(FIRST_LOOKUP, self.has_resolved(&denied)).await);
+        }
+    }
+
+    /// Waits until the node has looked up these names, and OVN has installed the results.
+    async fn has_resolved(&self, names: &[String]) {
+        let (mut addresses, mut installed) =
+            (self.addresses.subscribe(), self.installed.subscribe());
+        let is_done = |all: &Addresses| names.iter().all(|name| all.resolved.contains_key(name));
+        let revision = addresses
+            .wait_for(is_done)
+            .await
+            .map_or(0, |all| all.revision);
+        drop(installed.wait_for(|now| *now >= revision).await);
     }
 }

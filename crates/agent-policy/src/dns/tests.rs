@@ -1,5 +1,8 @@
 //! Frames in, addresses and released frames out.
 
+mod edits;
+mod lookups;
+
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
@@ -13,8 +16,9 @@ use simple_dns::{CLASS, Name, Packet, Question, ResourceRecord, TYPE};
 use tokio::time::Instant;
 
 use super::State;
-use super::addresses::{GRACE, LONGEST, MAX_ADDRESSES};
 use super::answer::Answer;
+use super::history::Seen;
+use super::name::{GRACE, LONGEST, MAX_ADDRESSES};
 use super::relay::{MAX_HOLD, Queue};
 use super::state::Guarded;
 use crate::decode::admin::{Kind, decode_with_names};
@@ -126,6 +130,15 @@ fn learned(state: &State, age: Age) -> Vec<IpAddr> {
         .values()
         .flat_map(|name| name.addresses(age))
         .collect()
+}
+
+fn receive(state: &State, port: &str, message: &[u8], at: Instant) {
+    let seen = Seen {
+        answer: Answer::parse(message).unwrap(),
+        at,
+        is_authentic: true,
+    };
+    state.learn(port, [10; 4].into(), seen);
 }
 
 /// Whether anything is released at once.
@@ -250,11 +263,7 @@ fn an_expired_address_stays_only_for_allowed_connections() {
         ("Deny", LONGEST, 0),
     ] {
         let (state, now) = (state(action, "default"), Instant::now());
-        state.learn(
-            &Answer::parse(&response("x.a.example", 1..2)).unwrap(),
-            now,
-            |_, _| true,
-        );
+        receive(&state, "web", &response("x.a.example", 1..2), now);
         for (after, expected) in [(GRACE / 2, [1, 1]), (GRACE, [0, kept])] {
             state
                 .addresses
@@ -270,13 +279,7 @@ fn an_expired_address_stays_only_for_allowed_connections() {
 #[test]
 fn a_full_name_keeps_its_connected_and_current_addresses() {
     let (state, now) = (state("Allow", "default"), Instant::now());
-    let learn = |range, at| {
-        state.learn(
-            &Answer::parse(&response("x.a.example", range)).unwrap(),
-            at,
-            |_, _| true,
-        )
-    };
+    let learn = |range, at| receive(&state, "web", &response("x.a.example", range), at);
     learn(2..u32::try_from(MAX_ADDRESSES).unwrap() + 2, now);
     learn(1..2, now + LONGEST);
     state.addresses.send_modify(|all| {
@@ -325,5 +328,28 @@ async fn an_answer_that_may_be_forged_only_denies() {
             );
             assert_eq!(learned(&state, Age::Any).len(), count);
         }
+    }
+}
+
+#[test]
+fn records_after_the_answer_section_do_not_matter() {
+    let mut signed = response("x.a.example", 1..2);
+    signed[11] = 1;
+    // A TSIG record, whose class is ANY.
+    signed.extend(b"\x03key\0\0\xfa\0\xff\0\0\0\0\0\x02\0\0");
+    assert_eq!(Answer::parse(&signed).unwrap().addresses, [ip(1)]);
+}
+
+#[test]
+fn a_chain_may_pass_through_any_label() {
+    for alias in ["*.cdn.test", "0/25.cdn.test", "a b.cdn.test"] {
+        let (state, now) = (state("Allow", "default"), Instant::now());
+        receive(
+            &state,
+            "web",
+            &edits::chain(&["x.a.example", alias], 1),
+            now,
+        );
+        assert_eq!(learned(&state, Age::Current), [ip(1)], "{alias}");
     }
 }

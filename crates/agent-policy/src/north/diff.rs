@@ -167,18 +167,11 @@ pub(crate) fn write_group(
     for acl in desired {
         // Only this key is compared, so an agent from before policy logs also replaces a logged row.
         let log = logs.and_then(|logs| logs.get(acl));
-        let summary = log.map(|log| {
-            format!(
-                "{} {} {}",
-                log.name,
-                log.severity,
-                meter::name(log.is_shared)
-            )
-        });
+        let summary = log.map(|log| format!("{} {} {}", log.name, log.severity, log.meter));
         let own_ids = Ids::from_iter(
             owner
                 .into_iter()
-                .chain(summary.as_deref().map(|text| ("noverlay.io/log", text))),
+                .chain(summary.as_deref().map(|text| (meter::SUMMARY, text))),
         );
         let mut row = acl_row(acl, has_tiers(replica)).with("external_ids", own_ids);
         let mut candidates = by_match.get(acl.matches.as_str()).into_iter().flatten();
@@ -190,7 +183,7 @@ pub(crate) fn write_group(
                     .with("log", true)
                     .with("name", &log.name)
                     .with("severity", log.severity)
-                    .with("meter", meter::name(log.is_shared));
+                    .with("meter", &log.meter);
             }
             let uuid = ovsdb::random_uuid();
             transaction = transaction.insert(ACL, uuid, row);

@@ -1,8 +1,10 @@
 //! Finds another program's chain that must see forwarded packets.
 //!
-//! Invariant: a chain is harmless only if it is known to do nothing but accept. NAT chains see only a connection's first packet.
+//! Invariant: a chain is harmless only if it is known to do nothing but accept, or untrack the host's own packets.
+//! NAT chains see only a connection's first packet.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use model::Family;
 use serde_json::Value;
@@ -101,7 +103,8 @@ fn only_accepts(listing: &Value, base: &Value) -> bool {
                 .or(verdict.get("accept"))
                 .or(verdict.get("return"))
                 .is_some();
-            if !passes || !conditions.iter().all(is_condition) {
+            let is_harmless = passes || untracks_local(verdict, conditions);
+            if !is_harmless || !conditions.iter().all(is_condition) {
                 return false;
             }
             pending.extend(
@@ -111,6 +114,34 @@ fn only_accepts(listing: &Value, base: &Value) -> bool {
         }
     }
     !listing.is_null() && text(base, "policy") == "accept"
+}
+
+/// Whether the host has this address. Node-local DNS caches turn connection tracking off for theirs.
+fn is_local(text: &str) -> bool {
+    let host = text.strip_suffix("/32").or(text.strip_suffix("/128"));
+    let Ok(wanted) = host.unwrap_or(text).parse::<IpAddr>() else {
+        return false;
+    };
+    let entries = nix::ifaddrs::getifaddrs().into_iter().flatten();
+    entries.filter_map(|entry| entry.address).any(|own| {
+        own.as_sockaddr_in().is_some_and(|v4| v4.ip() == wanted)
+            || own.as_sockaddr_in6().is_some_and(|v6| v6.ip() == wanted)
+    })
+}
+
+/// nft lists iptables' NOTRACK as the target CT, without its options.
+fn untracks_local(verdict: &Value, conditions: &[Value]) -> bool {
+    let target = verdict.get("xt").map(|xt| text(xt, "name"));
+    let mut matches = conditions
+        .iter()
+        .filter_map(|statement| statement.get("match"));
+    (verdict.get("notrack").is_some() || matches!(target, Some("CT" | "NOTRACK")))
+        && matches.any(|test| {
+            let field = test.pointer("/left/payload");
+            field.is_some_and(|field| text(field, "field") == "daddr")
+                && text(test, "op") == "=="
+                && is_local(text(test, "right"))
+        })
 }
 
 /// iptables gives every rule a counter.
@@ -131,6 +162,11 @@ fn legacy_chain(saved: &str) -> Option<&str> {
             .or(line.strip_prefix(':'))?
             .split_once(' ')?;
         let accepts = rest.starts_with("ACCEPT ") || rest.ends_with("-j ACCEPT");
+        let untracks = rest.ends_with("-j NOTRACK") || rest.ends_with("-j CT --notrack");
+        let destination = rest
+            .strip_prefix("-d ")
+            .and_then(|rest| rest.split(' ').next());
+        let accepts = accepts || untracks && destination.is_some_and(is_local);
         (!accepts && HOOKS.contains(&chain.to_lowercase().as_str())).then_some(chain)
     })
 }
@@ -169,6 +205,31 @@ mod tests {
                 !only_accepts(&listing(statements.clone()), &base),
                 "{statements}"
             );
+        }
+    }
+
+    #[test]
+    fn only_the_hosts_own_addresses_may_be_untracked() {
+        let base = json!({"name": "base", "policy": "accept"});
+        for (op, address, target, is_harmless) in [
+            ("==", "127.0.0.1", "CT", true),
+            ("!=", "127.0.0.1", "CT", false),
+            ("==", "198.51.100.7", "CT", false),
+            ("==", "127.0.0.1", "TPROXY", false),
+        ] {
+            let left = json!({"payload": {"protocol": "ip", "field": "daddr"}});
+            let statements = json!([
+                {"match": {"op": op, "left": left, "right": address}},
+                {"xt": {"type": "target", "name": target}},
+            ]);
+            let listing = json!({"nftables": [{"rule": {"chain": "base", "expr": statements}}]});
+            assert_eq!(only_accepts(&listing, &base), is_harmless, "{listing}");
+            let negation = if op == "==" { "" } else { "! " };
+            let target = target.replace("CT", "NOTRACK");
+            let saved = format!(
+                "-A PREROUTING {negation}-d {address}/32 -p udp -m udp --dport 53 -j {target}"
+            );
+            assert_eq!(legacy_chain(&saved).is_none(), is_harmless, "{saved}");
         }
     }
 

@@ -41,7 +41,9 @@ impl Memory {
         let own = self.own.as_ref().map(|own| own.internal_ips.as_slice());
         let own = own.unwrap_or_default();
         bridge_addresses.sort_by_key(|a| (!own.contains(&a.ip), *a));
+        let services = self.service_cidrs(networks);
         let host_cidrs = self.host_addresses(own);
+        let host_cidrs = host_cidrs.filter(|a| !self.is_cluster_ip(a, &services));
         let nodes = self.nodes.as_deref();
         // What is built of other networks stays other networks', also where the own annotation does not say so now.
         let built = self.shares.values().map(|share| &share.network.name);

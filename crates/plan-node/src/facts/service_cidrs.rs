@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::address::Prefix;
+use model::address::{InterfaceAddr, Prefix};
 use model::network::Network;
 
 use super::Memory;
@@ -11,6 +11,14 @@ impl Memory {
     /// Sets the ranges of all ServiceCIDR objects.
     pub fn set_service_cidrs(&mut self, ranges: BTreeSet<Prefix>) {
         self.listed_service_cidrs = ranges;
+    }
+
+    /// A node-local DNS cache gives every node the cluster IP of the DNS Service.
+    pub(super) fn is_cluster_ip(&self, address: &InterfaceAddr, ranges: &[Prefix]) -> bool {
+        let ip = address.ip;
+        address.subnet() == Prefix::host(ip)
+            && ranges.iter().any(|range| range.contains_ip(ip))
+            && !self.own.iter().any(|own| own.internal_ips.contains(&ip))
     }
 
     /// Skips a listed range that would capture the traffic of pods, nodes or the API server. Its Services report that.

@@ -118,3 +118,20 @@ fn the_hosts_masquerade_address_is_none_of_the_nodes_addresses() {
         plain.machine.bridge_addresses
     );
 }
+
+#[test]
+fn a_cluster_ip_on_the_host_is_no_address_of_the_node() {
+    let (mut facts, mut cache) = (super::whole(), testkit::mk_link(9, "nodelocaldns"));
+    // The last one belongs to a network that happens to overlap the Service range.
+    let addresses = ["169.254.20.10/32", "172.31.0.10/32", "172.31.9.1/24"];
+    cache.addresses = addresses.map(|text| text.parse().unwrap()).into();
+    facts.links.as_mut().unwrap().push(cache);
+    let snapshot = super::memory().with_load_balancers(true).snapshot(facts);
+    let published = snapshot.machine.host_cidrs.iter().map(ToString::to_string);
+    assert_eq!(
+        Vec::from_iter(published),
+        ["172.30.0.1/24", "172.31.9.1/24"]
+    );
+    let others = &snapshot.node.as_ref().unwrap().host_paths.addresses;
+    assert!(!others.contains(&"172.31.0.10".parse().unwrap()));
+}
