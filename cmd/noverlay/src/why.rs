@@ -169,11 +169,7 @@ fn answer_for_port(
         let mut ports = Frontend::named(snapshot, name, of_service).ok()?.ports();
         ports.pop().filter(|_| ports.is_empty())
     };
-    let lookup = lookup.unwrap_or(if destination.place == endpoint::Place::External {
-        Lookup::Unknown
-    } else {
-        Lookup::None
-    });
+    let lookup = lookup.unwrap_or_else(|| Lookup::unnamed(&destination));
     match port.or_else(only_port) {
         Some(port) => {
             connection::explain(snapshot, [&source, &destination], of_service, port, lookup)

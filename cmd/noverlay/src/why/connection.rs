@@ -91,7 +91,11 @@ pub(super) fn explain(
             )?
         }
     };
-    outcome::combine([&source.label, &label], port, outcomes)
+    let mut answer = outcome::combine([&source.label, &label], port, outcomes)?;
+    let mut notes = tracer.policies.notes.take();
+    notes.dedup();
+    answer.notes.extend(notes);
+    Ok(answer)
 }
 
 impl Tracer<'_> {

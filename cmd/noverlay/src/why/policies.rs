@@ -14,7 +14,7 @@ use plan_policy::{Connection, Decision, Direction, Planner, Protocol};
 
 use super::admin_policies;
 use super::answer::listed;
-use super::dns_names::Lookup;
+use super::dns_names::{Case, Lookup};
 use super::doubts;
 use super::endpoint::{self, Endpoint};
 use super::fabric;
@@ -34,6 +34,8 @@ pub(super) struct Policies<'a> {
     budgets: RefCell<BTreeMap<[String; 2], Option<String>>>,
     fabric: Option<plan_policy::fabric::Fabric>,
     lookup: Lookup,
+    /// What the checks so far have assumed.
+    pub(super) notes: RefCell<Vec<String>>,
 }
 
 const fn protocol(port: Port) -> Protocol {
@@ -84,6 +86,7 @@ impl<'a> Policies<'a> {
             budgets: RefCell::default(),
             fabric: fabric::load(snapshot),
             lookup,
+            notes: RefCell::default(),
         }
     }
 
@@ -135,7 +138,7 @@ impl<'a> Policies<'a> {
                 .unless(self.over_budget(node, &decision)),
         };
         let is_allowed = check.verdict == Verdict::Allowed;
-        let check = check.unless(self.dns_doubt(node, &connection, &decision));
+        let check = self.with_names(check, node, &connection, &decision);
         let mut check = check.unless(self.doubt(node, is_allowed));
         if is_allowed
             && outdated.is_some()
@@ -160,23 +163,28 @@ impl<'a> Policies<'a> {
         Some(check.unless(self.doubt(node, false)))
     }
 
-    fn dns_doubt(
+    /// Adds what depends on the addresses of DNS names.
+    fn with_names(
         &self,
+        mut check: Check,
         node: &str,
         connection: &Connection<'_>,
         decision: &Decision,
-    ) -> Option<String> {
+    ) -> Check {
         let fault = self
             .diagnosis
             .evidence
             .node(node)
             .and_then(|node| node.failed(api::reports::DNS_LOOKUPS_OBSERVED));
-        self.lookup.doubt(
-            &self.planner.borrow(),
+        let case = Case {
+            planner: &self.planner.borrow(),
             connection,
-            decision.allows(),
-            fault.map(|condition| condition.message.as_str()),
-        )
+            otherwise: decision.allows(),
+        };
+        let notes = self.lookup.qualify(&mut check, &case, self.snapshot, node);
+        self.notes.borrow_mut().extend(notes);
+        let fault = fault.map(|condition| condition.message.as_str());
+        check.unless(self.lookup.doubt(&case, fault))
     }
 
     /// Why the node may have rejected the policies that allow a connection.

@@ -443,6 +443,59 @@ fn a_firewall_with_a_dns_name_denies_only_external_addresses() {
 }
 
 #[test]
+fn a_dns_name_does_not_match_the_endpoints_of_a_service() {
+    let mut cluster = cluster("build");
+    cluster.objects.push(
+        json!({"kind": "ClusterNetworkPolicy", "metadata": {"name": "p"}, "spec": {
+        "tier": "Admin", "priority": 1, "subject": {"namespaces": {}}, "egress": [
+            {"action": "Accept", "to": [{"domainNames": ["sso.apps.test"]}]},
+            {"action": "Deny", "to": [{"networks": ["0.0.0.0/0"]}]}]}}),
+    );
+    for frontend in ["172.31.0.10", "192.0.2.10"] {
+        let ends = ["app/p1", &format!("sso.apps.test={frontend}")];
+        let evidence = format!(
+            "denied by ClusterNetworkPolicy:p (egress[1]); the rule for sso.apps.test does not match, \
+             because rules see the endpoint 10.128.2.3 and not {frontend}"
+        );
+        expect(&cluster, ends, 443, Broken, &evidence);
+        expect(&cluster, ["app/p1", frontend], 443, Broken, "(egress[1])");
+    }
+    // The name of a headless Service has the endpoint's own address.
+    let ends = ["app/p1", "sso.apps.test=10.128.2.3"];
+    let evidence = "(egress[0]), if n1 has learned 10.128.2.3 for sso.apps.test";
+    expect(&cluster, ends, 443, Healthy, evidence);
+}
+
+#[test]
+fn a_verdict_that_depends_on_learned_addresses_says_so() {
+    let mut cluster = cluster("build");
+    cluster.objects.push(
+        json!({"kind": "EgressFirewall", "metadata": {"namespace": "app", "name": "default"}, "spec": {"egress": [
+            {"type": "Deny", "to": {"dnsName": "bad.example"}},
+            {"type": "Allow", "to": {"dnsName": "*.a.example"}},
+            {"type": "Deny", "to": {"cidrSelector": "0.0.0.0/0"}}]}}),
+    );
+    let shown = |destination| {
+        let answer = ask(&cluster.snapshot(), ["app/p1", destination], 80, Tcp);
+        text::text(&answer.unwrap(), Color(false), true)
+    };
+    let allowed = shown("x.a.example=198.51.100.1");
+    for part in [
+        ", if n1 has learned 198.51.100.1 for x.a.example and no denied name has that address",
+        "peers=\"*.a.example in app/EgressFirewall:default\"",
+        "addresses{>=}\"198.51.100.1\"",
+    ] {
+        assert!(allowed.contains(part), "{allowed}");
+    }
+    let denied = shown("b.example=198.51.100.1");
+    assert!(
+        denied.contains("assumes that no allowed name has 198.51.100.1"),
+        "{denied}"
+    );
+    assert!(!shown("x.a.example=10.128.2.3").contains("assumes"));
+}
+
+#[test]
 fn the_fabric_guard_covers_all_node_addresses_unless_the_namespace_is_exempt() {
     let mut cluster = cluster("build");
     for node in ["172.30.0.2", "10.128.2.2"] {
