@@ -5,6 +5,7 @@
 mod directory;
 mod flow;
 mod logs;
+mod owner;
 mod record;
 
 use std::collections::BTreeSet;

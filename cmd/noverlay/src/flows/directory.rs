@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::sync::Arc;
 
 use agent_policy::RECORDS_DROPPED;
 use agent_policy::decode::admin::Kind;
@@ -17,18 +16,13 @@ use plan_policy::Action;
 use plan_policy::logging::Names;
 use serde::de::DeserializeOwned;
 
+use super::owner::Owner;
 use crate::diagnosis::list as listed;
 use crate::snapshot::{APP_LABEL, NAMESPACE};
 use crate::source::cluster::Cluster;
 use crate::source::store::Answer;
 
 const PAGE: u32 = 500;
-
-pub(super) struct Owner {
-    pub(super) pod: Arc<plan_policy::Pod>,
-    pub(super) node: String,
-    pub(super) created: Timestamp,
-}
 
 #[derive(Default)]
 pub(super) struct Directory {
@@ -121,19 +115,11 @@ impl Directory {
         {
             self.ovn_pods.insert(node.clone(), object.name_any());
         }
-        let Some(pod) = agent_policy::decode::pod::for_planner(object) else {
+        let Some(owner) = Owner::of(object, node) else {
             return;
         };
-        let created = object
-            .creation_timestamp()
-            .map(|time| time.0)
-            .unwrap_or_default();
-        for address in &pod.addresses {
-            self.owners.entry(*address).or_default().push(Owner {
-                pod: Arc::clone(&pod),
-                node: node.clone(),
-                created,
-            });
+        for address in &owner.pod.addresses {
+            self.owners.entry(*address).or_default().push(owner.clone());
         }
     }
 

@@ -1,6 +1,6 @@
 //! A record with the names of its pods and its rule. No I/O.
 //!
-//! Invariant: an address gets a name only if exactly one current pod can have had it.
+//! Invariant: an address gets a name only if exactly one existing Pod can have had it at the time.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -9,7 +9,8 @@ use model::NetworkName;
 use plan_policy::Direction;
 use serde::Serialize;
 
-use super::directory::{Directory, Owner};
+use super::directory::Directory;
+use super::owner::Owner;
 use super::record::{Record, Verdict};
 
 #[derive(Debug, Default, clap::Args)]
@@ -77,11 +78,10 @@ impl<'a> Flow<'a> {
     pub(super) fn new(record: &'a Record, directory: &'a Directory) -> Option<Self> {
         let origin = directory.names.origin(&record.name)?;
         let owner = |address: IpAddr, fits: &dyn Fn(&Owner) -> bool| {
-            let mut owners = directory
-                .owners
-                .get(&address)?
+            let all = directory.owners.get(&address)?;
+            let mut owners = all
                 .iter()
-                .filter(|owner| owner.created <= record.time && fits(owner));
+                .filter(|owner| owner.held(record.time, all) && fits(owner));
             owners.next().filter(|_| owners.next().is_none())
         };
         let (direction, (local, _)) = match origin.direction {
@@ -186,10 +186,13 @@ mod tests {
             ("red", "old", 4, 2020),
             ("blue", "new", 4, 2030),
         ] {
-            let attached =
-                agent_core::attached::condition(&tenant.into(), &[[10, 0, 0, address].into()]);
+            let mut attached = json!(agent_core::attached::condition(
+                &tenant.into(),
+                &[[10, 0, 0, address].into()]
+            ));
+            attached["lastTransitionTime"] = format!("{year}-01-01T00:00:00Z").into();
             directory.add_pod(&serde_json::from_value(json!({
-                "metadata": {"namespace": tenant, "name": name, "creationTimestamp": format!("{year}-01-01T00:00:00Z")},
+                "metadata": {"namespace": tenant, "name": name, "creationTimestamp": "2020-01-01T00:00:00Z"},
                 "spec": {"nodeName": "n1", "containers": []}, "status": {"conditions": [attached]},
             })).unwrap());
         }
