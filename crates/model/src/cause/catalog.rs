@@ -318,9 +318,9 @@ catalog! {
         "Correct the field that the message names.";
     HostClientRulesMissing = "HostClientRulesMissing", NewPods, Network, PodNetwork, "the-kubelet-cannot-probe-a-pod",
         "Install nft on the host, and start any pod of a user-defined network on the node.";
-    DnsLookupsNotObserved = "DnsLookupsNotObserved", NewPods, Network, PodNetwork, "networkpolicies-are-not-programmed",
+    DnsLookupsNotObserved = "DnsLookupsNotObserved", NewPods, Network, PodNetwork, "a-rule-with-a-dns-name-does-not-work",
         "Correct what the message names. Until then, wildcard names allow nothing, and a Deny rule with a name denies every address.";
-    DnsLookupsFailing = "DnsLookupsFailing", NewPods, Network, PodNetwork, "networkpolicies-are-not-programmed",
+    DnsLookupsFailing = "DnsLookupsFailing", NewPods, Network, PodNetwork, "a-rule-with-a-dns-name-does-not-work",
         "Check that the nodes reach TCP port 53 of the resolvers, and that these can resolve the name.";
     UnknownClientsDenied = "UnknownClientsDenied", NewPods, Network, PodNetwork, NODE_DOWN,
         "Restore the node-agent. It admits the new pods when it has read their labels.";
