@@ -2,25 +2,30 @@
 
 import shlex
 import sys
+import time
 from collections import Counter
 from collections.abc import Sequence
 from functools import partial
-from ipaddress import ip_network
+from ipaddress import ip_address, ip_network
 from itertools import cycle, islice, product
 
 from machinelab import host
 
 from . import resolver
 from .checks import SILENCE, TIMEOUT, Checker
+from .lab import Lab
+from .policies import FIREWALL
 from .population import NODES, REMOTE, document, slices
 from .probe import SMALL, Lookup
-from .resolver import ECHO_PORT, FIXED, RANGES, UNRESOLVED
-from .world import Pair
+from .resolver import ALIASES, CACHED, ECHO_PORT, FIXED, RANGES, UNRESOLVED
+from .world import Object, Pair
 
 PASSES, IS_DENIED = "echo server", "ETIMEDOUT"
 ALLOWED = "www.lane.example"
 # A firewall applies to the first, and the ClusterNetworkPolicy to the second.
 WALLED, ADMINISTERED = "shop.none", "open.all"
+NODE_LOCAL = "169.254.20.10"
+RESOLVER_SET = "noverlay_np_dns_resolvers_ip4"
 FORGE = """import socket, sys; from resolver import *
 own = socket.socket(type=socket.SOCK_DGRAM); own.setsockopt(0, socket.IP_TRANSPARENT, 1)
 own.bind((sys.argv[1], 53)); answer = respond(bytes(12) + b"\\1x\\4lane\\7example\\0\\0\\1\\0\\1")
@@ -40,15 +45,17 @@ def _prepare(check: Checker) -> Pair:
     ports = [
         {"name": p.lower(), "protocol": p, "port": 53, "targetPort": 53} for p in ("UDP", "TCP")
     ]
+    ports += [{"name": "echo", "protocol": "TCP", "port": ECHO_PORT, "targetPort": ECHO_PORT}]
     spec = {"ports": ports, "ipFamilyPolicy": "RequireDualStack"}
-    service = document("Service", "open/resolver", spec=spec)
-    service["metadata"]["labels"] = {"resolver": ""}
+    # As on RKE2, only its label shows that it belongs to the cluster's DNS.
+    service = document("Service", "kube-system/resolver", spec=spec)
+    service["metadata"]["labels"] = {"resolver": "", "k8s-app": "kube-dns"}
     site.apply([service, *slices(service, REMOTE)])
-    site.configure(f"\n[pod-network]\ndns-resolvers = open/resolver,{','.join(REMOTE)}\n")
+    site.configure(f"\n[pod-network]\ndns-resolvers = kube-system/kube-dns,{','.join(REMOTE)}\n")
     site.use_configuration()
     check.population.has_dns_names = True
     site.apply(check.population.policies(0))
-    return tuple(site.get("services -n open -l resolver")[0]["spec"]["clusterIPs"])
+    return tuple(site.get("services -n kube-system -l resolver")[0]["spec"]["clusterIPs"])
 
 
 def _lookups(servers: Pair, name: str) -> list[Lookup]:
@@ -87,6 +94,84 @@ def _only_trusted_answers_count(check: Checker, service: Pair) -> None:
     _connect(check, WALLED, [*others, *_at(UNRESOLVED)], IS_DENIED)
 
 
+def _why(check: Checker, pod: str, name: str, address: str, expected: str) -> Object:
+    ends = f"{pod.replace('.', '/')} {name}={address}"
+    answer = check.site.noverlay(f"why {ends} --port {ECHO_PORT}")
+    verdict = "Allowed" if expected == PASSES else "Denied"
+    host.require(answer["connection"]["verdict"] == verdict, f"not {verdict}: {answer['message']}")
+    return answer
+
+
+def _name_of(address: str) -> str:
+    return f"at-{ip_address(address).packed.hex()}.lane.example"
+
+
+def _cached_aliases_count(check: Checker, service: Pair) -> None:
+    """A client that has cached a CNAME record asks only for its target."""
+    for label, result in (b"alias", PASSES), (b"denied", IS_DENIED):
+        name = f"{label.decode()}.lane.example"
+        lookups = _lookups(service, name)[:1] + _lookups(service, ALIASES[label])[7:]
+        address = _expect(check, WALLED, lookups, result)[-1]
+        notes = _why(check, WALLED, name, address, result)["notes"]
+        # The machines have ovn-nbctl only in a container.
+        if result == PASSES and isinstance(check.site, Lab):
+            node = check.world.ends[WALLED].node
+            commands = [note.split(f"run on {node}: ")[1] for note in notes if "run on" in note]
+            addresses, names = (check.site.shell(node, command) for command in commands)
+            is_listed = address in addresses and "*.lane.example in shop/" in names
+            host.require(is_listed, f"{commands} do not show {address}: {addresses} {names}")
+
+
+def _names_do_not_match_endpoints(check: Checker, service: Pair) -> None:
+    name = _name_of(service[0])
+    _expect(check, ADMINISTERED, _lookups(service, name)[:1], IS_DENIED)
+    _why(check, ADMINISTERED, name, service[0], IS_DENIED)
+
+
+def _a_node_local_cache_counts(check: Checker, service: Pair) -> None:
+    """It also takes the Service's address, which must not become one of the node's."""
+    site, node = check.site, check.world.ends[WALLED].node
+    script = "ip link add cache up type veth peer cache-peer; ip link set cache-peer up\n"
+    script += "".join(f"ip address add {own}/32 dev cache\n" for own in (service[0], NODE_LOCAL))
+    server = shlex.join([sys.executable, "-IS", resolver.__file__, NODE_LOCAL])
+    process = site.shell(node, f"{script}{server} >/dev/null 2>&1 </dev/null & echo $!")
+    try:
+        script = f"ovn-nbctl get Address_Set {RESOLVER_SET} addresses | grep {NODE_LOCAL}"
+        host.until("the cache's address", partial(site.shell, node, script), check.patience)
+        lookups = _lookups((NODE_LOCAL,), _name_of(_at(CACHED)[0]))[:1]
+        host.until("the cache", partial(_expect, check, WALLED, lookups, PASSES), check.patience)
+        annotations = site.kubectl(f"get node {node} -o jsonpath={{.metadata.annotations}}")
+        host.require(service[0] not in annotations, f"{node} claims a cluster IP: {annotations}")
+    finally:
+        site.shell(node, f"kill {process.strip()}; ip link delete cache")
+
+
+def _rename(check: Checker, names: dict[str, list[str]]) -> None:
+    """Applies WALLED's firewall with other names in the place of some."""
+    policies = check.population.policies(0)
+    firewall = next(item for item in policies if item["kind"] == FIREWALL)
+    rules = []
+    for rule in firewall["spec"]["egress"]:
+        new = names.get(rule["to"].get("dnsName", ""))
+        rules += [rule | {"to": {"dnsName": name}} for name in new] if new else [rule]
+    firewall["spec"]["egress"] = rules
+    check.site.apply([firewall])
+
+
+def _narrow(check: Checker, service: Pair, lasting: Sequence[str]) -> None:
+    """No connection that both versions allow may notice, although no pod repeats its lookup."""
+    narrow = [ALLOWED, "lasting-0.lane.example"]
+    _rename(check, {"*.lane.example": narrow, "fixed.example": ["slow.example"]})
+    # No rule has this name, so only the node's own lookups allow its address.
+    lookups, end = _lookups(service, "fixed.test"), time.monotonic() + 2 * resolver.SLOW
+    while time.monotonic() < end:
+        _expect(check, WALLED, lookups, PASSES)
+    removed = partial(_connect, check, WALLED, lasting[1:], IS_DENIED)
+    host.until("the narrow firewall", removed, check.patience)
+    _connect(check, WALLED, lasting[:1], PASSES)
+    _why(check, WALLED, narrow[1], lasting[0], PASSES)
+
+
 def _dns_works_without_the_agent(check: Checker, service: Pair) -> None:
     lookups, node = _lookups(service, ALLOWED)[::7], check.world.ends[WALLED].node
     with check.site.agent_frozen(node):
@@ -119,12 +204,25 @@ def dns_names(check: Checker) -> None:
         _expect(check, pod, lookups + large, PASSES)
     host.say("ok: 200 of 200 first connections passed without a retransmission")
     _only_trusted_answers_count(check, service)
+    _cached_aliases_count(check, service)
+    _names_do_not_match_endpoints(check, service)
+    if isinstance(site, Lab):
+        _a_node_local_cache_counts(check, service)
+    lookups = [_lookups(service, f"lasting-{number}.lane.example")[0] for number in (0, 1)]
+    lasting = _expect(check, WALLED, lookups, PASSES)
     _dns_works_without_the_agent(check, service)
     for pod, addresses in kept.items():
         host.until("the TTL", partial(_connect, check, pod, addresses, IS_DENIED), check.patience)
     site.restart(dict.fromkeys(NODES, ("noverlay",)))
     check.status("Healthy")
     _connect(check, WALLED, kept[WALLED], IS_DENIED)
+    _expect(check, WALLED, _lookups(service, ALIASES[b"alias"])[:1], PASSES)
+    lasting += _expect(check, WALLED, _lookups(service, "lasting-2.lane.example")[:1], PASSES)
+    _narrow(check, service, lasting)
     ends = site.call(check.world, "close_streams", dict.fromkeys(clients))
     host.require(all(own == [PASSES] * 2 for own in ends.values()), f"streams broke: {ends}")
-    host.say("ok: no other address passed, and connections outlived the TTL and a restart")
+    _rename(check, {})
+    # The pod looked the last one up since the restart, so the node still has that answer.
+    widened = partial(_connect, check, WALLED, lasting[::2], PASSES)
+    host.until("the wide firewall", widened, check.patience)
+    host.say("ok: no other address passed, and connections outlived the TTL, a restart and edits")

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Sequence
+from datetime import datetime
 from functools import partial
 
 from machinelab import host
@@ -9,7 +10,7 @@ from machinelab import host
 from . import policies
 from .checks import Checker
 from .oracle import Prediction
-from .population import NODES
+from .population import NODES, REMOTE, document
 from .probe import SMALL
 from .site import Site
 from .world import Object
@@ -18,6 +19,8 @@ ANNOTATION = "k8s.ovn.org/acl-logging"
 OWNERS = f"namespaces,{policies.CLUSTER},{policies.ADMIN},{policies.BASELINE}"
 # Below the rate limit's burst, even if one rule decides all of them.
 BATCH = 10
+# The records per second of all allowing rules of a namespace, and their burst.
+NAMESPACE_RATE = 100
 
 
 def _expected(site: Site, item: Prediction) -> list[Object]:
@@ -57,6 +60,33 @@ def _compare(site: Site, expected: Sequence[tuple[Prediction, list[Object]]]) ->
             host.require(is_right, f"{item}; why reports {check}, and flows {flows}")
 
 
+def _many_rules_log_no_more(check: Checker) -> None:
+    site, name, ports = check.site, "open/many", range(20_000, 20_095)
+    rules: list[Object] = [{"ports": [{"protocol": "UDP", "port": port}]} for port in ports]
+    spec = {"podSelector": {"matchLabels": {"app": "none"}}, "policyTypes": ["Egress"]}
+    # The last rule keeps the pod's streams open.
+    rules += [{"ports": [{"protocol": "TCP"}]}]
+    site.apply([document(policies.NETWORK_POLICY, name, spec=spec | {"egress": rules})])
+
+    def logged(address: str, count: int) -> list[float]:
+        requests = [("", address, port, "UDP", SMALL, 0.006) for port in [*ports] * 10][:count]
+        site.call(check.world, "ask", {"open.none": requests})
+        flows = map(json.loads, site.flows().splitlines())
+        own = [f for f in flows if (f["policy"], f["destination"]["address"]) == (name, address)]
+        host.require(own, f"{name} has logged nothing")
+        return [datetime.fromisoformat(flow["time"]).timestamp() for flow in own]
+
+    try:
+        host.until("the rules", partial(logged, REMOTE[1], 1), check.patience)
+        times = logged(REMOTE[0], 950)
+    finally:
+        site.kubectl("delete networkpolicy -n open many")
+    seconds = max(times) - min(times)
+    result = f"95 rules logged {len(times)} of 950 connections in {seconds:.1f} s"
+    host.require(len(times) <= NAMESPACE_RATE * (2 + seconds), result)
+    host.say(f"ok: {result}")
+
+
 def flows(check: Checker) -> None:
     """Logging stays on for the later steps."""
     site = check.site
@@ -84,3 +114,4 @@ def flows(check: Checker) -> None:
     count = sum(len(checks) for _, checks in expected)
     host.require(count, "no policy decided a connection")
     host.say(f"ok: flows and why name the same {count} rules for {len(items)} connections")
+    _many_rules_log_no_more(check)

@@ -2,7 +2,8 @@
 
 resolver.py ADDRESS...
 
-The first label can ask for more: `many` returns 150 addresses, and `fixed` always the same one.
+The first label can ask for more: `many` returns 150 addresses, `fixed` always the same one, and
+`slow` that one late. `at-HEX` returns the given address, and `lasting-ANY` a long TTL.
 """
 
 import asyncio
@@ -16,11 +17,14 @@ from itertools import count
 # No node or VTEP may have an address in these.
 RANGES = ("100.100.0.0/16", "2001:db8:53::/64")
 # Offsets in those ranges.
-FIXED, UNRESOLVED, FIRST = 1, 2, 300
+FIXED, UNRESOLVED, CACHED, FIRST = 1, 2, 3, 300
 ECHO_PORT = 8053
 IPV6_MTU = 24
 A, CNAME, AAAA = 1, 5, 28
 OFFSETS = count(FIRST, 2)
+# By first label, the CNAME targets that last longer than their addresses.
+ALIASES = {b"alias": "target.cdn.test", b"denied": "behind.lane.example"}
+SLOW = 1.5
 
 
 def respond(query: bytes) -> bytes:
@@ -29,14 +33,19 @@ def respond(query: bytes) -> bytes:
     offsets = [next(OFFSETS) for _ in range(150 if label == b"many" else 1)]
     # The nodes resolve this name themselves and keep its addresses for an hour. With a short TTL,
     # the constant flow changes would take CPU time from all later steps.
-    ttl = 3600 if label == b"denied" else 1
+    ttl = 3600 if label == b"denied" or label.startswith(b"lasting-") else 1
 
-    def record(owner: int, kind: int, data: bytes) -> bytes:
+    def record(owner: int, kind: int, data: bytes, ttl: int) -> bytes:
         return struct.pack("!HHHIH", 0xC000 | owner, kind, 1, ttl, len(data)) + data
 
-    records = [record(12, CNAME, b"\4edge\7example\0")]
-    for offset in [FIXED] if label == b"fixed" else offsets:
-        records.append(record(end + 12, kind, ip_network(RANGES[kind == AAAA])[offset].packed))
+    labels = [*ALIASES.get(label, "edge.example").encode().split(b"."), b""]
+    target = b"".join(bytes([len(own)]) + own for own in labels)
+    records = [record(12, CNAME, target, 3600 if label in ALIASES else ttl)]
+    for offset in [FIXED] if label in (b"fixed", b"slow") else offsets:
+        address = ip_network(RANGES[kind == AAAA])[offset].packed
+        if label.startswith(b"at-"):
+            address = bytes.fromhex(label[3:].decode())
+        records.append(record(end + 12, kind, address, ttl))
     header = struct.pack("!5H", 0x8180, 1, len(records), 0, 0)
     return b"".join([query[:2], header, query[12:end], *records])
 
@@ -50,6 +59,7 @@ def datagram(server: socket.socket) -> None:
 async def stream(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     with suppress(OSError, EOFError):
         response = respond(await reader.readexactly(int.from_bytes(await reader.readexactly(2))))
+        await asyncio.sleep(SLOW if response.startswith(b"\4slow", 12) else 0)
         writer.write(len(response).to_bytes(2))
         writer.write(response)
     writer.close()
