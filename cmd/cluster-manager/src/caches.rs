@@ -74,6 +74,10 @@ pub(crate) struct UserNetwork {
 pub(crate) struct NodeEntry {
     pub(crate) node: Node,
     pub(crate) vteps: model::evpn::NodeVteps,
+    /// The boot ID that the kubelet reports.
+    pub(crate) boot: String,
+    /// It has the annotation `noverlay.io/agent-silent`.
+    pub(crate) is_marked_silent: bool,
 }
 
 /// One BGPSessionState.

@@ -120,7 +120,9 @@ pub async fn serve(
     let (events, published) = publisher.queued(leadership.clone());
 
     let clients = (&client, gated.clone());
-    RoutesReconciler::new(clients, &caches, &routes, &leadership, &metrics).spawn(&mut daemon);
+    RoutesReconciler::new(clients, &caches, &routes, &leadership, &metrics)
+        .with_topology(settings.ovn.topology)
+        .spawn(&mut daemon);
     let relay = node_relay::run(gated.clone(), caches.nodes.clone(), leadership.clone());
     daemon.spawn_source("Node relay", relay);
     let writer = Writer::new(gated, FIELD_MANAGER).gated(leadership.clone());

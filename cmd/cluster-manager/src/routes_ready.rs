@@ -1,9 +1,10 @@
 //! The loop that writes the condition `RoutesReady`. It is separate from the main loop, whose passes can take many seconds.
-//! In: the main loop's targets, Nodes, NodeRoutes and heartbeats. Out: that one condition, under its own field manager.
+//! In: the main loop's targets, Nodes, NodeRoutes and heartbeats. Out: that condition, under its own field manager, and `marks`.
 //! Invariant: rounds of writes are at least a second apart, and a quiet cluster causes none.
 //! Not here: what the condition says (`plan_cluster::routes_ready`).
 
 pub(crate) mod heartbeats;
+mod marks;
 mod reports;
 mod stored;
 
@@ -22,12 +23,14 @@ use model::{NodeName, ObjectKey};
 use plan_cluster::routes_ready::pacing::Turns;
 use plan_cluster::routes_ready::{self, Evaluator, Member, Object, Targets};
 use reconcile::{Action, Pace, Reconciler, Timing, WorkQueue};
+use settings::OvnTopology;
 use telemetry::Chain;
 use tokio::sync::watch;
 
 use crate::caches::{Caches, Generations, Planned};
 use crate::metrics::Metrics;
 use heartbeats::Heartbeats;
+use marks::Marks;
 use stored::{Conditions, Update};
 
 /// Differs from the main loop's, so that neither loop's apply removes the other's conditions.
@@ -81,6 +84,8 @@ pub(crate) struct RoutesReconciler {
     nodes: Cache<crate::caches::NodeEntry>,
     reports: Cache<reports::Cached>,
     heartbeats: Heartbeats,
+    /// Only in adopt mode.
+    marks: Option<Marks>,
     conditions: Conditions,
     evaluator: Evaluator,
     turns: Turns,
@@ -103,6 +108,7 @@ impl RoutesReconciler {
         Self {
             nodes: caches.nodes.clone(),
             heartbeats: Heartbeats::start(client, &queue),
+            marks: None,
             conditions: Conditions::start(client, &caches.installed, &queue, caches.udns.is_some()),
             reports: caches.installed.watch(
                 untyped::<NodeRoutes>(client.clone(), None),
@@ -116,6 +122,30 @@ impl RoutesReconciler {
             handle: handle.clone(),
             leadership: leadership.clone(),
             metrics: metrics.clone(),
+        }
+    }
+
+    /// In adopt mode, the loop also marks the Nodes.
+    pub(crate) fn with_topology(mut self, topology: OvnTopology) -> Self {
+        self.marks = (topology == OvnTopology::Adopt).then(Marks::new);
+        self
+    }
+
+    async fn mark_nodes(&mut self) {
+        let is_due = self.leadership.may_write() && self.nodes.ready();
+        let Some(marks) = self.marks.as_mut().filter(|_| is_due) else {
+            return;
+        };
+        let Some(mut silent) = self.heartbeats.silent_nodes() else {
+            return;
+        };
+        // After a downgrade, a Lease can outlive the last agent that renewed it.
+        silent.retain(|node| {
+            let report = self.reports.get(&ObjectKey::new("", node.as_str()));
+            report.is_none_or(|report| !report.value.is_older)
+        });
+        if marks.pass(&self.nodes, &silent, &self.writer).await {
+            self.handle.queue.enqueue(());
         }
     }
 
@@ -204,6 +234,7 @@ impl Reconciler for RoutesReconciler {
     }
 
     async fn reconcile(&mut self, (): &()) -> Action {
+        self.mark_nodes().await;
         let assignment = self.handle.assignment.borrow().clone();
         let term = self.leadership.term();
         let Some(assignment) = assignment.filter(|a| term.is_some() && a.term == term) else {

@@ -38,6 +38,8 @@ pub mod annotation {
     /// the node takes from the physical network, its subnets of each, and the boot of the host that this was said in; written by the
     /// node-agent.
     pub const UNDERLAY_READY: &str = "noverlay.io/underlay-ready";
+    /// `true` while the node-agent's heartbeat is stale; written by the cluster-manager in adopt mode.
+    pub const AGENT_SILENT: &str = "noverlay.io/agent-silent";
     /// See [`super::OvnRouteAdvertisements`]; written by the node-agent in adopt mode.
     pub const OVN_ROUTE_ADVERTISEMENTS: &str = "noverlay.io/ovn-route-advertisements";
     /// JSON of the masquerade subnets by family; written by OVN-Kubernetes.
@@ -85,6 +87,9 @@ pub const NODE_IDS: RangeInclusive<u32> = 2..=32_767;
 
 /// The label by which an FRRConfiguration selects one node; the kubelet sets it.
 pub const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
+
+/// Adopt mode: the label of a node that may install BGP's routes to pods. The cluster-manager sets it to a hash of the boot ID.
+pub const HOST_RULES_LABEL: &str = "noverlay.io/host-rules";
 
 /// The label that tells failure domains apart; a cloud's node controller sets it.
 pub const ZONE_LABEL: &str = "topology.kubernetes.io/zone";

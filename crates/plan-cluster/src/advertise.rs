@@ -1,6 +1,6 @@
 //! RouteAdvertisements into the FRRConfigurations of the nodes they select, and their two conditions.
 //! In: the world. Out, for each RA: wanted objects, objects to leave as they are, surplus ones, conditions, problems.
-//! Invariant: every wanted object has a derived name, selects one node, and never names that node as its own neighbor; all
+//! Invariant: every wanted object has a derived name, selects one node (except for `route_filter`), and never names that node as its own neighbor; all
 //! RAs are planned together, so that what one of them is about to write is not held against another.
 //! Not here: merging with other people's objects (`check` asks `frr`), user-defined networks.
 
@@ -27,6 +27,7 @@ mod message;
 mod neighbors;
 pub(crate) mod node_address;
 mod raw;
+mod route_filter;
 mod select;
 mod unreachable;
 mod withdrawn;
@@ -156,6 +157,12 @@ pub fn plan_with_vteps(world: &World, vteps: &Vteps) -> Plans {
     }
     unreachable::report(world, &mut drafts);
     withdrawn::take_out(world, drafts.values_mut());
+    if let Some((draft, filter)) =
+        (drafts.get_mut(route_filter::PLAN)).zip(route_filter::wanted(world))
+    {
+        draft.refusal = None;
+        draft.desired.insert(filter.key.clone(), Arc::new(filter));
+    }
     drafts
         .into_iter()
         .map(|(name, draft)| {
@@ -165,13 +172,15 @@ pub fn plan_with_vteps(world: &World, vteps: &Vteps) -> Plans {
         .collect()
 }
 
-/// Names of what is planned: all RAs, those that are gone and left objects behind, and the fabric, under its base object's.
+/// Names of what is planned: all RAs, those that are gone and left objects behind, the fabric, under its base object's, and adopt
+/// mode's route filter.
 #[must_use]
 pub fn names(world: &World) -> BTreeSet<String> {
     let fabric = world.fabric.as_ref().map(|_| fabric::base_name());
     let left_behind = generated::left_behind(world);
     let ras = world.ras.keys().cloned();
-    ras.chain(left_behind).chain(fabric).collect()
+    let filter = route_filter::wanted(world).map(|_| route_filter::PLAN.to_owned());
+    ras.chain(left_behind).chain(fabric).chain(filter).collect()
 }
 
 /// What all would like to have.

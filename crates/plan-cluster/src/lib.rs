@@ -14,6 +14,7 @@ pub mod generated;
 pub mod in_force;
 pub mod network_support;
 pub mod networks;
+pub mod node_marks;
 pub mod others;
 pub mod ranges;
 pub mod refused;

@@ -9,6 +9,7 @@ use k8s_openapi::api::core::v1::Node as KubeNode;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::core::DynamicObject;
 use model::frr::Source;
+use model::node::annotation::AGENT_SILENT;
 use model::{ObjectKey, intent};
 use plan_cluster::sessions::End;
 use plan_cluster::{MANAGED_BY, routes_ready};
@@ -49,9 +50,15 @@ pub(crate) fn frr(object: &DynamicObject) -> Source {
 pub(super) fn node(
     decode: impl Fn(&KubeNode) -> model::node::Node,
 ) -> impl Fn(&KubeNode) -> NodeEntry {
-    move |object| NodeEntry {
-        node: decode(object),
-        vteps: api::vtep::read_node(&object.metadata),
+    move |object| {
+        let info = object.status.as_ref().and_then(|s| s.node_info.as_ref());
+        let annotations = object.metadata.annotations.as_ref();
+        NodeEntry {
+            node: decode(object),
+            vteps: api::vtep::read_node(&object.metadata),
+            boot: info.map(|info| info.boot_id.clone()).unwrap_or_default(),
+            is_marked_silent: annotations.is_some_and(|all| all.contains_key(AGENT_SILENT)),
+        }
     }
 }
 

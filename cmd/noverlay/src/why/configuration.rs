@@ -212,6 +212,9 @@ fn not_advertised(node: &str, subnet: &impl std::fmt::Display, may_be_raw: bool)
     step.on(node).fix(fix).docs(Section::KERNEL_ROUTE)
 }
 
+/// The name of adopt mode's filter between BGP and the kernel, which changes nothing that is advertised or accepted.
+const NO_RULES: &str = "noverlay-no-host-rules";
+
 fn raw(object: &FRRConfiguration) -> &str {
     let raw = object.spec.raw.as_ref();
     raw.and_then(|raw| raw.raw_config.as_deref())
@@ -221,7 +224,7 @@ fn raw(object: &FRRConfiguration) -> &str {
 /// Whether raw configuration other than the managed fabric's may change what is advertised or accepted.
 fn has_filters(objects: &[&FRRConfiguration]) -> bool {
     let texts = objects.iter().map(|object| raw(object));
-    let mut others = texts.filter(|text| !text.contains(FABRIC_LIST));
+    let mut others = texts.filter(|text| !text.contains(FABRIC_LIST) && !text.contains(NO_RULES));
     others.any(|text| text.contains("route-map") || text.contains("prefix-list"))
 }
 
