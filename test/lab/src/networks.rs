@@ -301,9 +301,9 @@ fn tell_each_other(lab: &Lab, network: &UserNetwork) -> Result<()> {
 /// simulator.
 pub(crate) fn check(networks: &[UserNetwork], values: &Values, adopt: bool) -> Result<()> {
     for network in networks {
-        if adopt && !matches!(network.way, Way::Tunnels | Way::Routed) {
+        if adopt && network.is_layer2() {
             anyhow::bail!(
-                "--network {}: with --adopt and --ovn-kubernetes it must be a Layer 3 network in the default VRF; allowed: {0}=geneve:SUBNET/HOST, {0}=SUBNET/HOST",
+                "--network {}: with --adopt and --ovn-kubernetes it must be a Layer 3 network; allowed: {0}=geneve:SUBNET/HOST, {0}=SUBNET/HOST, {0}=vrf:SUBNET/HOST",
                 network.name
             );
         }

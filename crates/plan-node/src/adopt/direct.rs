@@ -22,6 +22,7 @@ use model::nb::{self, RowKey, Rows, Table};
 pub use self::receiver::{Attachment, Decision, Inputs, Receiver, UNAVAILABLE};
 use super::north::identifier;
 use super::steps::Step;
+use crate::datapath::Carrier;
 use crate::snapshot::{NetworkView, Snapshot};
 
 /// The address set of the peer subnets that take the direct path.
@@ -33,6 +34,15 @@ pub fn set(network: &NetworkName, family: Family) -> RowKey {
         family.version()
     );
     RowKey::root(Table::AddressSet, name)
+}
+
+/// Whether the network may have a direct path. That path crosses the nodes' shared segment, which a VRF-lite network must avoid.
+///
+/// A link in the network's VRF shows VRF-lite. Unlike a RouteAdvertisements, it is known before the first route over it.
+pub(super) fn is_possible(snapshot: &Snapshot, view: NetworkView<'_>) -> bool {
+    let (network, links) = (&view.share.network, snapshot.machine.links.as_deref());
+    let mut own_links = crate::vrf::links_in(network, links.unwrap_or_default());
+    Carrier::of(network) != Carrier::OwnVrf && own_links.next().is_none()
 }
 
 /// The subnets that the direct path may be probed for. There are none until this node has published its own MAC address, because

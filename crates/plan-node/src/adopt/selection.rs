@@ -38,6 +38,8 @@ pub(super) struct Selector<'a> {
     step: Step,
     probes: Option<&'a Probes>,
     direct: Option<&'a direct::Decision>,
+    /// The configured paths, or the host path if there can be no direct one.
+    preference: PathPreference,
     /// The paths to ready peers. The host path is always among them, because its result explains a failed direct path.
     candidates: BTreeMap<Target, &'a NodeName>,
 }
@@ -61,7 +63,9 @@ impl<'a> Selector<'a> {
                 candidates.insert((subnet, PodPath::Host), node);
             }
         }
+        let configured = probes.filter(|_| direct::is_possible(snapshot, view));
         Self {
+            preference: configured.map_or(PathPreference::Host, |probes| probes.preference),
             snapshot,
             view,
             step,
@@ -69,11 +73,6 @@ impl<'a> Selector<'a> {
             direct,
             candidates,
         }
-    }
-
-    fn preference(&self) -> PathPreference {
-        self.probes
-            .map_or(PathPreference::Host, |probes| probes.preference)
     }
 
     /// Without probes, BGP alone decides.
@@ -101,6 +100,11 @@ impl<'a> Selector<'a> {
         inputs.scope.fallbacks.clear();
         inputs.scope.fallbacks_known = true;
         inputs.learns &= self.view.no_overlay().is_some();
+        if inputs.learns && inputs.is_host_routed {
+            // Without a gateway link, the import would skip every route. With one, the sets accept routes over any link.
+            let bridge = self.snapshot.machine.bridge_link();
+            inputs.scope.gateway_link = bridge.map(|link| link.index);
+        }
         let (mut sets, mut selection) = (BTreeMap::new(), Selection::default());
         selection.rejected = self.candidates.keys().map(|(subnet, _)| *subnet).collect();
         for family in north::families(self.view) {
@@ -126,7 +130,7 @@ impl<'a> Selector<'a> {
     ) -> BTreeMap<Prefix, u8> {
         let mut subnets = BTreeMap::new();
         for target @ (subnet, of) in self.candidates.keys() {
-            if *of != path || subnet.family() != family || !self.preference().allows(path) {
+            if *of != path || subnet.family() != family || !self.preference.allows(path) {
                 continue;
             }
             match self.verdict(target).is_usable() {
@@ -143,7 +147,7 @@ impl<'a> Selector<'a> {
 
     /// What to probe in a no-overlay network. If OVN-Kubernetes routes it without an overlay, the pods' route is unknown.
     pub(super) fn probing(&self, signs: Option<Signs>) -> Option<Arc<NetworkProbes>> {
-        let probes = self.probes.filter(|_| self.view.no_overlay().is_some())?;
+        self.probes.and(self.view.no_overlay())?;
         let is_foreign = signs.is_some_and(|signs| signs.no_overlay_snat || signs.own_subnet_route);
         let routing = match self.step {
             Step::Steering => Routing::Steered,
@@ -155,7 +159,7 @@ impl<'a> Selector<'a> {
         let peers = peers.map(|(target, node)| (*target, (*node).clone()));
         let (snapshot, view) = (self.snapshot, self.view);
         let mut probing =
-            NetworkProbes::new(snapshot, view, routing, probes.preference, peers.collect());
+            NetworkProbes::new(snapshot, view, routing, self.preference, peers.collect());
         if let Some(direct) = self.direct {
             let probing = Arc::make_mut(&mut probing);
             probing.no_direct_path.clone_from(&direct.problem);

@@ -252,3 +252,49 @@ fn node_ports_and_fragments_stay_on_the_tunnel_with_any_path_if_there_is_one() {
         }
     }
 }
+
+#[test]
+fn a_network_with_a_link_in_its_vrf_takes_the_host_path_whatever_is_configured() {
+    for preference in [PathPreference::Auto, PathPreference::Direct] {
+        for (member, is_annotated, is_vrf_lite) in [
+            ("ovn-k8s-mp3", false, false),
+            ("eth1.100", false, true),
+            ("eth1.100", true, true),
+        ] {
+            let mut snapshot = snapshot();
+            snapshot.machine.mode = model::gateway::GatewayMode::Local;
+            // A migration can leave OVN-Kubernetes' annotation on the NetworkAttachmentDefinition.
+            if let Some(plan_node::Share::Here(share)) = snapshot.networks.get_mut(&red()) {
+                share.network.advertised = model::network::Advertised {
+                    default_vrf: false,
+                    own_vrf: is_annotated,
+                };
+            }
+            let links = snapshot.machine.links.get_or_insert_default();
+            let vrf = links.iter().find(|link| link.vrf_table.is_some()).unwrap();
+            let mut link = testkit::mk_link(90, member);
+            link.master = Some(vrf.index);
+            links.push(link);
+            let working = PodPath::ALL.map(|path| ((peer(), path), Verdict::Working));
+            let mut observed = observed(true);
+            observed.probes = Some(Probes {
+                preference,
+                verdicts: [(red(), Arc::new(working.into()))].into(),
+                ..Probes::default()
+            });
+            let routed = Routed {
+                direct: [(red(), Decision::default())].into(),
+                ..Routed::default()
+            };
+            let steps = [(red(), Step::Steering)].into();
+            let plan = plan_observed(&snapshot, &steps, &routed, &Translations::new(), &observed);
+            let expected = if is_vrf_lite {
+                PathPreference::Host
+            } else {
+                preference
+            };
+            assert_eq!(plan.probing[&red()].preference, expected, "{member}");
+            assert!(plan.learn[&red()].scope.gateway_link.is_some());
+        }
+    }
+}

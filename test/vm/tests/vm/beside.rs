@@ -113,3 +113,46 @@ fn access_in_local_gateway_mode() {
         "TransportAccepted, and the node's Ready and Built"
     );
 }
+
+/// Pings between the pods of a VRF-lite network, and counts the requests on its own segment and on the nodes' shared one.
+const VRF_LITE: &str = r#"
+export NOVERLAY_SLOWER=10
+LAB up --nodes 2 --no-prove --wait 400 --adopt --profile compat --datapath kernel --gateway-mode local --path auto --network red=vrf:10.150.0.0/16/24
+created='{"type": "NetworkCreated", "status": "True", "reason": "Created", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"}'
+# OVN-Kubernetes would write this status, and no such annotation.
+LAB kubectl annotate network-attachment-definitions -n red red k8s.ovn.org/route-advertisements- || exit 1
+LAB kubectl patch clusteruserdefinednetwork red --subresource=status --type=json -p "[{\"op\": \"add\", \"path\": \"/status/conditions/-\", \"value\": $created}]" || exit 1
+address() { LAB exec $1-pod-red hostname -I | cut -d' ' -f1; }
+from=$(address n1) to=$(address n2)
+for second in $(seq 60); do
+    LAB noverlay why $from $to >/tmp/why && break
+    sleep 1
+done
+cat /tmp/why
+for segment in br-red br0; do
+    LAB exec underlay tcpdump -nl --immediate-mode -i $segment "udp port 6081 or net 10.150.0.0/16" >/tmp/$segment 2>/tmp/$segment.log &
+    until grep -qs listening /tmp/$segment.log; do sleep 0.2; done
+done
+LAB exec n1-pod-red ping -nq -c 5 -W 5 $to || exit 1
+sleep 2
+for segment in br-red br0; do
+    echo "$segment carried $(grep -c "$from > $to: ICMP echo request" /tmp/$segment) requests"
+done
+echo "direct routers: $(LAB exec n1 ovn-nbctl lr-list | grep -o 'noverlay_gr_[a-z_]*' | xargs)."
+"#;
+
+#[test]
+fn vrf_lite_stays_off_the_shared_segment() {
+    let Some(text) = in_lab(LIMIT, VRF_LITE) else {
+        return;
+    };
+    for expected in [
+        "Healthy: packets pass",
+        "0 direct, 1 host",
+        "br-red carried 5 requests",
+        "br0 carried 0 requests",
+        "direct routers: noverlay_gr_default.",
+    ] {
+        assert!(text.contains(expected), "{expected}");
+    }
+}

@@ -149,7 +149,8 @@ impl<'a> Round<'a> {
     fn decide_direct(&mut self, state: &mut State, view: NetworkView<'_>, is_enabled: bool) {
         let (name, own) = (view.name(), self.observed.node.as_ref());
         let probes = self.observed.probes.as_ref();
-        let is_allowed = probes.is_some_and(|probes| probes.preference.allows(PodPath::Direct));
+        let is_allowed = probes.is_some_and(|probes| probes.preference.allows(PodPath::Direct))
+            && direct::is_possible(self.snapshot, view);
         let inputs = direct::Inputs {
             is_wanted: is_enabled && is_allowed && view.no_overlay().is_some(),
             is_node_known: own.is_some(),

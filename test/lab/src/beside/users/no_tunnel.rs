@@ -27,7 +27,7 @@ pub(crate) fn all(lab: &Lab) -> Vec<&UserNetwork> {
 /// Removes what build mode adds because it assumes that such a network is advertised. The MTU, the missing transit switch, the
 /// gateway router's route to the node's subnet and the SNAT exemptions are already those of OVN-Kubernetes.
 pub(crate) fn hand_over(lab: &Lab, node: &Node) -> Result<()> {
-    for network in all(lab) {
+    for network in lab.networks.iter().filter(|network| !network.has_tunnels()) {
         let run = |words: String| nbctl(lab, &node.name).words(&words).run().map(drop);
         let name = network.network();
         let (switch, gateway) = (
