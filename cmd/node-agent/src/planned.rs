@@ -29,6 +29,10 @@ pub(crate) struct NodeEntry {
     pub(crate) uninstall: bool,
     /// The Node is being deleted, or the cluster autoscaler is about to delete it.
     pub(crate) is_leaving: bool,
+    /// Annotation `noverlay.io/agent-silent` is there.
+    pub(crate) is_silent: bool,
+    /// The external bridge in annotation `k8s.ovn.org/l3-gateway-config`.
+    pub(crate) bridge: Option<String>,
 }
 
 impl NodeEntry {
@@ -61,6 +65,8 @@ pub(crate) struct Planned {
     pub(crate) schema: bool,
     /// The Nodes by name; `None` until they have been listed.
     pub(crate) nodes: Option<BTreeSet<NodeName>>,
+    /// Adopt mode: the nodes whose node-agent has stopped reporting.
+    pub(crate) silent_nodes: BTreeSet<NodeName>,
     /// `external_ids:system-id`; `None` until it was known.
     pub(crate) chassis: Option<String>,
     /// The input of the `[pod-network]` components; `None` if none is enabled, and until the node is known.

@@ -18,7 +18,8 @@ use std::time::Duration;
 
 use daemon::{Configuration, Daemon};
 use model::path::PodPath;
-use model::{NetworkName, Prefix};
+use model::{NetworkName, NodeName, Prefix};
+use plan_node::adopt::silent_peers;
 use probes::frame::Echo;
 use probes::{Kind, Prober, Sent, Sighting};
 use settings::OvnTopology;
@@ -111,6 +112,7 @@ struct Task {
     publish_at: Instant,
     /// OVN may not have applied the address sets.
     is_stalled: bool,
+    silent_nodes: BTreeSet<NodeName>,
 }
 
 /// Runs until the agent ends.
@@ -127,6 +129,7 @@ async fn run(context: Context, faults: telemetry::Faults) {
         unpublished: BTreeSet::new(),
         publish_at: Instant::now(),
         is_stalled: false,
+        silent_nodes: BTreeSet::new(),
     };
     let mut rounds = protocols::Rounds::new(
         faults,
@@ -183,6 +186,10 @@ impl Task {
             let new = || Network::new(Arc::clone(probes), Arc::clone(routes));
             let network = self.networks.entry(name.clone()).or_insert_with(new);
             network.update(probes, routes, !plan.without_tunnel.contains(name));
+        }
+        if self.silent_nodes != planned.silent_nodes {
+            self.silent_nodes.clone_from(&planned.silent_nodes);
+            self.unpublished.extend(self.networks.keys().cloned());
         }
         self.prober.set_damping(self.has_fallback());
         let requests = self.networks.iter().filter_map(|(name, network)| {
@@ -295,7 +302,12 @@ impl Task {
         for name in std::mem::take(&mut self.unpublished) {
             let previous = after.remove(&name).unwrap_or_default();
             if let Some(network) = self.networks.get_mut(&name) {
-                let verdicts = self.prober.verdicts(&name);
+                let mut verdicts = self.prober.verdicts(&name);
+                if network.has_tunnel {
+                    let (owners, silent) = (&network.plan.owners, &self.silent_nodes);
+                    let failed = self.prober.failed_tunnels(&name).collect();
+                    silent_peers::hold(&mut verdicts, owners, silent, &failed);
+                }
                 if let Some(targets) = network.follow(&verdicts, self.is_stalled) {
                     self.prober
                         .set_targets(&name, &targets, self.start.elapsed());

@@ -68,6 +68,7 @@ pub(crate) struct Sources {
     pub(crate) events: Arc<KernelEvents>,
     pub(crate) queues: Queues,
     pub(crate) metrics: Metrics,
+    pub(crate) readiness: Readiness,
     pub(crate) mode: Mode,
     /// The latest results of the path probes.
     pub(crate) probes: tokio::sync::watch::Sender<crate::probing::Results>,
@@ -259,6 +260,10 @@ fn decode(object: &KubeNode, published: &[&str]) -> NodeEntry {
             .collect(),
         release: annotations.and_then(|all| all.get(annotation::RELEASE_WITHDRAWALS).cloned()),
         uninstall: annotations.is_some_and(|all| all.contains_key(annotation::UNINSTALL)),
+        is_silent: annotations.is_some_and(|all| all.contains_key(annotation::AGENT_SILENT)),
+        bridge: annotations
+            .zip(object.metadata.name.as_deref())
+            .and_then(|(all, name)| api::gateway_bridge(name, all)),
     }
 }
 

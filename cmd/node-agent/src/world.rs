@@ -24,7 +24,7 @@ use plan_node::check::{Severity, Violation};
 use plan_node::paths::Paths;
 use plan_node::{Declared, Facts, Memory, NodeConfig, NotYet, Plan, Snapshot, Unbuilt, Undeclared};
 use settings::{OvnTopology, Settings};
-use telemetry::{Chain, WarnOnce};
+use telemetry::{Chain, Readiness, WarnOnce};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -82,6 +82,7 @@ pub(crate) struct World {
     pub(crate) north: Client,
     pub(crate) switch: Client,
     pub(crate) metrics: Metrics,
+    pub(crate) readiness: Readiness,
     pub(crate) queues: Queues,
     /// Networks whose rows cannot be written.
     pub(crate) blocked: watch::Receiver<Blocked>,
@@ -118,7 +119,8 @@ impl World {
                 known &= facts.read(&mut memory).await;
             }
             self.follow(&networks, &undeclared);
-            let mut facts = self.read(networks, undeclared).await;
+            self.discover_bridge(&mut memory);
+            let mut facts = self.read(networks, undeclared, memory.bridge()).await;
             if !known {
                 // As if no Node were listed: of the network nothing is built, of the host everything.
                 facts.nodes = None;
@@ -131,6 +133,7 @@ impl World {
             let mut snapshot = memory.snapshot(facts);
             let tunnels = self.select_paths(&mut selector, &mut snapshot);
             self.log(&snapshot, &declared, &mut told);
+            self.explain_readiness(&snapshot);
             self.tell_paths(&snapshot);
             let outcome = self.plan_adopted(&snapshot, overlays.unwrap_or_default());
             let mut outcome = outcome.unwrap_or_else(|| self.plan_built(&snapshot));
@@ -207,12 +210,11 @@ impl World {
         (all, undeclared, known)
     }
 
-    async fn read(&self, networks: Vec<Network>, undeclared: Undeclared) -> Facts {
+    async fn read(&self, networks: Vec<Network>, undeclared: Undeclared, bridge: &str) -> Facts {
         let links = match tokio::task::spawn_blocking(dump::links).await {
             Ok(links) => links.map_err(|error| Chain(&error).to_string()),
             Err(_) => Err("the reader thread failed".to_owned()),
         };
-        let bridge = &self.settings.gateway.interface;
         let switch = &self.switch;
         let chassis = switch.with_replica(ovn::switch::system_id);
         let mappings = switch.with_replica(ovn::switch::physical_networks);
@@ -253,6 +255,13 @@ impl World {
             management_ports,
             row_owners: row_owners.and_then(Result::ok),
         }
+    }
+
+    /// Gives `/readyz` and NodeRoutes the reason why the default network cannot be planned.
+    fn explain_readiness(&self, snapshot: &Snapshot) {
+        let why = snapshot.stale.get(&NetworkName::default_network());
+        let why = why.map(ToString::to_string);
+        self.readiness.explain("topology", why.as_deref());
     }
 
     /// Nodes that cannot be listed now are where they were.
@@ -329,6 +338,7 @@ impl World {
             tunnels: Vec::new(),
             schema,
             nodes: self.nodes.ready().then(|| self.nodes.with(names)),
+            silent_nodes: self.silent_nodes(),
             chassis: snapshot.machine.gateway.as_ref().map(|g| g.chassis.clone()),
             networks: self.pod_networks(snapshot),
             unbuilt_subnets: crate::pod_network::unbuilt_subnets(snapshot).map(Arc::new),

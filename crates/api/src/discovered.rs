@@ -12,6 +12,8 @@ use serde_json::Value;
 
 /// A longer list is unknown, which bounds the work that one node can cause.
 const MOST_SUBNETS: usize = 64;
+/// The kernel's limit for an interface name.
+const LONGEST_NAME: usize = 15;
 
 /// Reads OVN-Kubernetes' own annotations, and what the node-agent has published of its Northbound database.
 pub(crate) fn parameters(annotations: &BTreeMap<String, String>) -> Parameters {
@@ -40,6 +42,19 @@ pub(crate) fn parameters(annotations: &BTreeMap<String, String>) -> Parameters {
     }
 }
 
+/// The external bridge that OVN-Kubernetes uses on a node. `None` if the annotation lacks it, or the name is no plain interface name.
+#[must_use]
+pub fn gateway_bridge(node: &str, annotations: &BTreeMap<String, String>) -> Option<String> {
+    let gateway: Value = serde_json::from_str(annotations.get(annotation::L3_GATEWAY)?).ok()?;
+    let text = |key| gateway.get("default")?.get(key)?.as_str();
+    // Older versions write only `interface-id`, which is BRIDGE_NODE.
+    let of_interface = || text("interface-id")?.strip_suffix(node)?.strip_suffix('_');
+    let name = text("bridge-id").or_else(of_interface)?;
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    let is_valid = (1..=LONGEST_NAME).contains(&name.len()) && name.chars().all(is_plain);
+    is_valid.then(|| name.to_owned())
+}
+
 fn parsed<T: FromStr>(value: &Value) -> Option<T> {
     value.as_str()?.parse().ok()
 }
@@ -48,4 +63,32 @@ fn list<T: FromStr>(object: &Value, key: &str) -> Option<Vec<T>> {
     let items = object.get(key)?.as_array();
     let items = items.filter(|items| items.len() <= MOST_SUBNETS)?;
     items.iter().map(parsed).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_bridge_comes_from_either_field_and_must_be_a_plain_name() {
+        for (gateway, expected) in [
+            (
+                json!({"bridge-id": "breth0", "interface-id": "br-ex_n1"}),
+                Some("breth0"),
+            ),
+            (json!({"interface-id": "br_a.5_n1"}), Some("br_a.5")),
+            (json!({"interface-id": "br-ex_n2"}), None),
+            (json!({"bridge-id": "br\" accept"}), None),
+            (json!({"bridge-id": "a-name-of-16-chr"}), None),
+            (json!({"bridge-id": ""}), None),
+            (json!({"mode": ""}), None),
+        ] {
+            let text = json!({"default": gateway}).to_string();
+            let annotations = [(annotation::L3_GATEWAY.to_owned(), text)].into();
+            let found = gateway_bridge("n1", &annotations);
+            assert_eq!(found.as_deref(), expected, "{gateway}");
+        }
+    }
 }

@@ -51,5 +51,6 @@ pub use decode_node::decode_node;
 pub use decode_ra::{read_overlay_advertisement, read_pod_advertisement};
 pub use decode_secret::decode_secret;
 pub use direct_path::{direct_macs, with_direct_macs};
+pub use discovered::gateway_bridge;
 pub use underlay_ready::{ReadySubnets, ready_subnets, underlay_ready};
 pub use warnings::warnings;

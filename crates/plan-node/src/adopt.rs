@@ -44,6 +44,7 @@ pub mod requests;
 pub mod running_config;
 pub mod selection;
 pub mod signs;
+pub mod silent_peers;
 mod state;
 pub mod status;
 pub mod steps;

@@ -39,7 +39,7 @@ pub(super) struct Network {
     unverified: BTreeSet<Prefix>,
     /// See [`targets::narrow`].
     narrow: BTreeSet<Prefix>,
-    has_tunnel: bool,
+    pub(super) has_tunnel: bool,
     pub(super) arrivals: Arrivals,
     /// The socket, or why there is none.
     socket: Result<PacketSocket, String>,

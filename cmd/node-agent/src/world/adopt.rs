@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use model::nb::RowKey;
-use model::{Network, NetworkName, Problem};
+use model::{Network, NetworkName, NodeName, Problem};
 use plan_node::adopt::Overlays;
 use plan_node::{Declared, Facts, Memory, Snapshot, Undeclared};
 
@@ -34,6 +34,26 @@ impl World {
             let rows = rows.and_then(Result::ok);
             memory.discover(facts, &self.settings.explicit, rows.as_ref());
         }
+    }
+
+    /// Uses OVN-Kubernetes' external bridge. Its own `[gateway] interface` may name a NIC, so a copy of that key is no guide.
+    pub(super) fn discover_bridge(&self, memory: &mut Memory) {
+        let own = self.own().filter(|_| self.adopt.is_some());
+        if let Some(bridge) = own.and_then(|own| own.bridge)
+            && bridge != memory.bridge()
+        {
+            tracing::info!(bridge, "using OVN-Kubernetes' external bridge");
+            memory.set_bridge(bridge);
+        }
+    }
+
+    /// The nodes that the cluster-manager has marked as silent. Build mode ignores the mark.
+    pub(super) fn silent_nodes(&self) -> BTreeSet<NodeName> {
+        self.nodes.with(|all| {
+            let nodes = all.values().map(|entry| &entry.value);
+            let silent = nodes.filter(|entry| entry.is_silent && self.adopt.is_some());
+            silent.map(|entry| entry.node.name.clone()).collect()
+        })
     }
 
     /// Advances the state machine; `None` in build mode.

@@ -326,6 +326,15 @@ impl<'a> Evidence<'a> {
         evidence
     }
 
+    /// Adopt mode: whether the node's agent is silent. Its peers' probes then prove too little, because they end at its cluster
+    /// router. They miss lost ACLs and ip rules, which only the agent would notice.
+    pub(crate) fn is_unverifiable(&self, node: &NodeEvidence<'_>) -> bool {
+        let mode = || node.mode.or_else(|| self.nodes().find_map(|any| any.mode));
+        self.has_agents
+            && (node.routes.is_none() || node.routes_are_stale())
+            && mode() == Some(OvnTopology::Adopt)
+    }
+
     fn add_sessions(&mut self, sessions: &'a [BGPSessionState]) {
         let owners = self.owners();
         for state in sessions {

@@ -21,8 +21,10 @@ pub(super) fn of_cluster(
 ) -> Verdict {
     let with_pods = evidence.nodes().filter(|node| has_subnets(node));
     let unprobed = with_pods.clone().filter(|node| !node.is_probed()).count();
-    // A probe needs both directions, so the peers of one silent node vouch for it.
-    let is_probed = unprobed <= 1 && unprobed < with_pods.count();
+    // A probe needs both directions, so in build mode the peers of one silent node vouch for it.
+    let is_probed = unprobed <= 1
+        && unprobed < with_pods.clone().count()
+        && !with_pods.clone().any(|node| evidence.is_unverifiable(node));
     let state = state(&findings, has_outage, is_probed);
     let mut message = match state {
         State::Healthy => healthy(&evidence.nodes().collect::<Vec<_>>()),

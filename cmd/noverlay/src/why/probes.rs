@@ -302,7 +302,10 @@ impl<'a> Walk<'a> {
             };
         }
         let is_overlay = self.context.network.carrier == Carrier::Overlay;
-        if !results.contains(&Some(true)) {
+        let evidence = &self.context.diagnosis.evidence;
+        if (self.ends().iter()).any(|end| evidence.is_unverifiable(end.node)) {
+            Delivery::Unknown("a node-agent is silent, and probes do not test its node's rules")
+        } else if !results.contains(&Some(true)) {
             Delivery::Unknown(if self.context.snapshot.node_routes.is_empty() {
                 "no node-agent probes the path"
             } else if is_overlay {

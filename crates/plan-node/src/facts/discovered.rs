@@ -34,6 +34,17 @@ impl Memory {
         self.contradictions = resolved.contradictions;
     }
 
+    /// Adopt mode: replaces the configured external bridge with the one that OVN-Kubernetes uses.
+    pub fn set_bridge(&mut self, bridge: String) {
+        self.config.bridge = bridge;
+    }
+
+    /// The external bridge in effect.
+    #[must_use]
+    pub fn bridge(&self) -> &str {
+        &self.config.bridge
+    }
+
     /// One problem per wrong key, so that it is logged while all networks still use Geneve.
     pub(super) fn mismatches(&self) -> impl Iterator<Item = Problem> {
         let all = self.contradictions.iter();

@@ -88,8 +88,12 @@ impl<'a> Expected<'a> {
         if fault.harmless_in.contains(&setup) {
             return Self::HEALTHY;
         }
+        let is_adopt_mode = [Setup::Auto, Setup::Host].contains(&setup);
         let state = if fault.outage_in.contains(&setup) {
             State::Broken
+        } else if is_adopt_mode && fault.causes == ["AgentNotReporting"] {
+            // Probes do not test the rules of a node whose agent is silent.
+            State::Unknown
         } else {
             State::Degraded
         };

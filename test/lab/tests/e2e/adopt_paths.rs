@@ -41,7 +41,7 @@ fn traffic_recovers_from_each_fault_and_the_cause_is_reported() {
 }
 
 /// Whether the first node's pod can connect to this port of the second node's pod.
-fn connects(lab: &Standing, port: u16) -> bool {
+pub(crate) fn connects(lab: &Standing, port: u16) -> bool {
     let server = format!(
         "import socket\ns = socket.create_server(('', {port}))\nprint(flush=True)\ns.accept()[0].send(b'pod')"
     );

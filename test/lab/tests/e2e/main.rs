@@ -13,6 +13,7 @@
     reason = "tests of a whole program: they tell what they do, and stop at the first surprise"
 )]
 
+mod adopt_agents;
 mod adopt_failover;
 mod adopt_paths;
 mod adopt_tunneled;

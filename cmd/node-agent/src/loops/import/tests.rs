@@ -72,6 +72,7 @@ fn mk_planned(missing: Option<NotYet>, both: bool) -> Arc<Planned> {
     let snapshot = mk_snapshot(&view.node, &shares);
     let default = NetworkName::default_network();
     Arc::new(Planned {
+        silent_nodes: std::collections::BTreeSet::new(),
         evpn: None,
         egress: None,
         host: None,

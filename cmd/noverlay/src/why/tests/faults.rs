@@ -255,7 +255,7 @@ fn databases_ovn_and_a_silent_agent_fail_the_ovn_route() {
             },
             ovn,
             "AgentNotReporting",
-            [Degraded; 2],
+            [Degraded, Unknown],
         ),
         (
             |c| {
