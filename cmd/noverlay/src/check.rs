@@ -4,6 +4,7 @@
 //! Not here: the path between two endpoints (`why`).
 
 mod before;
+mod definitions;
 mod installation;
 mod other_networks;
 mod ovn_kubernetes;

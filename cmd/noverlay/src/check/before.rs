@@ -179,6 +179,13 @@ fn crds(snapshot: &Snapshot) -> Outcome {
     let missing = kinds.iter().filter(|k| snapshot.not_installed.contains(k));
     let names: Vec<&str> = missing.clone().map(|kind| kind.plural()).collect();
     if names.is_empty() {
+        let mut lacking = super::definitions::lacking(snapshot, true);
+        // The installation brings noverlay's own.
+        lacking.retain(|line| !line.contains("noverlay.io/"));
+        if !lacking.is_empty() {
+            let fix = "Upgrade frr-k8s or OVN-Kubernetes, whichever provides the CRD.";
+            return Outcome::failed(lacking.join("; "), fix, Section::CRDS).warning();
+        }
         return Outcome::passed("the CRDs of RouteAdvertisements and frr-k8s are installed");
     }
     let mut fixes: Vec<&str> = missing

@@ -10,7 +10,7 @@ use kube::ResourceExt;
 use model::Cause;
 
 use super::report::{Check, Outcome, group};
-use super::{ovn_kubernetes, unreadable};
+use super::{definitions, ovn_kubernetes, unreadable};
 use crate::diagnosis::Finding;
 use crate::snapshot::{APP_LABEL, Kind, NAMESPACE, Snapshot};
 use crate::why::{Section, listed};
@@ -67,8 +67,9 @@ fn crds(snapshot: &Snapshot) -> Outcome {
         let message = format!("missing CRDs: {}", missing.join(", "));
         return Outcome::failed(message, fix, Section::CRDS);
     }
-    if !snapshot.definitions.is_empty() {
-        return Outcome::failed(snapshot.definitions.join("; "), fix, Section::CRDS).warning();
+    let lacking = definitions::lacking(snapshot, ovn_kubernetes::sign(snapshot).is_some());
+    if !lacking.is_empty() {
+        return Outcome::failed(lacking.join("; "), fix, Section::CRDS).warning();
     }
     Outcome::passed("the CRDs have all kinds and fields that the daemons use")
 }

@@ -346,6 +346,30 @@ fn outdated_crds_and_mixed_versions_are_warnings() {
 }
 
 #[test]
+fn both_crd_checks_accept_ovn_kubernetes_without_multi_network_and_warn_of_old_crds() {
+    let mut cluster = Cluster::managed("adopt");
+    cluster.get("Node", "n1")["metadata"]["annotations"]["k8s.ovn.org/l3-gateway-config"] =
+        json!("{}");
+    let mut snapshot = cluster.snapshot();
+    for (what, expected) in [
+        ("k8s.cni.cncf.io/v1 NetworkAttachmentDefinition", Passed),
+        (
+            "field spec.nodeSelector of frrk8s.metallb.io/v1beta1 FRRConfiguration",
+            Warning,
+        ),
+    ] {
+        snapshot.definitions = vec![format!("the installed CRDs lack {what}")];
+        for pre in [true, false] {
+            assert_eq!(
+                outcome(&snapshot, pre, "crds").state,
+                expected,
+                "{what}, {pre}"
+            );
+        }
+    }
+}
+
+#[test]
 fn text_shows_five_findings_of_a_check_unless_it_is_wide() {
     let mut cluster = Cluster::noverlay("build", "unmanaged", 9, |_| vec![ROUTER]);
     (1..=7).for_each(|n| cluster.network_fails(n, "Built", "MtuTooLarge"));

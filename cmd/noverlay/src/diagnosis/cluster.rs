@@ -236,7 +236,8 @@ pub(super) fn others(
             findings.push(finding(Cause::NetworkNotReady, &line.message));
         }
     }
-    let expects_complete = is_installed && !has(Cause::FrrConfigurationRejected);
+    let expects_complete =
+        is_installed && !has(Cause::FrrConfigurationRejected) && !has(Cause::BgpSecretMissing);
     for line in report.route_advertisements.iter().filter(|ra| ra.accepted) {
         let message = format!("{}: {}", line.name, line.message);
         if !line.complete && expects_complete {

@@ -40,11 +40,21 @@ pub fn frr_faults(status: &FRRNodeStateStatus) -> Vec<FrrFault<'_>> {
         message,
     });
     let rejected = rejected.map(|message| FrrFault {
-        cause: Cause::FrrConfigurationRejected,
+        cause: if lacks_secret(message) {
+            Cause::BgpSecretMissing
+        } else {
+            Cause::FrrConfigurationRejected
+        },
         step: Step::FrrConfiguration,
         message,
     });
     unresponsive.into_iter().chain(rejected).collect()
+}
+
+/// In the words of frr-agent, or of frr-k8s.
+fn lacks_secret(message: &str) -> bool {
+    message.contains("there is no Secret ")
+        || (message.contains("secret ") && message.contains(" not found"))
 }
 
 fn failure(result: Option<&str>) -> Option<&str> {

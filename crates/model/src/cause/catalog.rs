@@ -124,6 +124,8 @@ catalog! {
         "Run nft list ruleset on the node, and correct or delete the table that it cannot list.";
     InterfaceNameUnusable = "InterfaceNameUnusable", Node, Network, Routing, HOST,
         "Rename the interface.";
+    BgpSecretMissing = "BgpSecretMissing", Node, FrrConfiguration, Routing, "frr-rejects-the-configuration",
+        "Create the Secret that the message names, with type kubernetes.io/basic-auth and a key password. The cluster-manager restores noverlay-generated-bgp itself; if it does not, read its log.";
     FrrConfigurationRejected = "FrrConfigurationRejected", Node, FrrConfiguration, Routing, "frr-rejects-the-configuration",
         "Correct or delete the FRRConfiguration that the message names.";
     NoClusterManager = "NoClusterManager", Node, FrrConfiguration, Installation, NEW_NODE,
