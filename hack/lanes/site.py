@@ -128,7 +128,8 @@ class Site(ABC):
 
     def apply(self, objects: Iterable[Object], options: str = "") -> None:
         line = f"apply --server-side --field-manager=lane --validate=false {options} -f -"
-        self.kubectl(line, "\n".join(map(json.dumps, objects)))
+        if text := "\n".join(map(json.dumps, objects)):
+            self.kubectl(line, text)
 
     def noverlay(self, line: str) -> Object:
         words = self.client("noverlay", [*line.split(), "--output=json", "--request-timeout=1m"])

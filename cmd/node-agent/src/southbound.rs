@@ -12,7 +12,7 @@ use std::time::Duration;
 use agent_core::{COMPONENT, sequence};
 use anyhow::Context;
 use daemon::Daemon;
-use ovsdb::{Client, ClientConfig, Condition, Datum, Function, MonitorTable, Status};
+use ovsdb::{Client, ClientConfig, Condition, Connection, Datum, Function, MonitorTable, Status};
 use prometheus::IntCounter;
 use telemetry::{Chain, WarnOnce};
 use tokio::sync::watch;
@@ -23,6 +23,11 @@ use crate::{appctl, databases};
 
 /// The time for ovn-northd to accept a command. It has just finished its work.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A shorter loss of a database is not logged.
+const OUTAGE: Duration = Duration::from_secs(30);
+const UNCHECKED: &str =
+    "cannot verify that the Southbound database has noverlay's port groups and address sets";
 
 /// Starts the comparison. The receiver has the description of a difference that lasts.
 pub(crate) fn start(
@@ -42,7 +47,10 @@ pub(crate) fn start(
     let south = match &directory {
         _ if !is_shared => databases::south(settings)?,
         Some(directory) => databases::south_in(directory)?,
-        None => return Ok(reported),
+        None => {
+            tracing::warn!("{UNCHECKED}: [ovnnorth] address is not a Unix socket");
+            return Ok(reported);
+        }
     };
     let north = databases::north(settings, &sources.node)?;
     let connect = |base, tables| Client::connect(ClientConfig { tables, ..base });
@@ -115,11 +123,17 @@ struct Databases {
 impl repair::Ovn for Databases {
     fn differences(&mut self) -> Option<Differences> {
         for status in &mut self.statuses {
-            status
-                .borrow_and_update()
-                .connection
-                .is_synced()
-                .then_some(())?;
+            let connection = status.borrow_and_update().connection.clone();
+            if let Connection::Disconnected {
+                since,
+                error: Some(error),
+            } = &connection
+                && since.elapsed() > OUTAGE
+            {
+                self.warned
+                    .warn((), format!("{UNCHECKED}: {}", Chain(&**error)));
+            }
+            connection.is_synced().then_some(())?;
         }
         let compared = self.north.with_replica(|north| {
             if self.is_shared {
@@ -132,7 +146,7 @@ impl repair::Ovn for Databases {
                 .with_replica_in_step(|south| compare::differences(north, south))
         })??;
         let warn = |error: &ovsdb::AccessError| {
-            let message = format!("cannot compare OVN's databases: {}", Chain(error));
+            let message = format!("{UNCHECKED}: {}", Chain(error));
             self.warned.warn((), message);
         };
         compared.inspect_err(warn).ok()

@@ -7,17 +7,19 @@
 use std::collections::BTreeSet;
 
 use ovsdb::{Client, ClientConfig};
+use tokio::task::JoinSet;
 
 use crate::sequence;
-
-/// The number of deletions after which the next write waits anyway, so that they can be forgotten.
-const REMEMBERED: usize = 10_000;
 
 /// The deletions that ovn-northd may not have processed yet. Rows with the same key must not replace each other.
 #[derive(Debug)]
 pub struct Reuse<K> {
-    counters: ClientConfig,
+    counters: Client,
     deleted: BTreeSet<K>,
+    /// The first creation must also wait for an earlier process's deletions. Each was followed by an increment of `nb_cfg`.
+    has_created: bool,
+    /// Ends when ovn-northd has processed the last deletion.
+    confirmation: JoinSet<()>,
 }
 
 impl<K: Ord> Reuse<K> {
@@ -25,20 +27,52 @@ impl<K: Ord> Reuse<K> {
     #[must_use]
     pub fn new(north: &ClientConfig) -> Self {
         Self {
-            counters: ClientConfig {
+            counters: Client::connect(ClientConfig {
                 tables: vec![sequence::monitor()],
                 ..north.clone()
-            },
+            }),
             deleted: BTreeSet::new(),
+            has_created: false,
+            confirmation: JoinSet::new(),
         }
     }
 
-    /// Returns when a transaction that creates and deletes these keys may be sent.
-    pub async fn before(&mut self, created: &[K], deleted: Vec<K>) {
-        if self.deleted.len() > REMEMBERED || created.iter().any(|key| self.deleted.contains(key)) {
-            sequence::processed(&Client::connect(self.counters.clone()), None).await;
-            self.deleted.clear();
+    /// Runs the write of a transaction that creates and deletes these keys, as soon as that is safe.
+    pub async fn write<T>(
+        &mut self,
+        created: &[K],
+        deleted: Vec<K>,
+        write: impl Future<Output = T>,
+    ) -> T {
+        let is_first = !created.is_empty() && !std::mem::replace(&mut self.has_created, true);
+        if is_first && self.is_northd_behind().await {
+            sequence::processed(&self.counters, None).await;
         }
-        self.deleted.extend(deleted);
+        let pending = &mut self.deleted;
+        let is_confirmed = if created.iter().any(|key| pending.contains(key)) {
+            self.confirmation.join_next().await
+        } else {
+            self.confirmation.try_join_next()
+        };
+        if is_confirmed.is_some() {
+            pending.clear();
+        }
+        let result = write.await;
+        // A write that has failed may still have been applied.
+        if !deleted.is_empty() {
+            pending.extend(deleted);
+            let counters = self.counters.clone();
+            self.confirmation = JoinSet::new();
+            self.confirmation
+                .spawn(async move { sequence::processed(&counters, None).await });
+        }
+        result
+    }
+
+    async fn is_northd_behind(&self) -> bool {
+        let mut status = self.counters.watch();
+        drop(status.wait_for(|now| now.connection.is_synced()).await);
+        let read = |north: &_| sequence::translated(north, None) < sequence::written(north);
+        self.counters.with_replica(read) == Some(true)
     }
 }

@@ -451,8 +451,8 @@ impl Controller {
 
     async fn transact(&mut self, transaction: &Transaction) -> Result<(), Error> {
         let (created, deleted) = north::created_and_deleted(transaction);
-        self.reuse.before(&created, deleted).await;
         let counter = &self.context.transactions;
-        Ok(transact("north", &self.north, transaction, counter).await?)
+        let write = transact("north", &self.north, transaction, counter);
+        Ok(self.reuse.write(&created, deleted, write).await?)
     }
 }

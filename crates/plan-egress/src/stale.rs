@@ -2,10 +2,10 @@
 //!
 //! A UDP peer can refresh such an entry forever. Its packets then miss the pod's successor, or reach the next owner of the address.
 //! In: the selected pods, once per tick, and the sources in the kernel's table. Out: when to read the table, and what to delete.
-//! Invariant: a source is deleted only if it was not selected in two consecutive ticks, because a pod can send before this node
-//! has learned of it. Nothing is deleted while the pods are unknown.
+//! Invariant: a source that was selected is deleted after two ticks. Any other waits until a silent watch would have failed,
+//! because a pod can send before this node has learned of it. Nothing is deleted while the pods are unknown.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,10 +14,12 @@ use model::egress::{Exit, Request, Requests, Slot};
 use model::selector::Labels;
 use model::{Family, NetworkName, NodeName};
 
-/// The time between two calls of [`Sweeper::tick`]. A watch must deliver a new pod within it.
+/// The time between two calls of [`Sweeper::tick`].
 pub const TICK: Duration = Duration::from_secs(2);
 /// The ticks between two sweeps without a cause. A pod that was deleted by force can create entries after its object is gone.
 const PERIOD: u32 = 15;
+/// The ticks for which a source that was never selected is spared. It exceeds the API client's read timeout.
+const UNKNOWN_GRACE: u64 = 45;
 
 /// A slot, a pod's address, and the address that it is translated to.
 pub type Source = (Slot, IpAddr, IpAddr);
@@ -68,8 +70,13 @@ pub fn hosted(mut requests: Requests, node: &NodeName) -> Requests {
 #[derive(Debug, Default)]
 pub struct Sweeper {
     selected: Arc<BTreeSet<Source>>,
-    /// The sources that the last sweep found and spared, although they were not selected.
-    suspects: BTreeSet<Source>,
+    /// The sources that the last sweep found and spared although they were not selected, and the tick from which they are stale.
+    suspects: BTreeMap<Source, u64>,
+    /// The sources that stopped being selected in the last [`UNKNOWN_GRACE`] ticks, and when.
+    former: BTreeMap<Source, u64>,
+    /// False until the first sweep after the pods were listed. That list is current, so it has every pod that has sent.
+    has_swept: bool,
+    now: u64,
     /// The ticks until the next sweep.
     wait: u32,
 }
@@ -77,36 +84,45 @@ pub struct Sweeper {
 impl Sweeper {
     /// Takes the selected sources, or `None` if they are unknown. Returns a sweep if the kernel's table must be read.
     pub fn tick(&mut self, selected: Option<Arc<BTreeSet<Source>>>) -> Option<Sweep> {
-        let suspects = std::mem::take(&mut self.suspects);
+        self.now += 1;
+        let now = self.now;
         let Some(selected) = selected else {
+            self.suspects.clear();
             self.wait = 0;
             return None;
         };
-        let has_lost =
-            !Arc::ptr_eq(&self.selected, &selected) && !self.selected.is_subset(&selected);
+        self.wait = self.wait.saturating_sub(1);
+        if !Arc::ptr_eq(&self.selected, &selected) {
+            for lost in self.selected.difference(&selected) {
+                self.former.insert(*lost, now);
+                self.wait = 0;
+            }
+        }
+        self.former.retain(|_, since| now - *since < UNKNOWN_GRACE);
         self.selected = Arc::clone(&selected);
-        self.wait = if has_lost {
-            0
-        } else {
-            self.wait.saturating_sub(1)
-        };
         (self.wait == 0).then(|| Sweep {
             selected,
-            suspects,
-            spared: BTreeSet::new(),
+            suspects: self.suspects.clone(),
+            former: self
+                .has_swept
+                .then(|| self.former.keys().copied().collect()),
+            spared: BTreeMap::new(),
+            now,
         })
     }
 
     /// Takes a sweep that has seen the whole table. Without this call, the next tick sweeps again.
     pub fn finish(&mut self, sweep: Sweep) {
-        self.wait = if sweep.spared.is_empty() { PERIOD } else { 0 };
+        let is_due = sweep.spared.values().any(|due| *due <= self.now + 1);
+        self.wait = if is_due { 0 } else { PERIOD };
         self.suspects = sweep.spared;
+        self.has_swept = true;
     }
 
     /// Whether the last sweep left only the entries of selected pods.
     #[must_use]
     pub fn is_settled(&self) -> bool {
-        self.wait > 0
+        self.wait > 0 && self.suspects.is_empty()
     }
 }
 
@@ -114,8 +130,11 @@ impl Sweeper {
 #[derive(Debug)]
 pub struct Sweep {
     selected: Arc<BTreeSet<Source>>,
-    suspects: BTreeSet<Source>,
-    spared: BTreeSet<Source>,
+    suspects: BTreeMap<Source, u64>,
+    /// `None` in the first sweep, for which every source may be a former one.
+    former: Option<BTreeSet<Source>>,
+    spared: BTreeMap<Source, u64>,
+    now: u64,
 }
 
 impl Sweep {
@@ -124,9 +143,15 @@ impl Sweep {
         if self.selected.contains(&source) {
             return false;
         }
-        let is_confirmed = self.suspects.contains(&source);
-        self.spared.extend((!is_confirmed).then_some(source));
-        is_confirmed
+        let is_former = self.former.as_ref().is_none_or(|all| all.contains(&source));
+        let first_due = self.now + if is_former { 1 } else { UNKNOWN_GRACE };
+        let due = self
+            .suspects
+            .get(&source)
+            .map_or(first_due, |due| first_due.min(*due));
+        self.spared
+            .extend((due > self.now).then_some((source, due)));
+        due <= self.now
     }
 }
 
@@ -171,24 +196,34 @@ mod tests {
         assert_eq!(tick(sweeper, Some(&[4]), &[3, 4]), Some(vec![3]));
     }
 
+    /// The number of ticks until pod 3 loses its entries.
+    fn ticks_until_deleted(sweeper: &mut Sweeper) -> Option<u64> {
+        (1..200).find(|_| tick(sweeper, Some(&[4]), &[3]) == Some(vec![3]))
+    }
+
     #[test]
     fn nothing_is_deleted_while_the_pods_are_unknown_or_right_afterwards() {
         let sweeper = &mut Sweeper::default();
+        assert_eq!(tick(sweeper, Some(&[3]), &[3]), Some(vec![]));
         assert_eq!(tick(sweeper, Some(&[]), &[3]), Some(vec![]));
         assert_eq!(tick(sweeper, None, &[3]), None);
-        assert_eq!(tick(sweeper, Some(&[]), &[3]), Some(vec![]));
-        assert_eq!(tick(sweeper, Some(&[]), &[3]), Some(vec![3]));
+        assert_eq!(ticks_until_deleted(sweeper), Some(2));
     }
 
     #[test]
     fn an_entry_that_appears_after_its_pod_is_gone_lasts_one_period() {
         let sweeper = &mut Sweeper::default();
+        assert_eq!(tick(sweeper, Some(&[3, 4]), &[]), Some(vec![]));
         assert_eq!(tick(sweeper, Some(&[4]), &[]), Some(vec![]));
-        for _ in 1..PERIOD {
-            assert_eq!(tick(sweeper, Some(&[4]), &[3]), None);
-        }
-        assert_eq!(tick(sweeper, Some(&[4]), &[3]), Some(vec![]));
-        assert_eq!(tick(sweeper, Some(&[4]), &[3]), Some(vec![3]));
+        assert_eq!(ticks_until_deleted(sweeper), Some(u64::from(PERIOD) + 1));
+    }
+
+    #[test]
+    fn a_pod_that_a_silent_watch_has_not_reported_keeps_its_entries_until_the_watch_would_fail() {
+        let sweeper = &mut Sweeper::default();
+        assert_eq!(tick(sweeper, Some(&[4]), &[]), Some(vec![]));
+        let ticks = u64::from(PERIOD) + UNKNOWN_GRACE;
+        assert_eq!(ticks_until_deleted(sweeper), Some(ticks));
     }
 
     #[test]

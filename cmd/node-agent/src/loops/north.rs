@@ -4,6 +4,7 @@
 //! keeps no other's rows from being written. Not here: which rows (`plan_node::north`), how they are written (`ovn`), imported
 //! routes (`import`).
 
+mod datapaths;
 mod in_force;
 
 use std::borrow::Cow;
@@ -105,13 +106,6 @@ impl Decoded {
 /// Rows of a network's topology that give way to imported routes.
 fn fallbacks<'a>(plan: &'a Plan, name: &NetworkName) -> Option<&'a BTreeMap<Prefix, Vec<Columns>>> {
     plan.learn.get(name).map(|inputs| &inputs.scope.fallbacks)
-}
-
-/// One entry for each switch or router.
-fn datapaths<'a>(keys: impl Iterator<Item = &'a nb::RowKey>) -> Vec<()> {
-    let is_datapath =
-        |key: &&nb::RowKey| [nb::Table::Switch, nb::Table::Router].contains(&key.table);
-    keys.filter(is_datapath).map(drop).collect()
 }
 
 /// Whether it is known what an owner is to have.
@@ -283,14 +277,13 @@ impl NorthReconciler {
             // A network that is not known yet may refer to them.
             diff.delete.clear();
         }
+        let is_partial = datapaths::delete_first(&mut diff);
+        let (created, deleted) = datapaths::changes(&diff);
         let comment = format!("noverlay node-agent topology of {owner}");
         let mut transaction = ovn::encode::topology(&diff, north, owner, &comment)?;
         let stands = transaction.operations().is_empty();
         if !stands {
             self.tell(owner, &wanted, &diff);
-            let created = datapaths(diff.create.iter().map(|(key, _)| key));
-            let deleted = datapaths(diff.delete.iter().map(|(_, key)| key));
-            self.datapaths.before(&created, deleted).await;
             if self.feedback.is_some() {
                 let counted = |replica: &Replica| ovn::in_force::counted(replica, transaction);
                 transaction = self
@@ -298,12 +291,17 @@ impl NorthReconciler {
                     .with_replica(counted)
                     .ok_or(PassError::NoReplica)??;
             }
-            let written = transact("north", &self.north, &transaction, &self.transactions).await;
+            let write = transact("north", &self.north, &transaction, &self.transactions);
+            let written = self.datapaths.write(&created, deleted, write).await;
             self.lists_stand = !in_force::changes_lists(&diff);
             written?;
             if self.feedback.is_some() {
                 self.note_target(owner, planned, &diff);
             }
+        }
+        if is_partial {
+            self.queues.north.enqueue(owner.clone());
+            return Ok(Action::Done);
         }
         self.stood.insert(owner.clone(), digest(&wanted));
         self.queues.bridge.enqueue(BridgeKey::Flows);

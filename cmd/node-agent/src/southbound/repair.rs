@@ -33,39 +33,46 @@ pub(super) trait Ovn {
 pub(super) async fn run(mut ovn: impl Ovn, report: watch::Sender<Option<String>>) {
     loop {
         sleep(PERIOD).await;
-        let Some(mut found) = ovn.differences() else {
-            continue;
-        };
+        let mut found = compare(&mut ovn).await;
         if found.is_empty() {
             report.send_replace(None);
             ovn.changed().await;
             continue;
         }
         sleep(PERIOD).await;
-        let is_fault = remains(&mut ovn, &mut found)
+        let is_fault = remains(&mut ovn, &mut found).await
             && outlasts_northd(&mut ovn, &mut found).await
             && !repair(&mut ovn, &mut found, &report).await;
         if !is_fault {
             report.send_replace(None);
         }
         let until = Instant::now() + REPEAT;
-        while is_fault && Instant::now() < until && remains(&mut ovn, &mut found) {
+        while is_fault && Instant::now() < until && remains(&mut ovn, &mut found).await {
             sleep(PERIOD).await;
         }
     }
 }
 
-/// Keeps the differences that still exist, and returns whether there are any. An unreadable database ends none.
-fn remains(ovn: &mut impl Ovn, found: &mut Differences) -> bool {
-    if let Some(now) = ovn.differences() {
-        found.retain(|difference| now.contains(difference));
+/// Waits until both databases can be read.
+async fn compare(ovn: &mut impl Ovn) -> Differences {
+    loop {
+        if let Some(found) = ovn.differences() {
+            return found;
+        }
+        sleep(PERIOD).await;
     }
+}
+
+/// Keeps the differences that still exist, and returns whether there are any.
+async fn remains(ovn: &mut impl Ovn, found: &mut Differences) -> bool {
+    let now = compare(ovn).await;
+    found.retain(|difference| now.contains(difference));
     !found.is_empty()
 }
 
 async fn outlasts_northd(ovn: &mut impl Ovn, found: &mut Differences) -> bool {
     ovn.processed().await;
-    remains(ovn, found)
+    remains(ovn, found).await
 }
 
 /// Returns whether it succeeded.

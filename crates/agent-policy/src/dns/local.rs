@@ -1,9 +1,9 @@
 //! Finds the DNS caches on this node, such as `NodeLocal DNSCache`.
 //!
-//! Invariant: only an address of its own counts, with a full-length prefix. A container runtime also binds the NIC's address
-//! for a pod's `hostPort`.
+//! Invariant: only an address with a full-length prefix counts, on an interface that is dedicated to a cache. A container runtime
+//! also binds the node's own address for a pod's `hostPort`, and that can be a /32 too.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::time::Duration;
 
@@ -11,6 +11,9 @@ use model::ObjectKey;
 use nix::sys::socket::SockaddrStorage;
 
 use super::answer::PORT;
+
+/// The interface of `NodeLocal DNSCache`, which has no link-local address with IPv6.
+const CACHE_INTERFACE: &str = "nodelocaldns";
 
 /// The Service that stands for the cluster's DNS in `[pod-network] dns-resolvers`.
 pub(super) fn cluster_dns() -> ObjectKey {
@@ -54,19 +57,28 @@ impl LocalResolvers {
         &self.known
     }
 
-    fn update(&mut self, bound: &BTreeSet<IpAddr>, mut addresses: BTreeSet<IpAddr>) {
+    /// `addresses` has the interface of each.
+    fn update(&mut self, bound: &BTreeSet<IpAddr>, mut addresses: BTreeMap<IpAddr, String>) {
         let has_wildcard = bound.iter().any(IpAddr::is_unspecified);
-        addresses.retain(|ip| {
-            let is_link_local = matches!(ip, IpAddr::V4(v4) if v4.is_link_local());
-            let is_served = bound.contains(ip) || has_wildcard && is_link_local;
+        let is_link_local = |ip: &IpAddr| matches!(ip, IpAddr::V4(v4) if v4.is_link_local());
+        addresses.retain(|ip, _| {
+            let is_served = bound.contains(ip) || has_wildcard && is_link_local(ip);
             !ip.is_loopback() && (is_served || self.known.contains(ip))
         });
-        self.known = addresses;
+        let is_dedicated = |interface: &String| {
+            let mut all = addresses.iter();
+            interface == CACHE_INTERFACE
+                || interface != "lo" && all.any(|(ip, own)| own == interface && is_link_local(ip))
+        };
+        let caches = addresses
+            .iter()
+            .filter(|(ip, own)| is_link_local(ip) || is_dedicated(own));
+        self.known = caches.map(|(ip, _)| *ip).collect();
     }
 }
 
-/// The addresses with a full-length prefix.
-fn host_addresses() -> nix::Result<BTreeSet<IpAddr>> {
+/// The addresses with a full-length prefix, and their interfaces.
+fn host_addresses() -> nix::Result<BTreeMap<IpAddr, String>> {
     let ip = |address: SockaddrStorage| {
         let v4 = address.as_sockaddr_in().map(|v4| IpAddr::V4(v4.ip()));
         v4.or(address.as_sockaddr_in6().map(|v6| IpAddr::V6(v6.ip())))
@@ -74,7 +86,8 @@ fn host_addresses() -> nix::Result<BTreeSet<IpAddr>> {
     let full = [IpAddr::from([u8::MAX; 4]), IpAddr::from([u8::MAX; 16])];
     let addresses = nix::ifaddrs::getifaddrs()?.filter_map(|entry| {
         let mask = ip(entry.netmask?)?;
-        ip(entry.address?).filter(|_| full.contains(&mask))
+        let address = ip(entry.address?).filter(|_| full.contains(&mask))?;
+        Some((address, entry.interface_name))
     });
     Ok(addresses.collect())
 }
@@ -130,8 +143,30 @@ mod tests {
             (&["fd00::a"], &host, &["169.254.20.10", "fd00::a"]),
             (&[], &host[1..], &["fd00::a"]),
         ] {
-            found.update(&set(bound), set(addresses));
+            let addresses = set(addresses).into_iter();
+            found.update(
+                &set(bound),
+                addresses.map(|ip| (ip, CACHE_INTERFACE.into())).collect(),
+            );
             assert_eq!(found.known, set(expected), "{bound:?}");
         }
+    }
+
+    #[test]
+    fn a_nodes_own_address_is_no_cache_even_if_it_serves_dns() {
+        let host = [
+            ("192.0.2.1", "lo"),
+            ("169.254.20.11", "lo"),
+            ("192.0.2.2", "dummy0"),
+            ("169.254.20.10", "cache"),
+            ("10.96.0.10", "cache"),
+        ];
+        let addresses = BTreeMap::from(host.map(|(ip, link)| (ip.parse().unwrap(), link.into())));
+        let mut found = LocalResolvers::new(&[cluster_dns()].into());
+        found.update(&addresses.keys().copied().collect(), addresses);
+        assert_eq!(
+            found.known,
+            set(&["169.254.20.10", "169.254.20.11", "10.96.0.10"])
+        );
     }
 }

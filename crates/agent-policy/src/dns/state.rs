@@ -93,7 +93,9 @@ impl State {
             let all = self.addresses.borrow();
             for name in all.unready.keys().filter_map(|id| all.names.get(id)) {
                 let ports = &name.group.ports;
-                if running.as_ref().is_none_or(|all| !all.is_disjoint(ports)) {
+                if versions.may_wait_for(&name.target)
+                    && running.as_ref().is_none_or(|all| !all.is_disjoint(ports))
+                {
                     namespaces.insert(name.target.policy.namespace.clone());
                 }
             }

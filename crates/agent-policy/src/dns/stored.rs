@@ -18,6 +18,8 @@ use crate::north::{ADDRESS_SET, Ids};
 /// Each is followed by a value, and maps to the names that lead to it.
 const ADDRESS: &str = "noverlay.io/address/";
 const ALIAS: &str = "noverlay.io/alias/";
+/// A tenant's own zone decides how long the origins are. Beyond this size, a restart forgets them, which matters only to a later edit.
+const MAX_ORIGIN_BYTES: usize = 128 << 10;
 const DESCRIPTION: &str = "noverlay.io/peers";
 
 pub(super) type Rows<'a> = BTreeMap<&'a str, (Uuid, &'a Record)>;
@@ -46,13 +48,19 @@ pub(super) fn description(name: &Name) -> String {
 }
 
 pub(super) fn notes(name: &Name) -> BTreeMap<String, String> {
+    let mut room = MAX_ORIGIN_BYTES;
     let notes = name.facts().filter_map(|fact| {
         let key = match &fact.value {
             Value::Address(_) if name.target.pattern.exact().is_some() => return None,
             Value::Address(address) => format!("{ADDRESS}{address}"),
             Value::Alias(alias) => format!("{ALIAS}{alias}"),
         };
-        Some((key, fact.origins.join(" ")))
+        let origins = fact.origins.join(" ");
+        if let Some(left) = room.checked_sub(origins.len()) {
+            room = left;
+            return Some((key, origins));
+        }
+        matches!(fact.value, Value::Alias(_)).then(|| (key, String::new()))
     });
     notes.collect()
 }

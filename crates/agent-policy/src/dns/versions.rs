@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::ObjectKey;
-use plan_policy::dns::Group;
+use plan_policy::dns::{Group, Target};
 use tokio::time::Instant;
 
 use super::addresses::policy;
@@ -20,6 +20,12 @@ pub(super) struct Versions {
     applied: Vec<Arc<Group>>,
     /// When each namespace began to wait. Only a write ends that, so further edits cannot prolong it.
     since: BTreeMap<String, Instant>,
+    /// The names that each cluster-scoped policy has had in the Northbound database.
+    established: BTreeSet<(ObjectKey, String)>,
+}
+
+fn identity(target: &Target) -> (ObjectKey, String) {
+    (target.policy.clone(), target.pattern.to_string())
 }
 
 impl Versions {
@@ -35,6 +41,12 @@ impl Versions {
             .iter()
             .filter(|old| !self.planned.contains(old) && !old.targets.keys().all(is_planned));
         self.planned.iter().chain(replaced).cloned().collect()
+    }
+
+    /// Whether a policy may wait for this name. All policies wait with a cluster-scoped one, so that waits only for a new name.
+    /// Otherwise a tenant could start a wait at any time, by changing which of its pods are selected.
+    pub(super) fn may_wait_for(&self, target: &Target) -> bool {
+        !self.established.contains(&identity(target))
     }
 
     /// Takes the namespaces that have a reason to wait, and returns those that still may.
@@ -53,6 +65,9 @@ impl Versions {
         self.applied.retain(waits);
         let written = self.planned.iter().filter(|group| !waits(group));
         self.applied.extend(written.cloned());
+        let targets = self.applied.iter().flat_map(|group| group.targets.values());
+        let of_cluster = targets.filter(|target| target.policy.namespace.is_empty());
+        self.established.extend(of_cluster.map(identity));
         let planned = &self.planned;
         self.since.retain(|namespace, _| {
             let mut policies = planned.iter().filter_map(|group| policy(group));

@@ -1,0 +1,29 @@
+//! Finds the switches and routers in a diff. ovn-northd 26.03.1 aborts if one iteration deletes one and creates another.
+
+use model::diff::Diff;
+use model::nb::{Columns, RowKey, Table};
+
+type RowDiff = Diff<RowKey, Columns, ovsdb::Uuid>;
+
+fn is_datapath(key: &RowKey) -> bool {
+    [Table::Switch, Table::Router].contains(&key.table)
+}
+
+/// One entry for each that is created, and one for each that is deleted.
+pub(super) fn changes(diff: &RowDiff) -> (Vec<()>, Vec<()>) {
+    let created = diff.create.iter().filter(|(key, _)| is_datapath(key));
+    let deleted = diff.delete.iter().filter(|(_, key)| is_datapath(key));
+    (created.map(drop).collect(), deleted.map(drop).collect())
+}
+
+/// Reduces a diff that does both to its deletions of switches and routers, and returns whether it did.
+pub(super) fn delete_first(diff: &mut RowDiff) -> bool {
+    let (created, deleted) = changes(diff);
+    let does_both = !created.is_empty() && !deleted.is_empty();
+    if does_both {
+        diff.create.clear();
+        diff.update.clear();
+        diff.delete.retain(|(_, key)| is_datapath(key));
+    }
+    does_both
+}
