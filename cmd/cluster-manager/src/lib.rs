@@ -145,11 +145,10 @@ pub async fn serve(
     daemon.tell_watches().context("cannot register metrics")?;
     let reconcilers = ClusterReconciler::new(caches, configuration, clients);
     // No write begins once the daemon is asked to stop.
-    let mut reported = stopped.clone();
-    daemon.spawn_loop("leadership release", async move {
-        drop(reported.wait_for(|ending| *ending).await);
-        leadership.close();
-    });
+    daemon.spawn_loop(
+        "leadership release",
+        close_at_stop(leadership, stopped.clone()),
+    );
     daemon.spawn_loop("objects", async move {
         reconcile::run(reconcilers, queue, Timing::default(), stopped).await;
         // What waits to be reported is reported, unless that takes long; then the lease goes back, or runs out by itself.
@@ -157,6 +156,11 @@ pub async fn serve(
         give_back.send_replace(true);
     });
     daemon.run(ended).await.context("ending")
+}
+
+async fn close_at_stop(leadership: Leadership, mut stopped: watch::Receiver<bool>) {
+    drop(stopped.wait_for(|ending| *ending).await);
+    leadership.close();
 }
 
 fn spawn_pod_network(

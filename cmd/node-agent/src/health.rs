@@ -31,6 +31,9 @@ const ECHO: Duration = Duration::from_secs(2);
 /// Route writes within this time share one increment of `nb_cfg`, because each increment wakes ovn-northd and ovn-controller.
 const GATHER: Duration = Duration::from_secs(1);
 
+/// A lasting difference between the Northbound and Southbound rows.
+type MissingRules = watch::Receiver<Option<String>>;
+
 /// The two sessions with one database.
 struct Sessions {
     /// The one that the loops use. It tolerates a long silence, because a reconnect reads all rows again.
@@ -77,12 +80,10 @@ struct Observer {
     south: Option<Sessions>,
     switch: Sessions,
     readiness: Readiness,
-    /// A lasting difference between the Northbound and Southbound rows.
-    missing_rules: watch::Receiver<Option<String>>,
 }
 
 impl Observer {
-    fn new(daemon: &mut Daemon, sources: &Sources) -> anyhow::Result<Self> {
+    fn new(sources: &Sources, readiness: Readiness) -> anyhow::Result<Self> {
         let settings = &sources.settings;
         let north = databases::north(settings, &sources.node)?;
         let south = match &sources.mode {
@@ -99,8 +100,7 @@ impl Observer {
             north: Sessions::new(&sources.north, north, global),
             south,
             switch: Sessions::new(&sources.switch, databases::switch(settings)?, table),
-            readiness: daemon.readiness.clone(),
-            missing_rules: crate::southbound::start(daemon, sources)?,
+            readiness,
         })
     }
 
@@ -127,7 +127,11 @@ impl Observer {
 }
 
 /// Starts the tasks. They publish to `sources.health` and request a report on each change.
-pub(crate) fn start(daemon: &mut Daemon, sources: &Sources) -> anyhow::Result<()> {
+pub(crate) fn start(
+    daemon: &mut Daemon,
+    sources: &Sources,
+    missing_rules: MissingRules,
+) -> anyhow::Result<()> {
     let options = Opts::new(
         "noverlay_ovn_stalled",
         "1 while ovn-northd or ovn-controller does not process the node-agent's writes",
@@ -135,7 +139,7 @@ pub(crate) fn start(daemon: &mut Daemon, sources: &Sources) -> anyhow::Result<()
     let stalled = IntGaugeVec::new(options, &["component"])?;
     let registered = daemon.registry.register(Box::new(stalled.clone()));
     registered.context("cannot register metrics")?;
-    let observer = Observer::new(daemon, sources)?;
+    let observer = Observer::new(sources, daemon.readiness.clone())?;
     let routes_written = Arc::clone(&sources.routes_written);
     let increments = increment_after_writes(observer.north.probe.clone(), routes_written);
     daemon.spawn_source("nb_cfg", increments);
@@ -143,11 +147,19 @@ pub(crate) fn start(daemon: &mut Daemon, sources: &Sources) -> anyhow::Result<()
         let increment = Arc::clone(&sources.routes_written);
         daemon.spawn_source("ovn-liveness", liveness::run(directory, increment));
     }
-    daemon.spawn_source("health", observe(observer, sources.clone(), stalled));
+    daemon.spawn_source(
+        "health",
+        observe(observer, missing_rules, sources.clone(), stalled),
+    );
     Ok(())
 }
 
-async fn observe(observer: Observer, sources: Sources, stalled: IntGaugeVec) {
+async fn observe(
+    observer: Observer,
+    missing_rules: MissingRules,
+    sources: Sources,
+    stalled: IntGaugeVec,
+) {
     let mut monitor = Monitor::default();
     let mut tick = tokio::time::interval(monitor::PERIOD);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -155,7 +167,7 @@ async fn observe(observer: Observer, sources: Sources, stalled: IntGaugeVec) {
         tick.tick().await;
         let health = Health {
             has_ipsec: has_ipsec(&observer.north.probe),
-            missing_rules: observer.missing_rules.borrow().clone(),
+            missing_rules: missing_rules.borrow().clone(),
             conditions: observer.readiness.faults().conditions(),
             ..monitor.observe(observer.sample())
         };

@@ -171,7 +171,8 @@ pub async fn serve(
     let paths = spawn::paths(&mut daemon, &sources, ways)?;
     let follow = follow_configuration(&sources);
     daemon.spawn_source("configuration", follow);
-    health::start(&mut daemon, &sources)?;
+    let missing_rules = southbound::start(&mut daemon, &sources)?;
+    health::start(&mut daemon, &sources, missing_rules)?;
     let inputs = Inputs {
         health: sources.health.subscribe(),
         queue: sources.queues.api.clone(),

@@ -320,9 +320,8 @@ impl World {
         let built = |name: &NetworkName| {
             here.contains(name) && !unbuilt.contains_key(name) && !blocked.contains_key(name)
         };
-        self.metrics
-            .built
-            .set(names.map(|name| (name.clone(), built(name))));
+        let states = names.map(|name| (name.clone(), built(name)));
+        self.metrics.built.set(states);
         let names = |nodes: &BTreeMap<ObjectKey, kube_edge::Entry<NodeEntry>>| {
             nodes.values().map(|e| e.value.node.name.clone()).collect()
         };

@@ -96,7 +96,7 @@ fn a_default_route_counts_only_in_build_mode() {
 
 #[test]
 fn the_host_keeps_received_packets_that_it_diverts_or_that_may_not_fit() {
-    let receives = |text: &str| text.contains("to ip daddr device \"mp0\"");
+    let receives = |text: &str| text.contains("to ip daddr device jhash");
     let text = planned(|_, host| host.links[0].mtu = 9000);
     assert!(receives(&text) && text.contains("meta length <= 1500"));
     assert!(!receives(&planned(|_, host| host.routes.push(route(

@@ -8,7 +8,7 @@ use model::Prefix;
 use model::address::Family;
 use serde_json::{Value, json};
 
-use super::walk::{objects, request, text};
+use super::walk::{is_neutral, objects, request, text};
 use super::{NftError, protocol, run};
 
 /// Returns the base chains at the forward hook with policy drop, as `family table chain`. Each comes with those of `subnets`
@@ -82,12 +82,6 @@ fn is_accept(statements: &[Value], field: &str, subnet: &Prefix) -> bool {
         && condition.pointer("/match/op") == Some(&json!("=="))
         && condition.pointer("/match/left") == Some(&payload)
         && matched_prefix(condition) == Some(*subnet)
-}
-
-/// Counters and iptables comments match every packet.
-pub(super) fn is_neutral(statement: &Value) -> bool {
-    statement.get("counter").is_some()
-        || statement.get("xt") == Some(&json!({"type": "match", "name": "comment"}))
 }
 
 fn matched_prefix(condition: &Value) -> Option<Prefix> {

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use model::{Family, Prefix};
 use serde_json::{Value, json};
 
-use super::forwarding::is_neutral;
 use super::{NO_TABLE, NftError, protocol, run};
 
 /// The kernel's limit of nested jumps.
@@ -77,6 +76,12 @@ pub(crate) fn objects<'a>(
     items(listing, "nftables")
         .iter()
         .filter_map(move |object| object.get(kind))
+}
+
+/// Counters and iptables comments match every packet.
+pub(super) fn is_neutral(statement: &Value) -> bool {
+    statement.get("counter").is_some()
+        || statement.get("xt") == Some(&json!({"type": "match", "name": "comment"}))
 }
 
 /// Replaces a rule that ends in an anonymous verdict map with one rule for each element.
