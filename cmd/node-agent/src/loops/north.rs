@@ -278,7 +278,6 @@ impl NorthReconciler {
             diff.delete.clear();
         }
         let is_partial = datapaths::delete_first(&mut diff);
-        let (created, deleted) = datapaths::changes(&diff);
         let comment = format!("noverlay node-agent topology of {owner}");
         let mut transaction = ovn::encode::topology(&diff, north, owner, &comment)?;
         let stands = transaction.operations().is_empty();
@@ -292,7 +291,7 @@ impl NorthReconciler {
                     .ok_or(PassError::NoReplica)??;
             }
             let write = transact("north", &self.north, &transaction, &self.transactions);
-            let written = self.datapaths.write(&created, deleted, write).await;
+            let written = datapaths::write(&mut self.datapaths, &diff, write).await;
             self.lists_stand = !in_force::changes_lists(&diff);
             written?;
             if self.feedback.is_some() {

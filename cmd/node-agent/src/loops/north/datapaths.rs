@@ -1,5 +1,6 @@
 //! Finds the switches and routers in a diff. ovn-northd 26.03.1 aborts if one iteration deletes one and creates another.
 
+use agent_core::reuse::Reuse;
 use model::diff::Diff;
 use model::nb::{Columns, RowKey, Table};
 
@@ -10,7 +11,7 @@ fn is_datapath(key: &RowKey) -> bool {
 }
 
 /// One entry for each that is created, and one for each that is deleted.
-pub(super) fn changes(diff: &RowDiff) -> (Vec<()>, Vec<()>) {
+fn changes(diff: &RowDiff) -> (Vec<()>, Vec<()>) {
     let created = diff.create.iter().filter(|(key, _)| is_datapath(key));
     let deleted = diff.delete.iter().filter(|(_, key)| is_datapath(key));
     (created.map(drop).collect(), deleted.map(drop).collect())
@@ -26,4 +27,14 @@ pub(super) fn delete_first(diff: &mut RowDiff) -> bool {
         diff.delete.retain(|(_, key)| is_datapath(key));
     }
     does_both
+}
+
+/// Runs the write of a diff, once ovn-northd has processed the deletions that it must not meet.
+pub(super) async fn write<T>(
+    reuse: &mut Reuse<()>,
+    diff: &RowDiff,
+    write: impl Future<Output = T>,
+) -> T {
+    let (created, deleted) = changes(diff);
+    reuse.write(&created, deleted, write).await
 }
