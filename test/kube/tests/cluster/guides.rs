@@ -132,9 +132,11 @@ fn check_default_guide(api: &ApiServer, guide: &str, pods: fn(&ApiServer)) {
     }
     pods(api);
     if guide == FABRIC {
-        // Two for each node, and the template.
+        // Two for each node, and the template. Adopt mode also has the route filter.
         until("there are five FRRConfigurations", 20, || {
-            match api.items("frrconfigurations").len() {
+            let mut objects = api.items("frrconfigurations");
+            objects.retain(|o| o["metadata"]["labels"][plan_cluster::RA_KEY] != "RouteFilter");
+            match objects.len() {
                 5 => Ok(()),
                 other => Err(other.to_string()),
             }

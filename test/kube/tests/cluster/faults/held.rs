@@ -13,6 +13,8 @@ const READY: &str =
 const SUBNET: [&str; 1] = ["10.128.1.0/24"];
 /// The template, and two objects for each of two nodes.
 const FABRIC: usize = 5;
+/// The route filter, which goes with the RouteAdvertisements.
+const FILTER: usize = 1;
 
 fn annotate(api: &ApiServer, node: &str, annotation: &str) {
     api.kubectl(&["annotate", "--overwrite", "node", node, annotation]);
@@ -89,7 +91,7 @@ fn the_fabric_exists_only_while_node_agents_report_the_feature_as_disabled() {
 
     annotate(&api, "n2", &format!("{REPORT}=disabled"));
     annotate(&api, "n1", READY);
-    has(&api, [1, FABRIC]);
+    has(&api, [1, FABRIC + FILTER]);
     announces(&api, "n1", &SUBNET);
 
     // The feature is turned on later. Routes stay until the nodes have rolled back.
@@ -106,7 +108,7 @@ fn with_older_node_agents_an_advertisement_that_ovn_kubernetes_accepts_is_delete
     let api = ApiServer::start(tools);
     let daemon = start(&api);
     annotate(&api, "n1", READY);
-    has(&api, [1, FABRIC]);
+    has(&api, [1, FABRIC + FILTER]);
     announces(&api, "n1", &SUBNET);
     accept_for_the_default_network(&api);
     has(&api, [0, FABRIC]);
@@ -116,7 +118,7 @@ fn with_older_node_agents_an_advertisement_that_ovn_kubernetes_accepts_is_delete
     annotate(&api, "n1", "noverlay.io/underlay-ready-");
     has(&api, [0, 0]);
     annotate(&api, "n1", &format!("{REPORT}=disabled"));
-    has(&api, [1, FABRIC]);
+    has(&api, [1, FABRIC + FILTER]);
 }
 
 #[test]
@@ -127,13 +129,13 @@ fn a_tenants_annotation_holds_nothing_and_a_rollback_deletes_all_despite_a_real_
     mk_red(&api);
     let daemon = Daemon::start(&api, "a", &api.kubeconfig("cluster-manager"), &beside());
     annotate(&api, "n1", READY);
-    has(&api, [1, FABRIC]);
+    has(&api, [1, FABRIC + FILTER]);
     annotate_attachment(&api, "red", "red", &acceptance(&api));
     api.node("n3", "172.30.0.3");
     annotate(&api, "n3", "k8s.ovn.org/node-id=4");
     let subnets = r#"k8s.ovn.org/node-subnets={"default":["10.128.3.0/24"]}"#;
     annotate(&api, "n3", subnets);
-    has(&api, [1, FABRIC + 2]);
+    has(&api, [1, FABRIC + FILTER + 2]);
 
     accept_for_the_default_network(&api);
     is_held(&daemon, "AdvertisedByOvnKubernetes");
