@@ -135,7 +135,9 @@ fn check_default_guide(api: &ApiServer, guide: &str, pods: fn(&ApiServer)) {
         // Two for each node, and the template. Adopt mode also has the route filter.
         until("there are five FRRConfigurations", 20, || {
             let mut objects = api.items("frrconfigurations");
-            objects.retain(|o| o["metadata"]["labels"][plan_cluster::RA_KEY] != "RouteFilter");
+            objects.retain(|o| {
+                o["metadata"]["labels"]["k8s.ovn.org/route-advertisements"] != "RouteFilter"
+            });
             match objects.len() {
                 5 => Ok(()),
                 other => Err(other.to_string()),
