@@ -66,7 +66,7 @@ def _busy_northd(site: Site) -> Iterator[None]:
 def _is_enforced(site: Site, world: World, allowed: int) -> None:
     targets = (world.ends[SERVER].addresses["primary"][0], REMOTE[0])
     cases = [(address, port) for address in targets for port in PORTS]
-    requests = [("", address, port, "TCP", SMALL, 0.6) for address, port in cases]
+    requests = [("round", address, port, "TCP", SMALL, 0.6) for address, port in cases]
     answers = site.call(world, "ask", {CLIENT: requests})[CLIENT]
     is_right = [" " in answer for answer in answers] == [port == allowed for _, port in cases]
     host.require(is_right, f"only port {allowed} is allowed; {cases} got {answers}")
