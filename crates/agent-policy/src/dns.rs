@@ -8,7 +8,7 @@
 //!
 //! A new name starts with what its pods and the node have looked up. The policy loop writes its ACLs after that (`versions`).
 //!
-//! Invariant: answers reach pods directly unless the relay runs. Without DNS names, there is no packet socket, watch or nftables rule.
+//! Invariant: answers reach pods directly unless the relay runs. Without DNS names, there is no packet socket, API watch or nftables rule.
 
 mod addresses;
 mod answer;
@@ -44,7 +44,7 @@ pub(crate) use self::state::State;
 
 /// Never ends. `policies` is the policy loop's Northbound session.
 pub(crate) async fn run(context: Context, policies: Client, state: Arc<State>) {
-    let north = sets::connect(&context);
+    let (north, switch) = (sets::connect(&context), switch::connect(&context));
     let learn = async {
         drop(
             state
@@ -56,11 +56,15 @@ pub(crate) async fn run(context: Context, policies: Client, state: Arc<State>) {
         tokio::join!(
             resolvers::run(&context, &state),
             guard::run(&north, &state),
-            capture::run(&context, &state),
+            capture::run(&context, &switch, &state),
             lookups::run(&state, |problem| lookups::report(&context, problem))
         );
     };
     capture::report(&context, &state, None);
     lookups::report(&context, None);
-    tokio::join!(sets::run(&context, &north, &policies, &state), learn);
+    tokio::join!(
+        sets::run(&context, &north, &policies, &state),
+        switch::follow_running(&switch, &state),
+        learn
+    );
 }

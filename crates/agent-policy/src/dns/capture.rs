@@ -42,8 +42,7 @@ pub(super) fn report(context: &Context, state: &State, problem: Option<String>) 
     );
 }
 
-pub(super) async fn run(context: &Context, state: &State) {
-    let switch = state.switch.get_or_init(|| switch::connect(context));
+pub(super) async fn run(context: &Context, switch: &Client, state: &State) {
     let (mut groups, mut warned) = (state.groups.subscribe(), WarnOnce::default());
     let mut failed = None;
     loop {

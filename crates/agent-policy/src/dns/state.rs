@@ -5,14 +5,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use model::ObjectKey;
-use ovsdb::Client;
 use plan_policy::dns::Group;
 use tokio::sync::watch::Sender;
 use tokio::time::Instant;
 
 use super::addresses::{Addresses, Needed};
 use super::history::Seen;
-use super::switch;
 use super::versions::Versions;
 
 const FIRST_LOOKUP: std::time::Duration = std::time::Duration::from_secs(10);
@@ -47,8 +45,8 @@ pub(crate) struct State {
     pub(super) resolvers: Sender<Option<BTreeSet<IpAddr>>>,
     /// The resolvers that the node asks itself.
     pub(super) servers: Sender<Option<Vec<SocketAddr>>>,
-    /// The session with Open vSwitch, once a policy has had names.
-    pub(super) switch: OnceLock<Client>,
+    /// The ports that may have connections.
+    pub(super) running: Sender<BTreeSet<String>>,
     versions: Mutex<Versions>,
     /// The ports of `groups` whose ACLs are in the Northbound database.
     pub(super) written: Sender<BTreeSet<String>>,
@@ -86,20 +84,13 @@ impl State {
         let mut versions = self.versions();
         versions.plan(groups);
         self.update_groups(versions.learning());
-        let mut namespaces = BTreeSet::new();
-        if !self.addresses.borrow().unready.is_empty() {
-            let running = self.switch.get().and_then(switch::ports);
-            let running = running.map(|ports| BTreeSet::from_iter(ports.into_values()));
-            let all = self.addresses.borrow();
-            for name in all.unready.keys().filter_map(|id| all.names.get(id)) {
-                let ports = &name.group.ports;
-                if versions.may_wait_for(&name.target)
-                    && running.as_ref().is_none_or(|all| !all.is_disjoint(ports))
-                {
-                    namespaces.insert(name.target.policy.namespace.clone());
-                }
-            }
-        }
+        let (all, running) = (self.addresses.borrow(), self.running.borrow());
+        let unready = all.unready.keys().filter_map(|id| all.names.get(id));
+        let affected = unready.filter(|name| {
+            versions.may_wait_for(&name.target) && !running.is_disjoint(&name.group.ports)
+        });
+        let namespaces = affected.map(|name| name.target.policy.namespace.clone());
+        let namespaces = namespaces.collect();
         versions.wait(namespaces, Instant::now())
     }
 

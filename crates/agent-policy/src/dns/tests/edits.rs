@@ -76,8 +76,15 @@ fn apply(state: &State, names: &[&str]) {
     state.set_written(|_| false);
 }
 
-fn with(names: &[&str]) -> State {
+/// A node on which the port `web` runs.
+fn node() -> State {
     let state = State::default();
+    state.running.send_replace(["web".to_owned()].into());
+    state
+}
+
+fn with(names: &[&str]) -> State {
+    let state = node();
     apply(&state, names);
     state
 }
@@ -120,7 +127,7 @@ fn restart(old: &State, names: &[&str]) -> State {
             replica.apply(&rows.to_string()).unwrap();
         }
     }
-    let state = State::default();
+    let state = node();
     state.set_groups(firewall("shop", names, &["web"]));
     let restore = |all: &mut _| stored::restore(all, &stored::rows(&replica), Instant::now());
     state.addresses.send_modify(restore);
@@ -293,7 +300,7 @@ async fn acls_wait_until_the_first_lookups_are_written() {
 
 #[tokio::test(start_paused = true)]
 async fn neither_a_silent_resolver_nor_further_edits_prolong_the_wait() {
-    let state = State::default();
+    let state = node();
     for (name, expected) in [
         ("a.test", true),
         ("b.test", true),
@@ -316,4 +323,10 @@ async fn a_restart_does_not_wait_for_lookups() {
             .set_groups(firewall("shop", &["db.corp.test"], &["web"]))
             .is_empty()
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_acls_of_a_port_that_does_not_run_yet_do_not_wait() {
+    let waiting = node().set_groups(firewall("shop", &["db.corp.test"], &["new"]));
+    assert!(waiting.is_empty());
 }
