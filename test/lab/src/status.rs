@@ -112,11 +112,12 @@ fn expected_sessions(lab: &Lab, node: &Node, reflecting: &[String]) -> usize {
     }
 }
 
-/// The routes to other nodes' no-overlay user-defined networks. With racks, they are not counted.
+/// The routes to other nodes' no-overlay user-defined networks in the default VRF. With racks, they are not counted.
 fn user_network_routes(lab: &Lab) -> usize {
     let networks = lab.networks.iter();
-    let routed =
-        networks.filter(|network| !network.has_tunnels() && !lab.values.layout.has_racks());
+    let routed = networks.filter(|network| {
+        network.way == crate::networks::Way::Routed && !lab.values.layout.has_racks()
+    });
     let subnets: usize = routed.map(|network| network.ranges.len()).sum();
     subnets * lab.nodes.len().saturating_sub(1)
 }

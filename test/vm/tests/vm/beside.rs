@@ -117,7 +117,7 @@ fn access_in_local_gateway_mode() {
 /// Pings between the pods of a VRF-lite network, and counts the requests on its own segment and on the nodes' shared one.
 const VRF_LITE: &str = r#"
 export NOVERLAY_SLOWER=10
-LAB up --nodes 2 --no-prove --wait 400 --adopt --profile compat --datapath kernel --gateway-mode local --path auto --network red=vrf:10.150.0.0/16/24
+LAB up --nodes 2 --no-prove --wait 400 --adopt --profile compat --datapath kernel --gateway-mode local --path auto --network red=vrf:10.150.0.0/16/24 || exit 1
 created='{"type": "NetworkCreated", "status": "True", "reason": "Created", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"}'
 # OVN-Kubernetes would write this status, and no such annotation.
 LAB kubectl annotate network-attachment-definitions -n red red k8s.ovn.org/route-advertisements- || exit 1
