@@ -120,9 +120,8 @@ pub async fn serve(
     let (events, published) = publisher.queued(leadership.clone());
 
     let clients = (&client, gated.clone());
-    RoutesReconciler::new(clients, &caches, &routes, &leadership, &metrics)
-        .with_topology(settings.ovn.topology)
-        .spawn(&mut daemon);
+    let reports = RoutesReconciler::new(clients, &caches, &routes, &leadership, &metrics);
+    reports.spawn(&mut daemon, settings.ovn.topology);
     let relay = node_relay::run(gated.clone(), caches.nodes.clone(), leadership.clone());
     daemon.spawn_source("Node relay", relay);
     let writer = Writer::new(gated, FIELD_MANAGER).gated(leadership.clone());

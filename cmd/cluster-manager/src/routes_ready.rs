@@ -125,12 +125,6 @@ impl RoutesReconciler {
         }
     }
 
-    /// In adopt mode, the loop also marks the Nodes.
-    pub(crate) fn with_topology(mut self, topology: OvnTopology) -> Self {
-        self.marks = (topology == OvnTopology::Adopt).then(Marks::new);
-        self
-    }
-
     async fn mark_nodes(&mut self) {
         let is_due = self.leadership.may_write() && self.nodes.ready();
         let Some(marks) = self.marks.as_mut().filter(|_| is_due) else {
@@ -149,8 +143,9 @@ impl RoutesReconciler {
         }
     }
 
-    /// Runs the loop until the daemon stops.
-    pub(crate) fn spawn(self, daemon: &mut Daemon) {
+    /// Runs the loop until the daemon stops. In adopt mode, it also marks the Nodes.
+    pub(crate) fn spawn(mut self, daemon: &mut Daemon, topology: OvnTopology) {
+        self.marks = (topology == OvnTopology::Adopt).then(Marks::new);
         let (queue, stopped) = (self.handle.queue.clone(), daemon.stopped());
         daemon.spawn_loop("routes ready", reconcile::run(self, queue, TIMING, stopped));
     }

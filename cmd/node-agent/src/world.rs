@@ -322,9 +322,6 @@ impl World {
         };
         let states = names.map(|name| (name.clone(), built(name)));
         self.metrics.built.set(states);
-        let names = |nodes: &BTreeMap<ObjectKey, kube_edge::Entry<NodeEntry>>| {
-            nodes.values().map(|e| e.value.node.name.clone()).collect()
-        };
         let evpn = self.evpn_site(snapshot, declared);
         Planned {
             has_address_reuse: self.has_address_reuse(snapshot),
@@ -336,7 +333,7 @@ impl World {
             unbuilt,
             tunnels: Vec::new(),
             schema,
-            nodes: self.nodes.ready().then(|| self.nodes.with(names)),
+            nodes: self.nodes.ready().then(|| self.nodes.with(node_names)),
             silent_nodes: self.silent_nodes(),
             chassis: snapshot.machine.gateway.as_ref().map(|g| g.chassis.clone()),
             networks: self.pod_networks(snapshot),
@@ -383,6 +380,10 @@ impl World {
 fn settle(took: Duration, idle: Duration) -> Duration {
     let share = took.saturating_mul(SHARE);
     share.saturating_sub(idle).clamp(SETTLE, RETRY)
+}
+
+fn node_names(nodes: &BTreeMap<ObjectKey, kube_edge::Entry<NodeEntry>>) -> BTreeSet<NodeName> {
+    nodes.values().map(|e| e.value.node.name.clone()).collect()
 }
 
 fn node_config(node: &NodeName, settings: &Settings) -> NodeConfig {
