@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use host::nft;
-use host::nft::forward_rules::ForwardRules;
+use host::firewall::Firewall;
 use model::egress::{DEVICE_PREFIX, Requests, Slot};
 use model::route::{MAIN_TABLE, PROTOCOL_BGP};
 use model::{Family, Prefix};
@@ -52,20 +51,16 @@ pub(crate) async fn read(site: &Site, flows: &[Flow]) -> Result<(Host, BTreeSet<
         .filter(|family| is_not_forwarding(*family))
         .collect();
     // An nft that cannot list other programs' rules is no reason to stop serving.
-    host.dropping = nft::dropping_forwarded(site.default_subnets())
-        .await
-        .unwrap_or_else(|error| {
-            tracing::debug!(%error, "cannot read the forward chains");
-            Vec::new()
-        });
-    let rules = ForwardRules::read().await.unwrap_or_else(|error| {
-        tracing::debug!(%error, "cannot read the forward rules");
-        ForwardRules::default()
+    let firewall = Firewall::read_forward().await.unwrap_or_else(|error| {
+        tracing::debug!(%error, "cannot read the firewall");
+        Firewall::default()
     });
-    host.dropping
-        .retain(|(chain, _)| !rules.accepts_devices(chain, DEVICE_PREFIX));
+    host.dropping = firewall
+        .drop_policies(site.default_subnets(), Some(DEVICE_PREFIX))
+        .inspect_err(|error| tracing::debug!(%error, "cannot read the forward chains"))
+        .unwrap_or_default();
     for &(address, slot, subnet) in flows {
-        if let Some(rule) = rules.dropping(subnet, &slot.device(), host.uplink(address)) {
+        if let Some(rule) = firewall.drop_rule(subnet, &slot.device(), host.uplink(address)) {
             host.drop_rules.insert(address, (rule, subnet));
         }
     }

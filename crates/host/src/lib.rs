@@ -4,6 +4,7 @@
 //! Invariant: a replacement is one atomic bundle; every call has a deadline.
 //! Not here: which flows (planners), ports and databases (`ovn`).
 
+mod compat;
 pub mod echo;
 pub mod firewall;
 mod flow_diff;

@@ -5,46 +5,22 @@
 //! Not here: which rules (planners).
 
 mod changes;
+pub(crate) mod command;
 pub mod elements;
-pub mod forward_rules;
-mod forwarding;
 mod listing;
 pub mod owned;
-pub(crate) mod walk;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::process::Stdio;
 use std::sync::OnceLock;
-use std::time::Duration;
 
-use model::address::Family;
 use model::nft::{Ruleset, Table};
-use tokio::io::AsyncWriteExt;
-use tokio::process::Command;
 
 use self::changes::{Part, deletion, revocation, script};
-pub use self::forwarding::dropping_forwarded;
+pub use self::command::NftError;
+use self::command::{NO_TABLE, run};
 use self::listing::parse;
-
-/// How long one call may take. A large table needs many seconds on a busy node, and a retry would need the same.
-const DEADLINE: Duration = Duration::from_secs(60);
-
-/// What nft says of a table that is not there.
-const NO_TABLE: &str = "No such file or directory";
-
-/// Why the table could not be read or written. All of them are tried again.
-#[derive(Debug, thiserror::Error)]
-pub enum NftError {
-    /// nft cannot be run.
-    #[error("cannot run nft")]
-    Run(#[source] std::io::Error),
-    /// It did not end in time.
-    #[error("nft timed out after {DEADLINE:?}")]
-    Deadline,
-    /// It ended with an error.
-    #[error("nft failed: {0}")]
-    Failed(String),
-}
+#[expect(deprecated, reason = "the released paths")]
+pub use crate::compat::{dropping_forwarded, forward_rules};
 
 /// What stands of ours in the table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -96,13 +72,6 @@ pub async fn read(table: Table) -> Result<Held, NftError> {
             ..Held::default()
         }),
         Err(error) => Err(error),
-    }
-}
-
-pub(crate) fn protocol(family: Family) -> &'static str {
-    match family {
-        Family::V4 => "ip",
-        Family::V6 => "ip6",
     }
 }
 
@@ -183,19 +152,6 @@ async fn confined(script: String, table: &str) -> Result<String, NftError> {
     })
 }
 
-/// Whether nft's own syntax, and a shell, can name the chain with this family, table and name.
-pub(crate) async fn is_expressible([family, table, chain]: [&str; 3]) -> bool {
-    let is_identifier = |name: &str| {
-        name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
-            && name
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || "_-./".contains(c))
-    };
-    // Only nft knows its keywords.
-    let arguments = ["--terse", "list", "chain", family, table, chain];
-    is_identifier(table) && is_identifier(chain) && run(&arguments, None).await.is_ok()
-}
-
 async fn is_before_1_1() -> Result<bool, NftError> {
     static KNOWN: OnceLock<bool> = OnceLock::new();
     if let Some(known) = KNOWN.get() {
@@ -203,47 +159,6 @@ async fn is_before_1_1() -> Result<bool, NftError> {
     }
     let version = run(&["--version"], None).await?;
     Ok(*KNOWN.get_or_init(|| version.contains(" v1.0.") || version.contains(" v0.")))
-}
-
-async fn run(arguments: &[&str], input: Option<String>) -> Result<String, NftError> {
-    run_program("nft", arguments, input).await
-}
-
-pub(crate) async fn run_program(
-    program: &str,
-    arguments: &[&str],
-    input: Option<String>,
-) -> Result<String, NftError> {
-    let mut child = Command::new(program)
-        .args(arguments)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()
-        .map_err(NftError::Run)?;
-    let stdin = child.stdin.take();
-    let whole = async {
-        if let Some(mut stdin) = stdin {
-            // A broken pipe means that it ended early; its own words tell why.
-            let text = input.unwrap_or_default();
-            drop(stdin.write_all(text.as_bytes()).await);
-        }
-        child.wait_with_output().await
-    };
-    let output = tokio::time::timeout(DEADLINE, whole)
-        .await
-        .map_err(|_| NftError::Deadline)?
-        .map_err(NftError::Run)?;
-    if output.status.success() {
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-    } else {
-        let said = String::from_utf8_lossy(&output.stderr);
-        Err(NftError::Failed(match said.trim() {
-            "" => output.status.to_string(),
-            said => said.replace('\n', "; "),
-        }))
-    }
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use host::firewall::Firewall;
 use host::nft;
 use model::Prefix;
 use model::nft::Table;
@@ -39,7 +40,10 @@ async fn inspect(requests: &ByNetwork<Request>) -> ByNetwork<Findings> {
     let subnets = requests.values().flat_map(|rules| between(&rules.value));
     let subnets: Vec<Prefix> = subnets.collect();
     let dropping = match held {
-        Ok(_) => nft::dropping_forwarded(&subnets).await.map_err(text),
+        Ok(_) => Firewall::read_forward()
+            .await
+            .and_then(|firewall| firewall.drop_policies(&subnets, None))
+            .map_err(text),
         Err(_) => Ok(Vec::new()),
     };
     // The rules of networks in VRFs need more of nft and the kernel, so they are checked separately.

@@ -99,7 +99,7 @@ async fn repair(needs: &HostNeeds, accepts: bool) -> (Option<Firewall>, Option<S
 
 fn unreadable(firewall: &Firewall) -> Option<String> {
     let tables = firewall.unreadable().join("; ");
-    (!tables.is_empty()).then(|| format!("cannot check the nftables table {tables}"))
+    (!tables.is_empty()).then(|| format!("cannot check the {tables}"))
 }
 
 fn unusable_links() -> Option<String> {

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use agent_core::readiness::{Failing, Outcome};
+use host::firewall::Firewall;
 use host::nft::{self, Held, NftError};
 use model::NetworkName;
 use model::nft::Ruleset;
@@ -62,7 +63,8 @@ impl FilterReconciler {
             return Ok(Dropped::new());
         }
         let mut dropped = Dropped::new();
-        for (chain, lacking) in nft::dropping_forwarded(&subnets).await? {
+        let firewall = Firewall::read_forward().await?;
+        for (chain, lacking) in firewall.drop_policies(&subnets, None)? {
             for (network, inputs) in &plan.learn {
                 if let Some(text) = drops_forwarded(&chain, &lacking, &inputs.scope.cluster_subnets)
                 {

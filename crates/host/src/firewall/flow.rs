@@ -3,8 +3,8 @@
 use model::{Family, Prefix};
 use serde_json::Value;
 
-use crate::nft::protocol;
-use crate::nft::walk::{prefix, text};
+use super::json::{prefix, text};
+use crate::nft::command::protocol;
 
 /// The first packets of some connections. Each list has the possible values, and is empty if they are unknown.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +24,8 @@ pub struct Flow {
     pub port: Option<(&'static str, u16)>,
     /// Whether the host has translated the destination.
     pub is_translated: bool,
+    /// If set, the flow is all TCP and UDP packets in this conntrack state.
+    pub(super) state: Option<&'static str>,
 }
 
 /// The result that all values have in common.
@@ -65,6 +67,7 @@ impl Flow {
             outputs: to.1.to_vec(),
             port: None,
             is_translated: false,
+            state: None,
         }
     }
 
@@ -80,6 +83,7 @@ impl Flow {
         let (kind, left) = condition.get("left")?.as_object()?.iter().next()?;
         let key = match (kind.as_str(), text(left, "protocol")) {
             ("meta" | "ct", _) => text(left, "key"),
+            ("payload", "tcp" | "udp" | "sctp") if self.state.is_some() => return None,
             ("payload", own) if [protocol(self.family), self.transport(), "th"].contains(&own) => {
                 text(left, "field")
             }
@@ -113,6 +117,11 @@ impl Flow {
             ("meta", "iif" | "iifname") => is_named(&self.inputs, word?),
             ("meta", "oif" | "oifname") => is_named(&self.outputs, word?),
             ("meta", "nfproto") => Some(word?.ends_with(self.family.version())),
+            ("meta", "l4proto") | ("payload", "protocol" | "nexthdr") if self.state.is_some() => {
+                word?.contains("icmp").then_some(false)
+            }
+            ("ct", "state") if self.state.is_some() => Some(word? == self.state?),
+            ("ct", "status") if self.state.is_some() => (word? == "dnat").then_some(false),
             // Without /etc/protocols, nft prints numbers.
             ("meta", "l4proto") | ("payload", "protocol" | "nexthdr") => match value.as_u64() {
                 Some(number) => {

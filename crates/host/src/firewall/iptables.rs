@@ -4,8 +4,10 @@
 
 use model::Family;
 
-use crate::nft::{NftError, protocol, run_program};
+use crate::nft::command::{NftError, protocol, run_program};
 
+pub(super) const NFT: [&str; 2] = ["iptables-nft", "ip6tables-nft"];
+pub(super) const LEGACY: [&str; 2] = ["iptables-legacy", "ip6tables-legacy"];
 const CHAIN: &str = "NOVERLAY-FORWARD";
 
 /// One table, as iptables-save prints it.
@@ -13,6 +15,7 @@ const CHAIN: &str = "NOVERLAY-FORWARD";
 pub(super) struct Saved {
     pub(super) command: &'static str,
     pub(super) family: Family,
+    /// Empty if the table could not be read.
     pub(super) text: String,
 }
 
@@ -33,26 +36,18 @@ pub fn has_legacy_tables() -> bool {
 }
 
 impl Saved {
-    pub(super) async fn nft(family: Family) -> Option<Self> {
-        Self::read(["iptables-nft", "ip6tables-nft"], family, "filter").await
-    }
-
-    /// Reading a legacy table that does not exist would create it.
-    pub(super) async fn legacy(family: Family, table: &str) -> Option<Self> {
-        legacy_tables(family).lines().find(|name| *name == table)?;
-        Self::read(["iptables-legacy", "ip6tables-legacy"], family, table).await
-    }
-
-    async fn read([v4, v6]: [&'static str; 2], family: Family, table: &str) -> Option<Self> {
+    /// Reads a table with one of [`NFT`] and [`LEGACY`]. Reading a legacy table that does not exist would create it.
+    pub(super) async fn read([v4, v6]: [&'static str; 2], family: Family, table: &str) -> Self {
         let command = if family == Family::V4 { v4 } else { v6 };
-        let text = run_program(&format!("{command}-save"), &["-t", table], None)
-            .await
-            .ok()?;
-        text.contains("\nCOMMIT").then_some(Self {
+        let text = run_program(&format!("{command}-save"), &["-t", table], None).await;
+        Self {
             command,
             family,
-            text,
-        })
+            text: text
+                .ok()
+                .filter(|text| text.contains("\nCOMMIT"))
+                .unwrap_or_default(),
+        }
     }
 
     pub(super) fn has_chain(&self, name: &str) -> bool {

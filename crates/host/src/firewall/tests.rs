@@ -56,7 +56,8 @@ fn a_port_is_closed_only_if_no_node_can_pass() {
         ("ACCEPT", "! -s 192.0.2.0/24 -j DROP", false),
     ] {
         let mut firewall = Firewall::default();
-        firewall.add(saved(policy, &format!("-A INPUT {rule}")));
+        let saved = saved(policy, &format!("-A INPUT {rule}"));
+        firewall.tables.push(Table::of_iptables("filter", saved));
         assert_eq!(!firewall.dropping(&bgp).is_empty(), is_closed, "{rule}");
     }
 }

@@ -3,16 +3,14 @@
 //! Invariant: a chain is harmless only if it is known to do nothing but accept, or untrack the host's own packets.
 //! NAT chains see only a connection's first packet.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use model::Family;
 use serde_json::Value;
 
-use super::iptables::{Saved, legacy_tables};
-use super::table_of;
-use crate::nft::NftError;
-use crate::nft::walk::{list, list_table, objects, text};
+use super::json::{objects, text};
+use super::{Firewall, table_of, words};
+use crate::nft::command::NftError;
 
 const HOOKS: [&str; 3] = ["prerouting", "forward", "postrouting"];
 
@@ -43,51 +41,48 @@ pub fn is_own_table(name: &str) -> bool {
 /// # Errors
 /// If nft cannot list the chains.
 pub async fn chain_for_forwarded() -> Result<Option<String>, NftError> {
-    let chains = list(&["--json", "list", "chains"]).await?;
-    if chains.is_null() {
-        return Err(NftError::Failed(
-            "its list of chains is not JSON".to_owned(),
-        ));
-    }
-    let mut tables = BTreeMap::<_, Vec<_>>::new();
-    for chain in objects(&chains, "chain") {
+    let mut firewall = Firewall::without_tables().await?;
+    let is_filter = |chain: &Value| {
         let (family, table) = table_of(chain);
-        let (name, hook) = (text(chain, "name"), text(chain, "hook"));
-        if !["ip", "ip6", "inet"].contains(&family)
-            || hook.is_empty()
-            || text(chain, "type") == "nat"
-            || is_own_table(table)
-        {
-            continue;
-        }
-        if family == "inet" || name != hook.to_uppercase() {
-            return Ok(Some(format!("{family} {table} {name}")));
-        }
-        if HOOKS.contains(&hook) {
-            tables.entry((family, table)).or_default().push(chain);
-        }
+        ["ip", "ip6", "inet"].contains(&family)
+            && chain.get("hook").is_some()
+            && text(chain, "type") != "nat"
+            && !is_own_table(table)
+    };
+    let custom = objects(&firewall.chains, "chain").find(|chain| {
+        let is_iptables = text(chain, "name") == text(chain, "hook").to_uppercase();
+        is_filter(chain) && (text(chain, "family") == "inet" || !is_iptables)
+    });
+    if let Some(chain) = custom {
+        return Ok(Some(words(chain).join(" ")));
     }
-    for ((family, table), chains) in tables {
-        let listing = list_table(family, table).await?;
-        if let Some(chain) = chains.iter().find(|chain| !only_accepts(&listing, chain)) {
-            return Ok(Some(format!("{family} {table} {}", text(chain, "name"))));
-        }
+    let is_transit = |chain: &Value| is_filter(chain) && HOOKS.contains(&text(chain, "hook"));
+    firewall.add_nftables(is_transit).await;
+    firewall.add_legacy(|table| table != "nat").await;
+    if let Some(error) = firewall
+        .tables
+        .iter_mut()
+        .find_map(|table| table.error.take())
+    {
+        return Err(NftError::Failed(error));
     }
-    for family in Family::ALL {
-        for table in legacy_tables(family)
-            .lines()
-            .filter(|table| *table != "nat")
-        {
-            let saved = Saved::legacy(family, table).await;
-            if let Some(chain) = saved
-                .as_ref()
-                .map_or(Some("FORWARD"), |saved| legacy_chain(&saved.text))
-            {
-                return Ok(Some(format!("{chain} of iptables-legacy's table {table}")));
-            }
-        }
-    }
-    Ok(None)
+    let mut chains =
+        Vec::from_iter(objects(&firewall.chains, "chain").filter(|chain| is_transit(chain)));
+    chains.sort_by_key(|chain| table_of(chain));
+    let harmful = chains.into_iter().find(|chain| {
+        let mut tables = firewall.tables.iter().filter(|table| table.saved.is_none());
+        !tables.any(|table| {
+            (&*table.family, &*table.name) == table_of(chain) && only_accepts(&table.listing, chain)
+        })
+    });
+    let legacy = firewall.tables.iter().find_map(|table| {
+        let chain = match table.saved.as_ref()?.text.as_str() {
+            "" => "FORWARD",
+            text => legacy_chain(text)?,
+        };
+        Some(format!("{chain} of iptables-legacy's table {}", table.name))
+    });
+    Ok(harmful.map(|chain| words(chain).join(" ")).or(legacy))
 }
 
 fn only_accepts(listing: &Value, base: &Value) -> bool {

@@ -1,14 +1,16 @@
 //! Converts the output of iptables-save to the JSON form of nft. An unknown option becomes a condition that may match.
 
+use std::collections::BTreeMap;
+
 use model::Family;
 use serde_json::{Value, json};
 
-use crate::nft::protocol;
+use crate::nft::command::protocol;
 
 pub(super) fn listing(saved: &str, family: Family) -> Value {
     let ip = protocol(family);
-    let mut objects = vec![json!({"table": {"family": ip, "name": "filter"}})];
-    for (handle, line) in saved.lines().enumerate() {
+    let (mut objects, mut numbers) = (Vec::new(), BTreeMap::new());
+    for line in saved.lines() {
         match words(&line.replace("\\\\", "").replace("\\\"", "")).as_slice() {
             [name @ (":INPUT" | ":FORWARD"), policy, ..] => {
                 let name = name.trim_start_matches(':');
@@ -16,7 +18,9 @@ pub(super) fn listing(saved: &str, family: Family) -> Value {
                 objects.push(json!({"chain": {"name": name, "hook": hook, "policy": policy}}));
             }
             ["-A", chain, options @ ..] => {
-                objects.push(json!({"rule": {"chain": chain, "handle": handle, "expr": statements(options, ip)}}));
+                let number = numbers.entry((*chain).to_owned()).or_insert(0);
+                *number += 1;
+                objects.push(json!({"rule": {"chain": chain, "number": number, "expr": statements(options, ip)}}));
             }
             _ => {}
         }
@@ -58,7 +62,8 @@ fn statements(mut options: &[&str], ip: &str) -> Vec<Value> {
 
 fn verdict(option: &str, target: &str) -> Value {
     match (option, target) {
-        (_, "ACCEPT" | "NFQUEUE") => json!({"accept": null}),
+        (_, "ACCEPT") => json!({"accept": null}),
+        (_, "NFQUEUE") => json!({"queue": null}),
         (_, "DROP" | "REJECT") => json!({"drop": null}),
         (_, "RETURN") => json!({"return": null}),
         ("-g", _) => json!({"goto": {"target": target}}),

@@ -6,7 +6,8 @@ use model::Prefix;
 use model::address::Family;
 use model::nft::{self, AddressSet, CHAINS, Chain, Ruleset, Table};
 
-use super::{Held, protocol};
+use super::Held;
+use super::command::protocol;
 
 /// Part of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-use super::{NO_TABLE, NftError, run};
+use super::command::{NO_TABLE, NftError, run};
 
 /// Elements by set name and key, spelled as `nft --numeric` lists them. The value is empty in a set.
 pub type Elements = BTreeMap<(String, String), String>;

@@ -9,7 +9,8 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::unix::pipe::Receiver;
 use tokio::process::{Child, Command};
 
-use super::{DEADLINE, NftError, is_before_1_1};
+use super::command::{DEADLINE, NftError};
+use super::is_before_1_1;
 
 /// A command without effect, and the start of its output. They mark the end of the previous command.
 const MARKER: (&str, &str) = ("describe meta length", "meta expression");

@@ -1,5 +1,6 @@
 //! Listings as nft prints them, and the scripts that follow.
 use super::*;
+use model::Family;
 use model::nft::{AddressSet, Chain, Hook};
 
 const SHARED: &str = "inet ovn-kubernetes";

@@ -4,7 +4,7 @@
 
 use std::process::Command;
 
-use host::nft::dropping_forwarded;
+use host::firewall::Firewall;
 use model::Prefix;
 use netns_tests::{absent, in_namespace, run};
 
@@ -15,7 +15,8 @@ async fn is_reported(family: &str, subnet: &str, rules: &str) -> bool {
         format!("chain pass {{ type filter hook forward priority 0; policy drop; {rules} }}");
     run(Command::new("nft").arg(format!("table {family} other {{ {chain}; }}")));
     let subnet: Prefix = subnet.parse().unwrap();
-    let found = dropping_forwarded(&[subnet]).await.unwrap();
+    let firewall = Firewall::read_forward().await.unwrap();
+    let found = firewall.drop_policies(&[subnet], None).unwrap();
     run(Command::new("nft").args(["delete", "table", family, "other"]));
     let expected = [(format!("{family} other pass"), vec![subnet])];
     assert!(found.is_empty() || found == expected, "{found:?}");

@@ -4,6 +4,7 @@ mod beside;
 mod dump;
 mod events;
 mod filter;
+mod firewall;
 mod flows;
 mod foreign_routes;
 mod forwarding;

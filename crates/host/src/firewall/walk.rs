@@ -4,84 +4,43 @@
 
 use std::collections::BTreeMap;
 
-use model::{Family, Prefix};
+use model::Family;
 use serde_json::{Value, json};
 
-use super::{NO_TABLE, NftError, protocol, run};
+use super::flow::Flow;
+use super::iptables::Saved;
+use super::json::{is_neutral, items, objects, text};
+use super::translate;
+use crate::nft::command::protocol;
 
 /// The kernel's limit of nested jumps.
 const DEPTH: u8 = 16;
 
-/// Evaluates a condition. `None` means that it may match some of the packets.
-type Matcher<'a> = &'a dyn Fn(&Value) -> Option<bool>;
-
-#[derive(Debug)]
-pub(crate) struct Table {
-    pub(crate) family: String,
-    pub(crate) name: String,
+/// A table of nftables or iptables.
+#[derive(Debug, Default)]
+pub(super) struct Table {
+    pub(super) family: String,
+    pub(super) name: String,
+    /// The source of `listing`, if the table was read with iptables.
+    pub(super) saved: Option<Saved>,
+    /// Null if the rules are unknown. Some versions of nft print invalid JSON for iptables extensions.
+    pub(super) listing: Value,
+    /// Why the command that lists the table failed.
+    pub(super) error: Option<String>,
     /// The declarations of the base chains.
-    hooks: Vec<Value>,
+    pub(super) hooks: Vec<Value>,
     /// The rules of each chain.
     chains: BTreeMap<String, Vec<Value>>,
 }
 
 /// What a chain or statement can do with the packets, other than dropping them.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Outcome {
-    pub(crate) may_accept: bool,
+pub(super) struct Outcome {
+    pub(super) may_accept: bool,
     may_return: bool,
-    pub(crate) may_continue: bool,
+    pub(super) may_continue: bool,
     /// The last rule that drops some.
-    pub(crate) dropped_by: Option<String>,
-}
-
-/// Some versions of nft print invalid JSON for iptables extensions. Such a table counts as empty.
-pub(crate) async fn list(arguments: &[&str]) -> Result<Value, NftError> {
-    Ok(serde_json::from_str(&run(arguments, None).await?).unwrap_or_default())
-}
-
-/// Lists a table or chain without its sets' elements. It is `None` if the object has been deleted.
-///
-/// Other programs can choose any name, so the request is JSON and not nft's own syntax.
-pub(crate) async fn request(object: &Value) -> Result<Option<String>, NftError> {
-    let request = json!({"nftables": [{"list": object}]}).to_string();
-    match run(&["--json", "--terse", &request], None).await {
-        Err(NftError::Failed(message)) if message.contains(NO_TABLE) => Ok(None),
-        listing => listing.map(Some),
-    }
-}
-
-/// Another program's table. A deleted one counts as empty, and so does invalid JSON, as in [`list`].
-pub(crate) async fn list_table(family: &str, name: &str) -> Result<Value, NftError> {
-    let listing = request(&json!({"table": {"family": family, "name": name}})).await?;
-    Ok(serde_json::from_str(&listing.unwrap_or_default()).unwrap_or_default())
-}
-
-fn items<'a>(value: &'a Value, key: &str) -> &'a [Value] {
-    value
-        .get(key)
-        .and_then(Value::as_array)
-        .map(Vec::as_slice)
-        .unwrap_or_default()
-}
-
-pub(crate) fn text<'a>(value: &'a Value, key: &str) -> &'a str {
-    value.get(key).and_then(Value::as_str).unwrap_or_default()
-}
-
-pub(crate) fn objects<'a>(
-    listing: &'a Value,
-    kind: &'static str,
-) -> impl Iterator<Item = &'a Value> {
-    items(listing, "nftables")
-        .iter()
-        .filter_map(move |object| object.get(kind))
-}
-
-/// Counters and iptables comments match every packet.
-pub(super) fn is_neutral(statement: &Value) -> bool {
-    statement.get("counter").is_some()
-        || statement.get("xt") == Some(&json!({"type": "match", "name": "comment"}))
+    pub(super) dropped_by: Option<String>,
 }
 
 /// Replaces a rule that ends in an anonymous verdict map with one rule for each element.
@@ -97,34 +56,60 @@ fn expand(rule: &Value) -> Option<Vec<Value>> {
 }
 
 impl Table {
-    pub(crate) fn decode(listing: &Value) -> Option<Self> {
-        let head = objects(listing, "table").next()?;
-        if head
-            .get("flags")
-            .is_some_and(|flags| flags.to_string().contains("dormant"))
-        {
-            return None;
-        }
+    pub(super) fn new((family, name): (&str, &str), hooks: Vec<Value>, listing: Value) -> Self {
         let mut chains: BTreeMap<String, Vec<Value>> = BTreeMap::new();
-        for rule in objects(listing, "rule") {
+        for rule in objects(&listing, "rule") {
             chains
                 .entry(text(rule, "chain").to_owned())
                 .or_default()
                 .extend(expand(rule).unwrap_or_else(|| vec![rule.clone()]));
         }
-        Some(Self {
-            family: text(head, "family").to_owned(),
-            name: text(head, "name").to_owned(),
-            hooks: objects(listing, "chain")
-                .filter(|chain| chain.get("hook").is_some())
-                .cloned()
-                .collect(),
+        Self {
+            family: family.to_owned(),
+            name: name.to_owned(),
+            listing,
+            hooks,
             chains,
-        })
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn of_iptables(name: &str, saved: Saved) -> Self {
+        let listing = translate::listing(&saved.text, saved.family);
+        let hooks = objects(&listing, "chain").cloned().collect();
+        let mut table = Self::new((protocol(saved.family), name), hooks, listing);
+        if saved.text.is_empty() {
+            table.listing = Value::Null;
+        }
+        table.saved = Some(saved);
+        table
+    }
+
+    /// The table's name in messages.
+    pub(super) fn label(&self) -> String {
+        let owner = self.saved.as_ref().map(|saved| saved.command);
+        format!("{} {}", owner.unwrap_or(&self.family), self.name)
+    }
+
+    /// The table's name with the reason, if the command that lists it failed.
+    pub(super) fn failure(&self) -> Option<String> {
+        let name = &self.name;
+        match &self.saved {
+            Some(Saved { command, text, .. }) => text.is_empty().then(|| {
+                format!("{command} table {name:?}: {command}-save failed; it needs the capability NET_RAW")
+            }),
+            None => Some(format!("nftables table {} {name:?}: {}", self.family, self.error.as_ref()?)),
+        }
+    }
+
+    /// Whether the rules are known, and the table is not dormant.
+    fn is_active(&self) -> bool {
+        let mut flags = objects(&self.listing, "table").filter_map(|head| head.get("flags"));
+        !self.listing.is_null() && !flags.any(|flags| flags.to_string().contains("dormant"))
     }
 
     /// Whether an accept rule names these devices by a wildcard.
-    pub(crate) fn accepts_devices(&self, prefix: &str) -> bool {
+    pub(super) fn accepts_devices(&self, prefix: &str) -> bool {
         let mut rules = self.chains.values().flatten().map(Value::to_string);
         rules.any(|rule| {
             let mut patterns = rule.split('"').filter_map(|word| word.strip_suffix('*'));
@@ -133,23 +118,18 @@ impl Table {
     }
 
     /// Each base chain at the hook, with its outcome before its policy applies.
-    pub(crate) fn walk(
-        &self,
-        hook: &str,
-        family: Family,
-        matches: Matcher<'_>,
-    ) -> Vec<(&Value, Outcome)> {
-        let applies = ["inet", protocol(family)].contains(&self.family.as_str());
+    pub(super) fn walk(&self, flow: &Flow) -> Vec<(&Value, Outcome)> {
+        let applies =
+            self.is_active() && ["inet", protocol(flow.family)].contains(&self.family.as_str());
         let mut walk = Walk {
             table: self,
-            family,
-            matches,
+            flow,
             known: BTreeMap::new(),
         };
         let chains = self
             .hooks
             .iter()
-            .filter(|chain| applies && text(chain, "hook") == hook);
+            .filter(|chain| applies && text(chain, "hook") == flow.hook());
         chains
             .map(|chain| (chain, walk.chain(text(chain, "name"), DEPTH)))
             .collect()
@@ -158,8 +138,7 @@ impl Table {
 
 struct Walk<'a> {
     table: &'a Table,
-    family: Family,
-    matches: Matcher<'a>,
+    flow: &'a Flow,
     /// Each chain is evaluated once, however many rules lead to it.
     known: BTreeMap<String, Outcome>,
 }
@@ -193,7 +172,7 @@ impl Walk<'_> {
         let mut is_certain = true;
         for statement in items(rule, "expr") {
             if let Some(condition) = statement.get("match") {
-                match (self.matches)(condition) {
+                match self.flow.matches(condition) {
                     Some(true) => {}
                     Some(false) => return None,
                     None => is_certain = false,
@@ -213,16 +192,19 @@ impl Walk<'_> {
         let (kind, body) = statement.as_object()?.iter().next()?;
         let mut outcome = Outcome::default();
         // nft omits the condition on the family if the type of the ICMP error implies it.
-        let other_family = match self.family {
+        let other_family = match self.flow.family {
             Family::V4 => "icmpv6",
             Family::V6 => "icmp",
         };
         match (kind.as_str(), text(body, "name")) {
             ("reject", _) if text(body, "type") == other_family => return None,
             ("drop" | "reject", _) | ("xt", "REJECT") => {
-                let Table { family, name, .. } = self.table;
-                let (chain, handle) = (text(rule, "chain"), rule.get("handle")?);
-                outcome.dropped_by = Some(format!("{family} {name} {chain} handle {handle}"));
+                let chain = text(rule, "chain");
+                let position = match rule.get("handle") {
+                    Some(handle) => format!("handle {handle}"),
+                    None => format!("rule {}", rule.get("number")?),
+                };
+                outcome.dropped_by = Some(format!("{} {chain} {position}", self.table.label()));
             }
             ("jump" | "goto", _) if depth > 0 => {
                 outcome = self.chain(text(body, "target"), depth - 1);
@@ -237,14 +219,5 @@ impl Walk<'_> {
             _ => return None,
         }
         Some(outcome)
-    }
-}
-
-pub(crate) fn prefix(value: &Value) -> Option<Prefix> {
-    match value.get("prefix") {
-        Some(range) => format!("{}/{}", text(range, "addr"), range.get("len")?)
-            .parse()
-            .ok(),
-        None => value.as_str()?.parse().ok().map(Prefix::host),
     }
 }
