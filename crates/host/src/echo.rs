@@ -82,7 +82,7 @@ pub async fn ask(
     let failed = |source: Error| EchoError::Socket { from, to, source };
     let (socket, kind) = socket::open(to)?;
     socket::prepare(&socket, from, to).map_err(|errno| failed(errno.into()))?;
-    let request = Request::new(to, kind, size).ok_or_else(|| {
+    let request = Request::new(to, size).ok_or_else(|| {
         failed(Error::new(
             ErrorKind::InvalidInput,
             format!("{size} bytes is not a valid IP packet size"),

@@ -5,6 +5,7 @@
 
 use std::net::IpAddr;
 
+use etherparse::{IpHeaders, PacketBuilder, PacketBuilderStep};
 use model::Mac;
 
 /// The size of a small probe's IP packet, in bytes.
@@ -22,7 +23,6 @@ const IPV4: u16 = 0x0800;
 const IPV6: u16 = 0x86dd;
 const ICMP: u8 = 1;
 const ICMPV6: u8 = 58;
-const DONT_FRAGMENT: u8 = 0x40;
 /// Header lengths in bytes.
 const ETHERNET_HEADER: u16 = 14;
 const IPV4_HEADER: u16 = 20;
@@ -50,42 +50,37 @@ impl Request {
     /// The frame, or `None` if the addresses are of different families.
     #[must_use]
     pub fn encode(&self) -> Option<Vec<u8>> {
-        let (size, ttl) = (self.size.max(SMALL), self.ttl);
-        let (ether_type, header, message) = match (self.source.1, self.destination.1) {
-            (IpAddr::V4(source), IpAddr::V4(destination)) => {
-                let [high, low] = size.to_be_bytes();
-                let start = [0x45, 0, high, low, 0, 0, DONT_FRAGMENT, 0, ttl, ICMP];
-                let addresses = [source.octets(), destination.octets()].concat();
-                let sum = checksum(&[&start, &addresses]);
-                let header = [&start[..], &sum, &addresses].concat();
-                (IPV4, header, self.message(8, size - IPV4_HEADER, &[]))
-            }
-            (IpAddr::V6(source), IpAddr::V6(destination)) => {
-                let length = size - IPV6_HEADER;
-                let [high, low] = length.to_be_bytes();
-                let addresses = [source.octets(), destination.octets()].concat();
-                let header = [&[0x60, 0, 0, 0, high, low, ICMPV6, ttl], &addresses[..]].concat();
-                let pseudo_header = [&addresses[..], &[high, low, 0, ICMPV6]].concat();
-                (IPV6, header, self.message(128, length, &pseudo_header))
-            }
-            (IpAddr::V4(_), IpAddr::V6(_)) | (IpAddr::V6(_), IpAddr::V4(_)) => return None,
-        };
-        let macs = [self.destination.0.0, self.source.0.0].concat();
-        Some([&macs[..], &ether_type.to_be_bytes(), &header, &message].concat())
-    }
-
-    fn message(&self, icmp_type: u8, length: u16, pseudo_header: &[u8]) -> Vec<u8> {
         let sequence = self.sequence.to_be_bytes();
         let [.., high, low] = sequence;
-        let mut rest = [&[high, low][..], &self.identifier.to_be_bytes(), &sequence].concat();
-        rest.resize(usize::from(length) - 4, 0);
-        let start = [icmp_type, 0];
-        [
-            &start[..],
-            &checksum(&[pseudo_header, &start, &rest]),
-            &rest,
-        ]
-        .concat()
+        let id = u16::from_be_bytes([high, low]);
+        let length = usize::from(self.size.max(SMALL)) + usize::from(ETHERNET_HEADER);
+        let payload =
+            |headers: usize| [&sequence[..], &vec![0; length - headers - sequence.len()]].concat();
+        let mut frame = Vec::with_capacity(length);
+        let written = if self.source.1.is_ipv4() {
+            let icmp = self.headers()?.icmpv4_echo_request(id, self.identifier);
+            let payload = payload(icmp.size(0));
+            icmp.write_to_vec(&mut frame, &payload)
+        } else {
+            let icmp = self.headers()?.icmpv6_echo_request(id, self.identifier);
+            let payload = payload(icmp.size(0));
+            icmp.write_to_vec(&mut frame, &payload)
+        };
+        written.ok().map(|()| frame)
+    }
+
+    /// The Ethernet and IP headers. The builder sets IPv4's flag that forbids fragmentation.
+    pub(crate) fn headers(&self) -> Option<PacketBuilderStep<IpHeaders>> {
+        let link = PacketBuilder::ethernet2(self.source.0.0, self.destination.0.0);
+        match (self.source.1, self.destination.1) {
+            (IpAddr::V4(from), IpAddr::V4(to)) => {
+                Some(link.ipv4(from.octets(), to.octets(), self.ttl))
+            }
+            (IpAddr::V6(from), IpAddr::V6(to)) => {
+                Some(link.ipv6(from.octets(), to.octets(), self.ttl))
+            }
+            (IpAddr::V4(_), IpAddr::V6(_)) | (IpAddr::V6(_), IpAddr::V4(_)) => None,
+        }
     }
 }
 
@@ -151,17 +146,6 @@ pub fn filter(identifier: u16) -> [(u16, u8, u8, u32); 13] {
     ]
 }
 
-/// The Internet checksum (RFC 1071). Only the last part may have an odd length.
-pub(crate) fn checksum(parts: &[&[u8]]) -> [u8; 2] {
-    let words = parts.iter().flat_map(|part| part.chunks(2));
-    let sum = words.fold(0_u16, |sum, word| {
-        let byte = |index| word.get(index).copied().unwrap_or(0);
-        let (sum, carry) = sum.overflowing_add(u16::from_be_bytes([byte(0), byte(1)]));
-        sum + u16::from(carry)
-    });
-    (!sum).to_be_bytes()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -178,10 +162,9 @@ mod tests {
         request.encode()
     }
 
-    #[test]
-    fn the_checksum_matches_the_example_in_rfc_1071() {
-        let bytes = [0x00, 0x01, 0xf2, 0x03, 0xf4, 0xf5, 0xf6, 0xf7];
-        assert_eq!(checksum(&[&bytes]), [0x22, 0x0d]);
+    fn checksum(parts: &[&[u8]]) -> [u8; 2] {
+        let sum = etherparse::checksum::Sum16BitWords::new().add_slice(&parts.concat());
+        sum.ones_complement().to_ne_bytes()
     }
 
     #[test]
@@ -194,6 +177,7 @@ mod tests {
     fn requests_have_the_given_size_and_valid_checksums() {
         let v4 = frame("10.128.0.0", "10.128.1.1", 1401).unwrap();
         assert_eq!(v4.len(), 14 + 1401);
+        assert_eq!(v4[20], 0x40, "fragmentation is forbidden");
         assert_eq!(
             [checksum(&[&v4[14..34]]), checksum(&[&v4[34..]])],
             [[0; 2]; 2]

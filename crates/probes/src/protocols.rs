@@ -9,12 +9,12 @@ use std::net::IpAddr;
 use model::Prefix;
 use model::path::{PodPath, probe_target};
 
-use crate::frame::{self, Request, SMALL, checksum};
+use crate::frame::{self, Request, SMALL};
 
 /// The first four bytes of the payload.
 const MAGIC: u32 = 0x6e6f_7670;
 /// The discard service.
-const PORT: u8 = 9;
+const PORT: u16 = 9;
 const UDP: u8 = 17;
 /// Enough that random loss rarely takes all of them.
 const DATAGRAMS: usize = 3;
@@ -40,27 +40,15 @@ pub fn frames(request: Request) -> Option<Vec<Vec<u8>>> {
         ..request
     }
     .encode()?;
-    let is_v4 = request.source.1.is_ipv4();
-    let (protocol, addresses, transport) = if is_v4 { (23, 26, 34) } else { (20, 22, 54) };
-    let (headers, message) = echo.split_at_checked(transport)?;
-    let (mut headers, payload) = (headers.to_vec(), message.get(8..)?);
-    *headers.get_mut(protocol)? = UDP;
-    if is_v4 {
-        let sum = checksum(&[headers.get(14..24)?, headers.get(addresses..)?]);
-        headers.splice(24..26, sum);
-    }
-    let length = u8::try_from(message.len()).ok()?;
     // A new source port keeps an earlier conntrack entry from deciding.
     let [.., high, low] = sequence.to_be_bytes();
-    let start = [high | 0xc0, low, 0, PORT, 0, length];
-    let sum = checksum(&[
-        headers.get(addresses..)?,
-        &[0, UDP, 0, length],
-        &start,
-        payload,
-    ]);
-    let sum = if sum == [0; 2] { [0xff; 2] } else { sum };
-    let mut all = vec![[&headers[..], &start, &sum, payload].concat(); DATAGRAMS];
+    let udp = request
+        .headers()?
+        .udp(u16::from_be_bytes([high | 0xc0, low]), PORT);
+    // The headers of UDP and ICMP have the same length.
+    let (payload, mut datagram) = (echo.get(udp.size(0)..)?, Vec::new());
+    udp.write_to_vec(&mut datagram, payload).ok()?;
+    let mut all = vec![datagram; DATAGRAMS];
     all.push(echo);
     Some(all)
 }

@@ -5,52 +5,55 @@
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 
+use etherparse::{
+    IcmpEchoHeader, Icmpv4Header, Icmpv4Type, Icmpv6Header, Icmpv6Type, Ipv4Header, Ipv6Header,
+};
+
 use super::socket::Kind;
 
 /// Length of the message's own header, bytes.
 const HEADER: usize = 8;
-/// Lengths of the headers of IP, bytes: without options, and the most that IPv4 can have.
-const IPV4: usize = 20;
-const IPV4_MOST: usize = 60;
-const IPV6: usize = 40;
 
 /// A request.
 #[derive(Debug)]
 pub(super) struct Request {
     bytes: Vec<u8>,
     size: u32,
-    /// Type of its answer.
-    answer: u8,
+    echo: IcmpEchoHeader,
+    is_ipv4: bool,
 }
 
 impl Request {
     /// One whose IP packet has so many bytes; `None` where there is no such packet.
-    pub(super) fn new(to: IpAddr, kind: Kind, size: u32) -> Option<Self> {
-        let (ip, request, answer) = match to {
-            IpAddr::V4(_) => (IPV4, 8, 0),
-            IpAddr::V6(_) => (IPV6, 128, 129),
+    pub(super) fn new(to: IpAddr, size: u32) -> Option<Self> {
+        let is_ipv4 = to.is_ipv4();
+        let ip = if is_ipv4 {
+            Ipv4Header::MIN_LEN
+        } else {
+            Ipv6Header::LEN
         };
-        let length = usize::try_from(size).ok()?.checked_sub(ip)?;
+        let length = usize::from(u16::try_from(size).ok()?).checked_sub(ip + HEADER)?;
         let random = RandomState::new();
         let [i1, i2, s1, s2, ..] = random.hash_one(1_u8).to_be_bytes();
-        let nonce = random.hash_one(2_u8).to_be_bytes();
-        let mut bytes = vec![request, 0, 0, 0, i1, i2, s1, s2];
-        bytes.extend(nonce);
-        if length < bytes.len() || size > u32::from(u16::MAX) {
-            return None;
-        }
-        bytes.resize(length, 0);
-        // The kernel fills in that of ping sockets and of all ICMPv6.
-        if kind == Kind::Raw && to.is_ipv4() {
-            let [high, low] = checksum(&bytes).to_be_bytes();
-            for (place, byte) in bytes.iter_mut().skip(2).zip([high, low]) {
-                *place = byte;
-            }
-        }
+        let echo = IcmpEchoHeader::from_bytes([i1, i2, s1, s2]);
+        let mut payload = vec![0; length];
+        *payload.first_chunk_mut()? = random.hash_one(2_u8).to_be_bytes();
+        let mut bytes = if is_ipv4 {
+            Icmpv4Header::with_checksum(Icmpv4Type::EchoRequest(echo), &payload)
+                .to_bytes()
+                .to_vec()
+        } else {
+            // The kernel computes the checksum of ICMPv6.
+            Icmpv6Header::new(Icmpv6Type::EchoRequest(echo))
+                .to_bytes()
+                .to_vec()
+        };
+        bytes.extend(payload);
         Some(Self {
             bytes,
             size,
-            answer,
+            echo,
+            is_ipv4,
         })
     }
 
@@ -65,56 +68,37 @@ impl Request {
 
     /// Bytes that its answer may need, and one more, by which a longer one is told.
     pub(super) fn answer_len(&self) -> usize {
-        self.bytes.len() + IPV4_MOST + 1
+        self.bytes.len() + Ipv4Header::MAX_LEN + 1
     }
 
     /// Whether these bytes, as a socket of this kind gives them, are its answer.
     pub(super) fn is_answered_by(&self, received: &[u8], kind: Kind) -> bool {
-        let message = match (kind, self.answer) {
-            // Raw sockets of IPv4 give the header of IP, too.
-            (Kind::Raw, 0) => without_ipv4(received),
-            _ => Some(received),
-        };
-        let parts = message.and_then(|message| message.split_at_checked(HEADER));
-        let own = self.bytes.split_at_checked(HEADER);
-        let (Some((header, payload)), Some((own_header, own_payload))) = (parts, own) else {
-            return false;
-        };
-        let (&[answer, code, _, _, i1, i2, s1, s2], &[_, _, _, _, o1, o2, t1, t2]) =
-            (header, own_header)
-        else {
-            return false;
-        };
-        // A ping socket's identifier is the kernel's, which gives it no other one's answers.
-        let is_ours = kind == Kind::Ping || [i1, i2] == [o1, o2];
-        is_ours
-            && (answer, code) == (self.answer, 0)
-            && [s1, s2] == [t1, t2]
-            && payload == own_payload
+        self.reply(received, kind).is_some_and(|(echo, payload)| {
+            // A ping socket's identifier is the kernel's, which gives it no other one's answers.
+            (kind == Kind::Ping || echo.id == self.echo.id)
+                && echo.seq == self.echo.seq
+                && Some(payload) == self.bytes.get(HEADER..)
+        })
     }
-}
 
-/// What follows the header of IPv4.
-fn without_ipv4(packet: &[u8]) -> Option<&[u8]> {
-    let words = usize::from(packet.first()? & 0x0f);
-    packet.get(words * 4..)
-}
-
-/// The internet checksum (RFC 1071).
-fn checksum(bytes: &[u8]) -> u16 {
-    let mut sum: u32 = 0;
-    for pair in bytes.chunks(2) {
-        let word = match pair {
-            [high, low] => u16::from_be_bytes([*high, *low]),
-            [high] => u16::from_be_bytes([*high, 0]),
-            _ => 0,
+    fn reply<'a>(&self, mut received: &'a [u8], kind: Kind) -> Option<(IcmpEchoHeader, &'a [u8])> {
+        if !self.is_ipv4 {
+            let (header, payload) = Icmpv6Header::from_slice(received).ok()?;
+            let Icmpv6Type::EchoReply(echo) = header.icmp_type else {
+                return None;
+            };
+            return Some((echo, payload));
+        }
+        // A raw IPv4 socket also returns the IP header.
+        if kind == Kind::Raw {
+            received = Ipv4Header::from_slice(received).ok()?.1;
+        }
+        let (header, payload) = Icmpv4Header::from_slice(received).ok()?;
+        let Icmpv4Type::EchoReply(echo) = header.icmp_type else {
+            return None;
         };
-        sum = sum.wrapping_add(u32::from(word));
+        Some((echo, payload))
     }
-    while sum > u32::from(u16::MAX) {
-        sum = (sum & 0xffff) + (sum >> 16);
-    }
-    !u16::try_from(sum).unwrap_or(u16::MAX)
 }
 
 #[cfg(test)]
@@ -127,30 +111,33 @@ mod tests {
 
     fn answer_to(request: &Request) -> Vec<u8> {
         let mut bytes = request.bytes().to_vec();
-        bytes[0] = request.answer;
+        bytes[0] = if request.is_ipv4 { 0 } else { 129 };
         bytes
     }
 
     #[test]
     fn a_request_has_the_size_that_was_asked_for() {
-        let request = Request::new(v4(), Kind::Raw, 9000).unwrap();
+        let request = Request::new(v4(), 9000).unwrap();
         assert_eq!(request.bytes().len(), 9000 - 20);
-        assert_eq!(checksum(request.bytes()), 0, "summed up with itself");
-        let request = Request::new("2001:db8::1".parse().unwrap(), Kind::Ping, 1280).unwrap();
+        let sum = etherparse::checksum::Sum16BitWords::new().add_slice(request.bytes());
+        assert_eq!(sum.ones_complement(), 0, "summed up with itself");
+        let request = Request::new("2001:db8::1".parse().unwrap(), 1280).unwrap();
         assert_eq!(request.bytes().len(), 1280 - 40);
+        assert!(request.is_answered_by(&answer_to(&request), Kind::Raw));
+        assert!(!request.is_answered_by(request.bytes(), Kind::Raw));
         for none in [0, 35, 65_536, u32::MAX] {
-            assert!(Request::new(v4(), Kind::Ping, none).is_none(), "{none}");
+            assert!(Request::new(v4(), none).is_none(), "{none}");
         }
     }
 
     #[test]
     fn only_its_own_answer_is_one() {
-        let request = Request::new(v4(), Kind::Ping, 100).unwrap();
+        let request = Request::new(v4(), 100).unwrap();
         let answer = answer_to(&request);
         assert!(request.is_answered_by(&answer, Kind::Ping));
         // The request itself, and another one's answer.
         assert!(!request.is_answered_by(request.bytes(), Kind::Ping));
-        let other = answer_to(&Request::new(v4(), Kind::Ping, 100).unwrap());
+        let other = answer_to(&Request::new(v4(), 100).unwrap());
         assert!(!request.is_answered_by(&other, Kind::Ping));
         for at in [0, 1, 6, 7, 8, 15, 79] {
             let mut wrong = answer.clone();
