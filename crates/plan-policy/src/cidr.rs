@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use model::Prefix;
+pub use model::prefixes::subtract;
 
 /// An `ipBlock` whose exceptions have not been subtracted yet. Each of them can add one prefix per address bit.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,12 +50,6 @@ impl Block {
         }
         pieces - self.exceptions.len()
     }
-}
-
-/// The fewest prefixes that cover `block` without `exceptions`, in order.
-#[must_use]
-pub fn subtract(block: Prefix, exceptions: &[Prefix]) -> Vec<Prefix> {
-    model::prefixes::subtract(block, exceptions)
 }
 
 #[cfg(test)]

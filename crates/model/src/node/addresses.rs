@@ -5,6 +5,8 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use ipnet::IpNet;
+
 use crate::address::{Family, Prefix};
 use crate::names::NetworkName;
 
@@ -63,22 +65,13 @@ impl NodeAddresses {
 /// The fewest prefixes that contain the same addresses, in order.
 #[must_use]
 pub fn aggregate(prefixes: impl IntoIterator<Item = Prefix>) -> Vec<Prefix> {
-    let parent =
-        |prefix: &Prefix| Prefix::new(prefix.network(), prefix.bits().checked_sub(1)?).ok();
-    let mut merged: Vec<Prefix> = Vec::new();
-    for mut prefix in BTreeSet::from_iter(prefixes) {
-        if merged.last().is_some_and(|last| last.contains(&prefix)) {
-            continue;
-        }
-        while let Some(both) =
-            parent(&prefix).filter(|own| merged.last().and_then(parent) == Some(*own))
-        {
-            merged.pop();
-            prefix = both;
-        }
-        merged.push(prefix);
-    }
+    let nets = prefixes
+        .into_iter()
+        .flat_map(|prefix| IpNet::new(prefix.network(), prefix.bits()));
+    let merged = IpNet::aggregate(&nets.collect()).into_iter();
     merged
+        .flat_map(|net| Prefix::new(net.addr(), net.prefix_len()))
+        .collect()
 }
 
 /// Like [`aggregate`], but widens the longest prefixes of a family until it has at most `limit`.
