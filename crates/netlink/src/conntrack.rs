@@ -1,6 +1,6 @@
 //! Lists and deletes entries of the host's connection tracker. The calls block, and need `CAP_NET_ADMIN`.
 //!
-//! `netlink-packet-netfilter` (0.4) is not used: it needs derive_more 0.99 in addition to 2, which `hack/deny.toml` forbids.
+//! Decision 0027 explains why it does not use `netlink-packet-netfilter`.
 
 use std::collections::BTreeSet;
 use std::io;
