@@ -28,8 +28,7 @@ use crate::source::cluster::Cluster;
 use crate::source::{Source, one_line};
 use crate::status::escape;
 
-pub(crate) const NAME: &str = "flows";
-const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   # What policies denied in the last five minutes
   noverlay flows --denied
@@ -42,9 +41,7 @@ const BATCH: Duration = Duration::from_secs(1);
 /// How often `--follow` looks for new nodes and dropped records.
 const RECHECK: Duration = Duration::from_secs(10);
 
-/// Show the connections that policies allowed or denied, from all nodes.
-#[derive(Debug, clap::Parser)]
-#[command(name = NAME, after_help = EXAMPLES, display_order = 2)]
+#[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     #[command(flatten)]
     filter: Filter,

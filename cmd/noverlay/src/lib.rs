@@ -6,6 +6,7 @@
 mod budgets;
 mod bundle;
 mod check;
+mod compat;
 mod conf;
 mod convert;
 mod diagnosis;
@@ -29,10 +30,10 @@ use std::io::{IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use clap::{CommandFactory, FromArgMatches};
-
 pub use bundle::BundleArguments;
 pub use check::CheckArguments;
+#[expect(deprecated, reason = "released names")]
+pub use compat::{Arguments, Command, arguments, main};
 pub use conf::{DiffArguments, FrrCommand, Objects, RenderArguments};
 pub use convert::ConvertArguments;
 pub use output::Output;
@@ -46,7 +47,7 @@ pub use uninstall::UninstallArguments;
 pub use version::VersionArguments;
 pub use why::WhyArguments;
 
-/// Command line.
+/// The command line. Its fields are private, so that it can gain commands and flags.
 #[derive(Debug, clap::Parser)]
 #[command(
     name = "noverlay",
@@ -54,21 +55,21 @@ pub use why::WhyArguments;
     after_help = examples::MAIN,
     version
 )]
-pub struct Arguments {
+pub struct CommandLine {
     /// Path to the kubeconfig file. Defaults to $KUBECONFIG, ~/.kube/config, or the in-cluster configuration.
     #[arg(long, global = true, help_heading = source::GLOBAL_OPTIONS)]
-    pub kubeconfig: Option<PathBuf>,
+    kubeconfig: Option<PathBuf>,
     /// The other global flags.
     #[command(flatten)]
-    pub source: SourceArguments,
+    source: SourceArguments,
     /// What to do.
     #[command(subcommand)]
-    pub command: Command,
+    command: Subcommand,
 }
 
 /// Commands.
 #[derive(Debug, clap::Subcommand)]
-pub enum Command {
+enum Subcommand {
     /// Show whether pods can reach each other, and the state of nodes, networks and BGP sessions.
     Status(StatusArguments),
     /// Check the installation, or with --pre whether the cluster is ready for it.
@@ -106,99 +107,86 @@ pub enum Command {
         #[arg(value_name = "DIRECTORY")]
         folder: PathBuf,
     },
+    /// Print the BGP settings that routers need for this cluster.
+    #[command(after_help = router_config::EXAMPLES, display_order = 5)]
+    RouterConfig(router_config::Arguments),
+    /// Show the connections that policies allowed or denied, from all nodes.
+    #[command(after_help = flows::EXAMPLES, display_order = 2)]
+    Flows(flows::Arguments),
 }
 
-/// The arguments, or the end of the process with what is wrong with them. Under the name `kubectl-noverlay`, which makes it a plugin of
-/// kubectl, it calls itself as kubectl does.
-pub fn arguments(words: impl IntoIterator<Item = OsString>) -> Arguments {
-    decode(&parse(Arguments::command(), words))
-}
-
-/// [`Command`] is exhaustive and released, so newer commands are added here.
-fn all_commands() -> clap::Command {
-    Arguments::command()
-        .subcommand(router_config::Arguments::command())
-        .subcommand(flows::Arguments::command())
-}
-
-/// Parses and runs any command, including those that [`Command`] lacks. The exit status is that of [`main`].
-pub fn run_command_line(words: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let matches = parse(all_commands(), words);
-    let Some((name @ (router_config::NAME | flows::NAME), own)) = matches.subcommand() else {
-        return main(decode(&matches));
-    };
-    let source = Source::new(matches.get_one("kubeconfig").cloned(), decode(&matches));
-    exit_code(source.and_then(|source| match name {
-        flows::NAME => flows::run(&decode(own), &source),
-        _ => Ok(shown(&router_config::run(decode(own), &source)?)),
-    }))
-}
-
-fn decode<T: FromArgMatches>(matches: &clap::ArgMatches) -> T {
-    T::from_arg_matches(matches).unwrap_or_else(|error| error.exit())
-}
-
-fn parse(command: clap::Command, words: impl IntoIterator<Item = OsString>) -> clap::ArgMatches {
-    let words: Vec<OsString> = words.into_iter().collect();
-    let name = words.first().and_then(|word| Path::new(word).file_name());
-    let is_plugin = name.is_some_and(|name| name == "kubectl-noverlay");
-    let command = if is_plugin {
-        command.bin_name("kubectl noverlay")
-    } else {
-        command
-    };
-    command.get_matches_from(words)
-}
-
-/// Runs a command: 0 where all is well, 1 where something is wrong, 2 where the cluster cannot be read.
-pub fn main(arguments: Arguments) -> ExitCode {
-    exit_code(run(arguments))
-}
-
-fn exit_code(result: anyhow::Result<bool>) -> ExitCode {
-    match result.and_then(|well| output::finish().map(|()| well)) {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::from(1),
-        Err(error) => {
-            output::note(&format!("error: {}", source::one_line(&error)));
-            ExitCode::from(2)
-        }
-    }
-}
-
-impl Command {
-    const fn reads_bundles(&self) -> bool {
+impl Subcommand {
+    /// Whether `--from` passes the general check. `flows` rejects it with its own message.
+    const fn accepts_from(&self) -> bool {
         matches!(
             self,
-            Self::Status(_) | Self::Check(_) | Self::Why(_) | Self::Plan(_) | Self::Version(_)
+            Self::Status(_)
+                | Self::Check(_)
+                | Self::Why(_)
+                | Self::Plan(_)
+                | Self::Version(_)
+                | Self::RouterConfig(_)
+                | Self::Flows(_)
         )
     }
 }
 
-fn run(arguments: Arguments) -> anyhow::Result<bool> {
+impl CommandLine {
+    /// Runs the command. The exit status is 0 on success, 1 if it found a problem, and 2 if it could not run.
+    pub fn run(self) -> ExitCode {
+        match run(self).and_then(|well| output::finish().map(|()| well)) {
+            Ok(true) => ExitCode::SUCCESS,
+            Ok(false) => ExitCode::from(1),
+            Err(error) => {
+                output::note(&format!("error: {}", source::one_line(&error)));
+                ExitCode::from(2)
+            }
+        }
+    }
+}
+
+/// Parses a command line and [runs](CommandLine::run) it. Invalid arguments end the process.
+pub fn run_command_line(words: impl IntoIterator<Item = OsString>) -> ExitCode {
+    parse::<CommandLine>(words).run()
+}
+
+/// Under the name `kubectl-noverlay`, the program is a kubectl plugin, and its help says `kubectl noverlay`.
+fn parse<T: clap::Parser>(words: impl IntoIterator<Item = OsString>) -> T {
+    let words: Vec<OsString> = words.into_iter().collect();
+    let name = words.first().and_then(|word| Path::new(word).file_name());
+    let mut command = T::command();
+    if name.is_some_and(|name| name == "kubectl-noverlay") {
+        command = command.bin_name("kubectl noverlay");
+    }
+    T::from_arg_matches(&command.get_matches_from(words)).unwrap_or_else(|error| error.exit())
+}
+
+fn run(arguments: CommandLine) -> anyhow::Result<bool> {
     let source = Source::new(arguments.kubeconfig, arguments.source)?;
     anyhow::ensure!(
-        source.is_live() || arguments.command.reads_bundles(),
+        source.is_live() || arguments.command.accepts_from(),
         "--from works only with status, check, why, plan, router-config and version"
     );
     match arguments.command {
-        Command::Status(arguments) => status::run(&arguments, &source),
-        Command::Check(arguments) => check::run(&arguments, &source),
-        Command::Why(arguments) => why::run(&arguments, &source),
-        Command::Bundle(arguments) => bundle::run(&arguments, &source),
-        Command::Version(arguments) => version::run(&arguments, &source),
-        Command::Frr(FrrCommand::Render(render)) => Ok(shown(&conf::render(&render)?)),
-        Command::Frr(FrrCommand::Diff(diff)) => Ok(shown(&conf::diff(&diff, &source)?)),
-        Command::Plan(plan) => Ok(shown(&plan::plan(&plan, &source)?)),
-        Command::Convert(convert) => Ok(shown(&convert::convert(&convert)?)),
-        Command::UninstallNode(nodes) => {
+        Subcommand::Status(arguments) => status::run(&arguments, &source),
+        Subcommand::Check(arguments) => check::run(&arguments, &source),
+        Subcommand::Why(arguments) => why::run(&arguments, &source),
+        Subcommand::Bundle(arguments) => bundle::run(&arguments, &source),
+        Subcommand::Version(arguments) => version::run(&arguments, &source),
+        Subcommand::Frr(FrrCommand::Render(render)) => Ok(shown(&conf::render(&render)?)),
+        Subcommand::Frr(FrrCommand::Diff(diff)) => Ok(shown(&conf::diff(&diff, &source)?)),
+        Subcommand::Plan(plan) => Ok(shown(&plan::plan(&plan, &source)?)),
+        Subcommand::Convert(convert) => Ok(shown(&convert::convert(&convert)?)),
+        Subcommand::RouterConfig(arguments) => Ok(shown(&router_config::run(arguments, &source)?)),
+        Subcommand::Flows(arguments) => flows::run(&arguments, &source),
+        Subcommand::UninstallNode(nodes) => {
             source.request(async |cluster| uninstall::uninstall(&nodes, cluster).await)
         }
-        Command::Completion { shell } => {
+        Subcommand::Completion { shell } => {
             output::print(&pages::completion(shell));
             Ok(true)
         }
-        Command::Man { folder } => {
+        Subcommand::Man { folder } => {
             pages::manual(&folder)?;
             Ok(true)
         }

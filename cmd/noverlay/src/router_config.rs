@@ -22,8 +22,7 @@ use crate::output::printable;
 use crate::plan::{self, PlanArguments, PlanFormat};
 use crate::source::Source;
 
-pub(crate) const NAME: &str = "router-config";
-const EXAMPLES: &str = "\
+pub(crate) const EXAMPLES: &str = "\
 Examples:
   # A summary for the network team
   noverlay router-config
@@ -34,9 +33,7 @@ Examples:
   # FRR's configuration for unnumbered links
   noverlay router-config --format frr --router eth1 --asn 65001 --interface n1=swp1,n2=swp2";
 
-/// Print the BGP settings that routers need for this cluster.
-#[derive(Debug, clap::Parser)]
-#[command(name = NAME, after_help = EXAMPLES, display_order = 5)]
+#[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// Output format.
     #[arg(long, value_enum, default_value_t)]

@@ -50,6 +50,7 @@ fn delete_accepts_the_names_that_kubectl_accepts() {
 }
 
 #[test]
+#[expect(deprecated, reason = "only the released types show the parsed value")]
 fn the_uninstall_timeout_is_seconds_or_a_duration() {
     for text in ["90", "1m30s", "89500ms"] {
         let arguments = noverlay::arguments(

@@ -46,6 +46,7 @@ fn entries(kind: &str) -> Vec<(String, Vec<String>)> {
 }
 
 #[test]
+#[expect(deprecated, reason = "the released types must keep working")]
 fn released_command_lines_are_accepted() {
     for (release, words) in entries("command") {
         let parsed = match words[0].as_str() {
