@@ -1,6 +1,6 @@
 //! `noverlay bundle`: saves what `status`, `check`, `why` and `plan` read, for use with `--from`.
 //! In: a live cluster. Out: one archive.
-//! Invariant: only allowed fields are saved (`source::fields`), and their secrets are removed (`redact`). No Secret is read.
+//! Invariant: only allowed fields are saved (`kinds::fields`), and their secrets are removed (`redact`). No Secret is read.
 //! Not here: the file format (`archive`).
 
 pub(crate) mod archive;
@@ -16,13 +16,14 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::value::RawValue;
 
-use self::archive::{Archive, FORMAT, KINDS, Manifest};
+use self::archive::{Archive, FORMAT, Manifest};
 use self::redact::Redactor;
 use crate::output;
 use crate::snapshot::Kind;
 use crate::source::Source;
+use crate::source::answer::Answer;
 use crate::source::configuration::Configuration;
-use crate::source::store::{Answer, List, Store};
+use crate::source::store::{List, Store};
 use crate::status::escape;
 
 /// Arguments of `noverlay bundle`.
@@ -35,7 +36,7 @@ pub struct BundleArguments {
 
 pub(crate) fn run(arguments: &BundleArguments, source: &Source) -> anyhow::Result<bool> {
     // The kinds, then the configuration, the environment, the CRDs and the file.
-    let steps = u64::try_from(KINDS.len())? + 4;
+    let steps = u64::try_from(Kind::bundled().count())? + 4;
     // It draws nothing unless standard error is a terminal.
     let progress = ProgressBar::new(steps)
         .with_style(
@@ -67,7 +68,7 @@ pub(crate) fn run(arguments: &BundleArguments, source: &Source) -> anyhow::Resul
 async fn collect(store: &Store, progress: &ProgressBar) -> anyhow::Result<(Archive, usize)> {
     let list = |kind: Kind| step(progress, kind.plural(), store.list(kind, None));
     let (lists, configuration, survey, definitions) = futures::join!(
-        join_all(KINDS.map(|(kind, _)| list(kind))),
+        join_all(Kind::bundled().map(|(kind, _)| list(kind))),
         step(progress, "the configuration", store.configuration()),
         step(progress, "workloads", store.environment()),
         step(progress, "CRDs", store.definitions()),
@@ -97,7 +98,9 @@ async fn collect(store: &Store, progress: &ProgressBar) -> anyhow::Result<(Archi
     for list in lists {
         match list.answer {
             Answer::NotInstalled => archive.manifest.not_installed.push(list.kind),
-            Answer::Denied(_) if list.kind.is_optional() => archive.manifest.denied.push(list.kind),
+            Answer::Denied(_) if !list.kind.row().is_required => {
+                archive.manifest.denied.push(list.kind)
+            }
             answer @ (Answer::Read(_) | Answer::Denied(_)) => {
                 answer.permitted(list.kind)?;
                 count += list.objects.len();

@@ -13,6 +13,7 @@ mod diagnosis;
 mod examples;
 mod facts;
 mod flows;
+mod kinds;
 mod output;
 mod pages;
 mod plan;

@@ -27,12 +27,10 @@ use kube::api::DynamicObject;
 use serde::{Deserialize, Serialize};
 use settings::Settings;
 
-/// Namespace of the daemons' pods and Leases.
-pub(crate) const NAMESPACE: &str = "noverlay-system";
+pub(crate) use crate::kinds::{Kind, LEADER_LEASE, NAMESPACE};
+
 /// The label that names the daemon of a pod or Lease.
 pub(crate) const APP_LABEL: &str = "app.kubernetes.io/name";
-/// Name of the cluster-manager's leader election Lease.
-pub(crate) const LEADER_LEASE: &str = "noverlay-cluster-manager";
 /// The FRR namespace if nothing in the cluster names another.
 pub(crate) const DEFAULT_FRR_NAMESPACE: &str = "frr-k8s-system";
 
@@ -51,98 +49,6 @@ pub(crate) struct Scope {
     pub(crate) connections: bool,
     /// What `check --pre` needs.
     pub(crate) environment: bool,
-}
-
-/// One read from the API server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Kind {
-    Node,
-    NodeRoutes,
-    FrrNodeState,
-    BgpSessionState,
-    RouteAdvertisements,
-    ClusterUserDefinedNetwork,
-    NetworkAttachmentDefinition,
-    FrrConfiguration,
-    EgressIp,
-    Namespace,
-    /// The pods in [`NAMESPACE`].
-    DaemonPod,
-    /// The Leases in [`NAMESPACE`].
-    Lease,
-    LeaderLease,
-    /// The cluster-manager's configuration file.
-    Configuration,
-    /// The pods of all namespaces.
-    Pod,
-    DaemonSet,
-    Deployment,
-    Webhook,
-    /// The ConfigMap with the options of frr-k8s's daemons.
-    FrrStartup,
-    /// OpenShift's `networks.operator.openshift.io/cluster`.
-    OperatorNetwork,
-    /// The ConfigMap in which the cluster-manager stores the settings of that object.
-    OperatorSettings,
-    NetworkPolicy,
-    Service,
-    EndpointSlice,
-    ClusterNetworkPolicy,
-    AdminNetworkPolicy,
-    BaselineAdminNetworkPolicy,
-    EgressFirewall,
-    EgressQos,
-    EgressService,
-    UserDefinedNetwork,
-    Vtep,
-}
-
-impl Kind {
-    /// The administrator policies, whose CRDs may be absent.
-    pub(crate) const ADMIN: [(Self, admin::Kind); 4] = [
-        (Self::ClusterNetworkPolicy, admin::Kind::Cluster),
-        (Self::AdminNetworkPolicy, admin::Kind::Admin),
-        (Self::BaselineAdminNetworkPolicy, admin::Kind::Baseline),
-        (Self::EgressFirewall, admin::Kind::Firewall),
-    ];
-
-    pub(crate) fn is_admin_policy(self) -> bool {
-        Self::ADMIN.iter().any(|(kind, _)| *kind == self)
-    }
-
-    /// The resource name, as in a role.
-    pub(crate) const fn plural(self) -> &'static str {
-        match self {
-            Self::Node => "nodes",
-            Self::NodeRoutes => "noderoutes",
-            Self::FrrNodeState => "frrnodestates",
-            Self::BgpSessionState => "bgpsessionstates",
-            Self::RouteAdvertisements => "routeadvertisements",
-            Self::ClusterUserDefinedNetwork => "clusteruserdefinednetworks",
-            Self::NetworkAttachmentDefinition => "network-attachment-definitions",
-            Self::FrrConfiguration => "frrconfigurations",
-            Self::EgressIp => "egressips",
-            Self::Namespace => "namespaces",
-            Self::DaemonPod | Self::Pod => "pods",
-            Self::Lease | Self::LeaderLease => "leases",
-            Self::Configuration | Self::FrrStartup | Self::OperatorSettings => "configmaps",
-            Self::DaemonSet => "daemonsets",
-            Self::Deployment => "deployments",
-            Self::Webhook => "validatingwebhookconfigurations",
-            Self::OperatorNetwork => "networks",
-            Self::NetworkPolicy => "networkpolicies",
-            Self::Service => "services",
-            Self::EndpointSlice => "endpointslices",
-            Self::ClusterNetworkPolicy => "clusternetworkpolicies",
-            Self::AdminNetworkPolicy => "adminnetworkpolicies",
-            Self::BaselineAdminNetworkPolicy => "baselineadminnetworkpolicies",
-            Self::EgressFirewall => "egressfirewalls",
-            Self::Vtep => "vteps",
-            Self::EgressQos => "egressqoses",
-            Self::EgressService => "egressservices",
-            Self::UserDefinedNetwork => "userdefinednetworks",
-        }
-    }
 }
 
 /// The objects of a cluster. They have no `managedFields`, except for the managers and times of Leases.
@@ -196,7 +102,7 @@ pub(crate) struct Snapshot {
     pub(crate) environment: Environment,
     /// Kinds that the API server does not serve, or that an older bundle lacks.
     pub(crate) not_installed: BTreeSet<Kind>,
-    /// Optional reads that the user may not make: [`Kind::Lease`] and the kinds after it. Any other denial is an error.
+    /// Optional reads that the user may not make. Any other denial is an error.
     pub(crate) denied: BTreeSet<Kind>,
     /// Objects that are left out of the lists because they cannot be decoded.
     pub(crate) malformed: Vec<Malformed>,

@@ -3,11 +3,11 @@
 //! Invariant: it only reads, and both origins go through the same decoding.
 //! Not here: the bundle's format and redaction (`bundle`).
 
+pub(crate) mod answer;
 mod assemble;
 pub(crate) mod cluster;
 pub(crate) mod configuration;
 pub(crate) mod environment;
-pub(crate) mod fields;
 mod kubeconfig;
 mod login;
 pub(crate) mod store;

@@ -15,9 +15,9 @@ use serde_json::Value;
 
 use super::unpack::{self, FOREIGN, Files};
 use crate::snapshot::Kind;
+use crate::source::answer::{Answer, Page, Visitor};
 use crate::source::configuration::Configuration;
 use crate::source::environment::Survey;
-use crate::source::store::{Answer, Page, Visitor};
 
 /// Increase it if an older reader would misread a new bundle.
 pub(super) const FORMAT: u64 = 1;
@@ -27,47 +27,6 @@ const MANIFEST: &str = "manifest.json";
 const LARGEST: u64 = 512 << 20;
 /// An upper bound for the manifest and tar's headers.
 const OVERHEAD: u64 = 16 << 20;
-
-/// The lists and their files. FRRConfigurations come first, so that their passwords are known when messages are redacted.
-/// Likewise, selectors come before the pods whose labels they use.
-pub(super) const KINDS: [(Kind, &str); 27] = [
-    (Kind::FrrConfiguration, "frrconfigurations.json"),
-    (Kind::Node, "nodes.json"),
-    (Kind::NodeRoutes, "noderoutes.json"),
-    (Kind::FrrNodeState, "frrnodestates.json"),
-    (Kind::BgpSessionState, "bgpsessionstates.json"),
-    (Kind::RouteAdvertisements, "routeadvertisements.json"),
-    (
-        Kind::ClusterUserDefinedNetwork,
-        "clusteruserdefinednetworks.json",
-    ),
-    (
-        Kind::NetworkAttachmentDefinition,
-        "network-attachment-definitions.json",
-    ),
-    (Kind::UserDefinedNetwork, "userdefinednetworks.json"),
-    (Kind::EgressIp, "egressips.json"),
-    (Kind::Namespace, "namespaces.json"),
-    (Kind::DaemonPod, "daemon-pods.json"),
-    (Kind::Lease, "leases.json"),
-    (Kind::LeaderLease, "leader-lease.json"),
-    (Kind::NetworkPolicy, "networkpolicies.json"),
-    (Kind::ClusterNetworkPolicy, "clusternetworkpolicies.json"),
-    (Kind::AdminNetworkPolicy, "adminnetworkpolicies.json"),
-    (
-        Kind::BaselineAdminNetworkPolicy,
-        "baselineadminnetworkpolicies.json",
-    ),
-    (Kind::EgressFirewall, "egressfirewalls.json"),
-    (Kind::EgressQos, "egressqoses.json"),
-    (Kind::EgressService, "egressservices.json"),
-    (Kind::Vtep, "vteps.json"),
-    (Kind::Service, "services.json"),
-    (Kind::EndpointSlice, "endpointslices.json"),
-    (Kind::Pod, "pods.json"),
-    (Kind::OperatorNetwork, "operator-network.json"),
-    (Kind::OperatorSettings, "operator-settings.json"),
-];
 
 /// Everything in a bundle that is not a list of objects.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -111,9 +70,8 @@ pub(crate) struct Archive {
 }
 
 fn file_of(kind: Kind) -> anyhow::Result<&'static str> {
-    let found = KINDS.iter().find(|(known, _)| *known == kind);
-    found
-        .map(|(_, file)| *file)
+    kind.row()
+        .file
         .with_context(|| format!("a bundle has no {}", kind.plural()))
 }
 
@@ -149,17 +107,7 @@ impl Archive {
             return Ok(Answer::Denied(message.to_owned()));
         }
         let file = file_of(kind)?;
-        let is_newer = matches!(
-            kind,
-            Kind::NetworkPolicy
-                | Kind::Service
-                | Kind::EndpointSlice
-                | Kind::UserDefinedNetwork
-                | Kind::EgressQos
-                | Kind::EgressService
-                | Kind::Vtep
-        );
-        if (is_newer || kind.is_admin_policy()) && !self.files.contains_key(file) {
+        if !kind.row().in_every_bundle && !self.files.contains_key(file) {
             return Ok(Answer::NotInstalled);
         }
         let damaged = || format!("the bundle is damaged: {file}");
@@ -258,9 +206,8 @@ impl Archive {
 }
 
 fn file_names() -> Vec<&'static str> {
-    KINDS
-        .iter()
-        .map(|(_, file)| *file)
+    Kind::bundled()
+        .map(|(_, file)| file)
         .chain([MANIFEST])
         .collect()
 }

@@ -1,7 +1,7 @@
 //! Removes secrets from the fields that a bundle keeps.
 //! In: objects, FRRConfigurations first; the configuration file. Out: the same without passwords, keys and tokens.
 //! Invariant: a placeholder has the properties that checks look at: equal passwords stay equal, and invalid ones invalid.
-//! Not here: which fields are kept (`source::fields`), patterns in text (`text`).
+//! Not here: which fields are kept (`kinds::fields`), patterns in text (`text`).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,9 +40,7 @@ pub(super) struct Redactor {
 impl Redactor {
     pub(super) fn object(&mut self, kind: Kind, object: &RawValue) -> serde_json::Result<Value> {
         let mut object: Value = serde_json::from_str(object.get())?;
-        if matches!(kind, Kind::NetworkPolicy | Kind::Service | Kind::EgressQos)
-            || kind.is_admin_policy()
-        {
+        if kind.row().selects_pods {
             self.selector_keys.collect(&object);
         }
         if kind == Kind::Pod {

@@ -19,8 +19,8 @@ use serde::de::DeserializeOwned;
 use super::owner::Owner;
 use crate::diagnosis::list as listed;
 use crate::snapshot::{APP_LABEL, NAMESPACE};
+use crate::source::answer::Answer;
 use crate::source::cluster::Cluster;
-use crate::source::store::Answer;
 
 const PAGE: u32 = 500;
 

@@ -1,13 +1,12 @@
 //! How `plan` previews each kind that noverlay installs or watches.
 //! In: the objects after the cluster-manager's writes. Out: what the daemons would reject or ignore.
-//! Invariant: the checks are the daemons' own decoders, and a test fails if a watched kind has no row here.
+//! Invariant: the checks are the daemons' own decoders, and a test fails if a watched kind has no preview in `crate::kinds`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent_policy::decode::{admin, logging, policy};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
-use model::user_network::Reach;
 use model::{Cause, NetworkName, ObjectKey};
 use offline::Objects;
 use plan_cluster::World;
@@ -18,26 +17,7 @@ use serde_json::Value;
 use settings::{OvnTopology, Settings};
 
 use super::services;
-
-#[derive(Clone, Copy)]
-enum Preview {
-    /// The simulation of the cluster-manager or of frr-agent reads it.
-    Simulated,
-    Admin(admin::Kind),
-    Policy,
-    Service,
-    Slice,
-    ServiceRange,
-    Pod,
-    Qos,
-    EgressService,
-    /// Only OVN-Kubernetes implements it, and only over Geneve.
-    Overlay(Feature, fn(&Value) -> Reach),
-    /// The daemons write it.
-    Report,
-    /// The daemons use only its existence or its age.
-    Presence,
-}
+use crate::kinds::{Kind, Preview};
 
 impl Preview {
     fn under(self, settings: &Settings) -> Self {
@@ -49,46 +29,6 @@ impl Preview {
         self
     }
 }
-
-const OVN: &str = "k8s.ovn.org";
-const FRR: &str = "frrk8s.metallb.io";
-const POLICY: &str = "policy.networking.k8s.io";
-const NETWORKING: &str = "networking.k8s.io";
-
-#[rustfmt::skip]
-const KINDS: &[(&str, &str, Preview)] = &[
-    ("", "Node", Preview::Simulated),
-    ("", "Namespace", Preview::Simulated),
-    ("", "ConfigMap", Preview::Simulated),
-    ("", "Secret", Preview::Simulated),
-    (FRR, "FRRConfiguration", Preview::Simulated),
-    (OVN, "RouteAdvertisements", Preview::Simulated),
-    (OVN, "ClusterUserDefinedNetwork", Preview::Simulated),
-    (OVN, "UserDefinedNetwork", Preview::Simulated),
-    (OVN, "VTEP", Preview::Simulated),
-    (OVN, "EgressIP", Preview::Simulated),
-    ("k8s.cni.cncf.io", "NetworkAttachmentDefinition", Preview::Simulated),
-    ("operator.openshift.io", "Network", Preview::Simulated),
-    (OVN, "EgressFirewall", Preview::Admin(admin::Kind::Firewall)),
-    (POLICY, "ClusterNetworkPolicy", Preview::Admin(admin::Kind::Cluster)),
-    (POLICY, "AdminNetworkPolicy", Preview::Admin(admin::Kind::Admin)),
-    (POLICY, "BaselineAdminNetworkPolicy", Preview::Admin(admin::Kind::Baseline)),
-    (NETWORKING, "NetworkPolicy", Preview::Policy),
-    ("", "Service", Preview::Service),
-    ("discovery.k8s.io", "EndpointSlice", Preview::Slice),
-    (NETWORKING, "ServiceCIDR", Preview::ServiceRange),
-    ("", "Pod", Preview::Pod),
-    (OVN, "EgressService", Preview::EgressService),
-    (OVN, "EgressQoS", Preview::Qos),
-    (OVN, "AdminPolicyBasedExternalRoute", Preview::Overlay(Feature::ExternalGateway, api::features::external_route)),
-    (OVN, "ClusterNetworkConnect", Preview::Overlay(Feature::NetworkConnect, api::features::network_connect)),
-    (FRR, "FRRNodeState", Preview::Report),
-    (FRR, "BGPSessionState", Preview::Report),
-    ("noverlay.io", "NodeRoutes", Preview::Report),
-    ("noverlay.io", "Layer2Port", Preview::Report),
-    ("coordination.k8s.io", "Lease", Preview::Presence),
-    ("apiextensions.k8s.io", "CustomResourceDefinition", Preview::Presence),
-];
 
 #[derive(Default)]
 pub(super) struct Review {
@@ -182,10 +122,13 @@ fn logging_problem(kind: &str, preview: Preview, object: &Value) -> Option<Strin
 
 fn preview_of(kind: &str, object: &Value) -> Option<Preview> {
     let version = object.get("apiVersion")?.as_str()?;
-    let group = version.split_once('/').map_or("", |(group, _)| group);
-    KINDS
-        .iter()
-        .find_map(|row| ((row.0, row.1) == (group, kind)).then_some(row.2))
+    let rows = Kind::all().map(Kind::row);
+    rows.filter(|row| row.name == kind && group(row.version) == group(version))
+        .find_map(|row| row.preview)
+}
+
+fn group(api_version: &str) -> &str {
+    api_version.split_once('/').map_or("", |(group, _)| group)
 }
 
 fn key_of(name: &str) -> ObjectKey {
@@ -317,34 +260,27 @@ mod tests {
     fn every_installed_or_watched_kind_has_a_preview() {
         let mut resources = Vec::new();
         watched(Path::new("../../manifests"), &mut resources);
-        assert!(resources.len() > KINDS.len());
+        assert!(resources.len() > Kind::all().count());
         resources.extend(
             api::crds::all()
                 .into_iter()
                 .map(|crd| (crd.spec.group, crd.spec.names.plural)),
         );
-        let singular = |name: &str| {
-            name.to_lowercase()
-                .replace('-', "")
-                .replace("ies", "y")
-                .replace("qoses", "qos")
-                .trim_end_matches('s')
-                .to_owned()
-        };
-        resources.retain(|(group, name)| {
-            !KINDS
-                .iter()
-                .any(|row| row.0 == group && singular(row.1) == singular(name))
-        });
+        for row in Kind::all()
+            .map(Kind::row)
+            .filter(|row| row.preview.is_some())
+        {
+            resources.retain(|found| found.0 != group(row.version) || found.1 != row.plural);
+        }
         assert_eq!(resources, []);
     }
 
     #[test]
     fn every_crd_that_users_write_is_validated() {
         for name in api::crds::all().into_iter().map(|crd| crd.spec.names.kind) {
-            let is_report = KINDS
-                .iter()
-                .any(|row| row.1 == name && matches!(row.2, Preview::Report));
+            let is_report = Kind::all()
+                .map(Kind::row)
+                .any(|row| row.name == name && matches!(row.preview, Some(Preview::Report)));
             assert!(
                 is_report || admission::Kind::named(&name).is_some(),
                 "{name}"

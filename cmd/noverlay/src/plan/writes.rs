@@ -4,32 +4,19 @@
 
 use std::collections::BTreeSet;
 
+use offline::Objects;
 use offline::apply::{LAST_APPLIED, SERVER_METADATA};
-use offline::{Objects, kind};
 use serde_json::Value;
 use similar::TextDiff;
 
+use crate::kinds::Kind;
 use crate::secrets;
 
-/// The kinds that are read from a cluster. An object of another kind may exist without the plan knowing it.
-const READ: [&str; 16] = [
-    kind::VTEP,
-    "EgressQoS",
-    "EgressService",
-    "NetworkPolicy",
-    "ClusterNetworkPolicy",
-    "AdminNetworkPolicy",
-    "BaselineAdminNetworkPolicy",
-    "EgressFirewall",
-    model::user_network::tenant::KIND,
-    kind::NODE,
-    kind::NAMESPACE,
-    kind::FRR,
-    kind::RA,
-    kind::CUDN,
-    kind::EGRESS_IP,
-    kind::NAD,
-];
+/// Whether all objects of a kind are read from a cluster. An object of another kind may exist without the plan knowing it.
+fn is_read(name: &str) -> bool {
+    let mut rows = Kind::all().map(Kind::row);
+    rows.any(|row| row.name == name && row.input.is_some() && row.object.is_none())
+}
 
 pub(super) fn list(before: &Objects, after: &Objects, diff: bool, is_from_cluster: bool) -> String {
     let mut out = String::new();
@@ -42,7 +29,7 @@ pub(super) fn list(before: &Objects, after: &Objects, diff: bool, is_from_cluste
         let (was, is) = (before.get(kind, name), after.get(kind, name));
         let (verb, note) = match (was, is) {
             _ if was == is => continue,
-            (None, _) if is_from_cluster && !READ.contains(&kind.as_str()) => ("apply", ""),
+            (None, _) if is_from_cluster && !is_read(kind) => ("apply", ""),
             (None, _) => ("create", ""),
             (_, None) => ("delete", ""),
             (Some(was), Some(is)) if without_status(was).eq(without_status(is)) => {
@@ -55,7 +42,7 @@ pub(super) fn list(before: &Objects, after: &Objects, diff: bool, is_from_cluste
             of_node(is.or(was))
         ));
         // Other kinds can hold credentials in any field.
-        if diff && (READ.contains(&kind.as_str()) || kind == "Secret") {
+        if diff && (is_read(kind) || kind == "Secret") {
             let [was, is] = [was, is].map(|object| object.map(yaml).unwrap_or_default());
             if was == is {
                 out.push_str("  (only hidden values differ)\n");

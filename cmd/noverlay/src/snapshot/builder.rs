@@ -45,12 +45,10 @@ impl Snapshot {
             }
             "Lease" => push(&mut self.leases, object),
             other => {
-                let found = Kind::ADMIN
-                    .iter()
-                    .find(|(kind, _)| kind.type_meta().1 == other);
+                let found = Kind::admin_policies().find(|(kind, _)| kind.row().name == other);
                 let (_, kind) =
                     found.unwrap_or_else(|| panic!("a snapshot has no list of {other}"));
-                self.add_admin_policy(*kind, &serde_json::from_value(object).unwrap());
+                self.add_admin_policy(kind, &serde_json::from_value(object).unwrap());
             }
         }
         self

@@ -15,9 +15,11 @@ use model::ObjectKey;
 use serde::de::DeserializeOwned;
 use settings::{File, Settings};
 
+use super::answer::Answer;
 use super::configuration::Configuration;
-use super::store::{Answer, List, Store};
+use super::store::{List, Store};
 use super::world;
+use crate::kinds::Input;
 use crate::snapshot::{DEFAULT_FRR_NAMESPACE, Kind, LEADER_LEASE, Scope, Snapshot};
 
 pub(super) async fn snapshot(store: &Store, scope: &Scope) -> anyhow::Result<Snapshot> {
@@ -119,8 +121,8 @@ async fn with_connections(
         }
     }
     if scope.connections || out.enforces_policies() {
-        let lists = join_all(Kind::ADMIN.map(|(kind, _)| store.list(kind, None))).await;
-        for (list, (_, kind)) in lists.into_iter().zip(Kind::ADMIN) {
+        let lists = join_all(Kind::admin_policies().map(|(kind, _)| store.list(kind, None))).await;
+        for (list, (_, kind)) in lists.into_iter().zip(Kind::admin_policies()) {
             for object in out.record::<kube::api::DynamicObject>(list?)? {
                 out.add_admin_policy(kind, &object);
             }
@@ -204,7 +206,9 @@ impl Snapshot {
                 bail!("cannot list nodes: the server answered 404; check its URL in the kubeconfig")
             }
             Answer::NotInstalled => drop(self.not_installed.insert(list.kind)),
-            Answer::Denied(_) if list.kind.is_optional() => drop(self.denied.insert(list.kind)),
+            Answer::Denied(_) if !list.kind.row().is_required => {
+                self.denied.insert(list.kind);
+            }
             denied @ Answer::Denied(_) => drop(denied.permitted(list.kind)?),
         }
         self.malformed.extend(list.malformed);
@@ -249,7 +253,7 @@ async fn settings(store: &Store, scope: &Scope) -> anyhow::Result<(Option<Settin
         return Ok((Some(settings), false));
     }
     let mut objects = offline::Objects::default();
-    for kind in world::OPENSHIFT {
+    for (kind, _) in Kind::inputs().filter(|(_, input)| *input == Input::OpenShift) {
         if let Answer::Denied(_) = world::add(store, kind, &mut objects).await? {
             return Ok((None, true));
         }

@@ -1,7 +1,7 @@
 //! Requests to the API server.
 //! In: a kubeconfig, a context and a time limit. Out: objects as JSON text, one page at a time.
 //! Invariant: every request has the time limit, and no error quotes the kubeconfig's contents.
-//! Not here: which objects and fields are needed (`store`, `fields`).
+//! Not here: which objects and fields are needed (`kinds`).
 
 use std::io::Read;
 use std::net::IpAddr;
@@ -16,8 +16,9 @@ use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::SourceArguments;
+use super::answer::{Answer, Page, Visitor, failure};
 pub(crate) use super::kubeconfig::NotConfigured;
-use super::store::{Answer, Page, Visitor};
+use crate::kinds::Kind;
 
 /// The limit for one decompressed response.
 const LARGEST_RESPONSE: u64 = 1 << 30;
@@ -93,6 +94,22 @@ impl Cluster {
         anyhow!("cannot reach the API server at {server}: {cause}{hint}")
     }
 
+    /// Visits the complete objects of a kind. `namespace` overrides the kind's own.
+    pub(crate) async fn each(
+        &self,
+        kind: Kind,
+        namespace: Option<&str>,
+        visit: Visitor<'_>,
+    ) -> anyhow::Result<Answer> {
+        let path = kind.path(namespace.or(kind.row().namespace));
+        let answer = match kind.row().object {
+            Some(name) => self.get(&path, name, visit).await,
+            None if kind.row().is_per_node => self.list_cached(&path, kind.page(), visit).await,
+            None => self.list(&path, kind.page(), visit).await,
+        };
+        answer.with_context(|| failure(kind))
+    }
+
     /// Visits the objects of a collection.
     pub(crate) async fn list(
         &self,
@@ -120,7 +137,7 @@ impl Cluster {
 
     /// Like [`Self::list`], but reads a large collection from the API server's watch cache, which spares it from decoding every
     /// object. The cache can lag by a moment. The first request fails if the server has lost etcd.
-    pub(super) async fn list_cached(
+    async fn list_cached(
         &self,
         path: &str,
         params: ListParams,

@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use settings::{Daemon, Settings, kubeadm};
 
+use super::answer::{Answer, failure};
 use super::cluster::Cluster;
-use super::store::{Answer, failure};
 use crate::snapshot::{APP_LABEL, Kind, NAMESPACE};
 
 /// The ConfigMap of the manifests. kustomize appends a hash.

@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use super::answer::Answer;
 use super::cluster::Cluster;
-use super::fields;
-use super::store::Answer;
+use crate::kinds::fields;
 use crate::snapshot::{DEFAULT_FRR_NAMESPACE, Environment, Kind, Workload};
 
 const WORKLOAD_WORDS: [&str; 10] = [
@@ -143,7 +143,7 @@ fn workload(kind: Kind, object: &Value) -> Workload {
     };
     let containers = items(object, "/spec/template/spec/containers");
     Workload {
-        kind: kind.type_meta().1.to_owned(),
+        kind: kind.row().name.to_owned(),
         namespace: text(object, "/metadata/namespace").to_owned(),
         name: text(object, "/metadata/name").to_owned(),
         desired: number(["/status/desiredNumberScheduled", "/spec/replicas"]),

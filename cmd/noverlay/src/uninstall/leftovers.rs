@@ -13,8 +13,8 @@ use serde_json::value::RawValue;
 
 use super::print;
 use crate::snapshot::Kind;
+use crate::source::answer::failure;
 use crate::source::cluster::Cluster;
-use crate::source::store::failure;
 
 /// Prints what remains. Returns false if OVN-Kubernetes acts on any of it, because pods may then be cut off.
 pub(super) async fn report(cluster: &Cluster) -> bool {

@@ -223,7 +223,7 @@ impl<'a> Policies<'a> {
             );
         }
         // A kind that is not installed has no objects.
-        let mut admin = Kind::ADMIN.map(|(kind, _)| kind).to_vec();
+        let mut admin = Vec::from_iter(Kind::admin_policies().map(|(kind, _)| kind));
         admin.retain(|kind| !self.snapshot.not_installed.contains(kind));
         doubts::disabled(self.snapshot, "network-policy", |on| on.network_policy)
             .filter(|_| !is_allowed)

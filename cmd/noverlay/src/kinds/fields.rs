@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
-use crate::snapshot::Kind;
+use super::{Kind, Row};
 
 /// The allowed fields of an object, or of each object in a list.
-struct Fields {
+pub(super) struct Fields {
     /// Names, separated by spaces, of fields that are kept entirely. A name that ends in `/` is a prefix.
     whole: &'static str,
     /// Fields of which only a part is kept.
@@ -36,7 +36,7 @@ const METADATA: Fields = fields!(
 );
 const CONDITIONS: Fields = only("type status reason message lastTransitionTime lastHeartbeatTime");
 
-const NODE: Fields = fields!("",
+pub(super) const NODE: Fields = fields!("",
     "metadata": METADATA,
     "spec": only("unschedulable taints podCIDR podCIDRs"),
     "status": fields!("addresses",
@@ -46,14 +46,14 @@ const NODE: Fields = fields!("",
 );
 
 /// For kinds whose schema has only selectors, addresses, numbers and conditions.
-const CUSTOM: Fields = fields!("spec status", "metadata": METADATA);
+pub(super) const CUSTOM: Fields = fields!("spec status", "metadata": METADATA);
 
-const FRR_NODE_STATE: Fields = fields!("",
+pub(super) const FRR_NODE_STATE: Fields = fields!("",
     "metadata": fields!("name labels creationTimestamp", "annotations": only("noverlay.io/")),
     "status": only("lastConversionResult lastReloadResult"),
 );
 
-const SESSION: Fields = fields!("",
+pub(super) const SESSION: Fields = fields!("",
     "metadata": fields!("name namespace creationTimestamp", "annotations": only("noverlay.io/")),
     "status": only("bgpStatus bfdStatus node peer vrf"),
 );
@@ -64,7 +64,7 @@ const NEIGHBOR: Fields = only(
      dualStackAddressFamily addressFamilies",
 );
 
-const FRR_CONFIGURATION: Fields = fields!("",
+pub(super) const FRR_CONFIGURATION: Fields = fields!("",
     "metadata": METADATA,
     "spec": fields!("nodeSelector",
         "raw": only("priority rawConfig"),
@@ -75,11 +75,11 @@ const FRR_CONFIGURATION: Fields = fields!("",
     ),
 );
 
-const ATTACHMENT: Fields = fields!("", "metadata": METADATA, "spec": only("config"));
+pub(super) const ATTACHMENT: Fields = fields!("", "metadata": METADATA, "spec": only("config"));
 
-const NAMESPACE: Fields = fields!("", "metadata": METADATA);
+pub(super) const NAMESPACE: Fields = fields!("", "metadata": METADATA);
 
-const DAEMON_POD: Fields = fields!("",
+pub(super) const DAEMON_POD: Fields = fields!("",
     "metadata": only("name namespace labels creationTimestamp deletionTimestamp"),
     "spec": fields!("nodeName hostNetwork", "containers": only("name image")),
     "status": fields!("phase podIP podIPs startTime",
@@ -93,7 +93,7 @@ const DAEMON_POD: Fields = fields!("",
 
 const CONTAINER: Fields = fields!("restartPolicy", "ports": only("name containerPort protocol"));
 
-const POD: Fields = fields!("",
+pub(super) const POD: Fields = fields!("",
     "metadata": fields!("name namespace labels creationTimestamp deletionTimestamp",
         "annotations": only("k8s.ovn.org/pod-networks"),
     ),
@@ -101,31 +101,31 @@ const POD: Fields = fields!("",
     "status": fields!("phase podIP podIPs", "conditions": only("type message lastTransitionTime")),
 );
 
-const NETWORK_POLICY: Fields = fields!("spec", "metadata": only("name namespace"));
+pub(super) const NETWORK_POLICY: Fields = fields!("spec", "metadata": only("name namespace"));
 
 const SERVICE_METADATA: Fields = fields!("name namespace creationTimestamp",
     "labels": only("kubernetes.io/service-name service.kubernetes.io/"),
 );
 
-const SERVICE: Fields = fields!("",
+pub(super) const SERVICE: Fields = fields!("",
     "metadata": SERVICE_METADATA,
     "spec": only("type selector ports clusterIP clusterIPs externalIPs externalName internalTrafficPolicy \
         externalTrafficPolicy loadBalancerSourceRanges"),
     "status": fields!("", "loadBalancer": fields!("", "ingress": only("ip ipMode"))),
 );
 
-const ENDPOINT_SLICE: Fields = fields!("addressType ports",
+pub(super) const ENDPOINT_SLICE: Fields = fields!("addressType ports",
     "metadata": SERVICE_METADATA,
     "endpoints": fields!("addresses conditions nodeName", "targetRef": only("kind name")),
 );
 
-const LEASE: Fields = fields!("spec",
+pub(super) const LEASE: Fields = fields!("spec",
     "metadata": fields!("name namespace labels creationTimestamp",
         "managedFields": fields!("manager time", "fieldsV1": fields!("", "f:spec": only("f:renewTime"))),
     ),
 );
 
-const OPERATOR_NETWORK: Fields = fields!("",
+pub(super) const OPERATOR_NETWORK: Fields = fields!("",
     "metadata": METADATA,
     "spec": fields!("additionalRoutingCapabilities",
         "defaultNetwork": fields!("type",
@@ -137,53 +137,17 @@ const OPERATOR_NETWORK: Fields = fields!("",
     ),
 );
 
-const OPERATOR_SETTINGS: Fields =
+pub(super) const OPERATOR_SETTINGS: Fields =
     fields!("", "metadata": only("name namespace"), "data": only("operator.toml"));
 
 /// For kinds of which only conclusions are kept (`configuration`, `environment`).
-const IDENTITY: Fields = fields!("", "metadata": only("name namespace"));
-
-const fn of(kind: Kind) -> &'static Fields {
-    match kind {
-        Kind::Node => &NODE,
-        Kind::NodeRoutes
-        | Kind::RouteAdvertisements
-        | Kind::ClusterUserDefinedNetwork
-        | Kind::UserDefinedNetwork
-        | Kind::EgressIp
-        | Kind::Vtep
-        | Kind::EgressService => &CUSTOM,
-        Kind::FrrNodeState => &FRR_NODE_STATE,
-        Kind::BgpSessionState => &SESSION,
-        Kind::FrrConfiguration => &FRR_CONFIGURATION,
-        Kind::NetworkAttachmentDefinition => &ATTACHMENT,
-        Kind::Namespace => &NAMESPACE,
-        Kind::DaemonPod => &DAEMON_POD,
-        Kind::Pod => &POD,
-        Kind::NetworkPolicy
-        | Kind::ClusterNetworkPolicy
-        | Kind::AdminNetworkPolicy
-        | Kind::BaselineAdminNetworkPolicy
-        | Kind::EgressFirewall
-        | Kind::EgressQos => &NETWORK_POLICY,
-        Kind::Service => &SERVICE,
-        Kind::EndpointSlice => &ENDPOINT_SLICE,
-        Kind::Lease | Kind::LeaderLease => &LEASE,
-        Kind::OperatorNetwork => &OPERATOR_NETWORK,
-        Kind::OperatorSettings => &OPERATOR_SETTINGS,
-        Kind::Configuration
-        | Kind::DaemonSet
-        | Kind::Deployment
-        | Kind::Webhook
-        | Kind::FrrStartup => &IDENTITY,
-    }
-}
+pub(super) const IDENTITY: Fields = fields!("", "metadata": only("name namespace"));
 
 /// The allowed fields of an object, with its `apiVersion` and `kind`.
 pub(crate) fn reduce(kind: Kind, object: &RawValue) -> serde_json::Result<String> {
-    let (version, name) = kind.type_meta();
+    let Row { version, name, .. } = kind.row();
     let mut out = format!(r#"{{"apiVersion":"{version}","kind":"{name}""#);
-    let kept = members(of(kind), object, &mut out)?;
+    let kept = members(kind.row().fields, object, &mut out)?;
     // The CRDs allow an object without a spec, but the Rust types do not.
     if version != "v1" && kind != Kind::EndpointSlice && !kept.iter().any(|name| name == "spec") {
         out.push_str(r#","spec":{}"#);
