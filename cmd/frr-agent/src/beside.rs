@@ -7,22 +7,11 @@ use std::time::Duration;
 
 use anyhow::bail;
 use api::frr_state::FRRNodeState;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube_edge::Cache;
 use model::{NodeName, ObjectKey};
 
 use crate::caches::State;
-
-/// The field manager of frr-k8s's controller: the API server takes the name of the program, which is `/frr-k8s` in its image.
-const FRR_K8S: &str = "frr-k8s";
-
-/// Whether frr-k8s has written the object.
-pub(crate) fn is_of_frr_k8s(metadata: &ObjectMeta) -> bool {
-    let managers = metadata.managed_fields.iter().flatten();
-    managers
-        .filter_map(|entry| entry.manager.as_deref())
-        .any(|manager| manager == FRR_K8S)
-}
+use crate::node_state::{FRR_K8S, is_of_frr_k8s};
 
 /// What is to be done about it.
 pub(crate) fn words(node: &str) -> String {
@@ -63,31 +52,5 @@ impl Beside {
         let key = ObjectKey::new("", self.node.as_str());
         self.state
             .with(|map| map.get(&key).is_some_and(|e| e.value.of_frr_k8s))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn by(managers: &[&str]) -> ObjectMeta {
-        let fields: Vec<_> = managers
-            .iter()
-            .map(|m| serde_json::json!({"manager": m, "operation": "Update"}))
-            .collect();
-        serde_json::from_value(serde_json::json!({"name": "n1", "managedFields": fields})).unwrap()
-    }
-
-    #[test]
-    fn frr_k8s_is_known_by_its_name_and_nobody_else_is_taken_for_it() {
-        assert!(is_of_frr_k8s(&by(&["noverlay-frr-agent", "frr-k8s"])));
-        for others in [
-            &["noverlay-frr-agent", "kubectl-annotate"][..],
-            &["kubectl-edit", "kubectl-client-side-apply", "argocd"],
-            &[],
-        ] {
-            assert!(!is_of_frr_k8s(&by(others)), "{others:?}");
-        }
-        assert!(!is_of_frr_k8s(&ObjectMeta::default()));
     }
 }

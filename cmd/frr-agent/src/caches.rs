@@ -14,9 +14,8 @@ use model::node::Node;
 use reconcile::WorkQueue;
 use serde_json::Value;
 
-use crate::beside::is_of_frr_k8s;
 use crate::key::{Configuration, Report};
-use crate::report::{MANAGED_BY, Said};
+use crate::node_state::{MANAGED_BY, Said, is_of_frr_k8s};
 use crate::sources::Sources;
 
 /// All caches.

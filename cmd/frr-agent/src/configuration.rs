@@ -20,7 +20,8 @@ use crate::egress::{Advertised, Confirmation};
 use crate::key::{Configuration, Report};
 use crate::merged::{self, Merged};
 use crate::metrics::Metrics;
-use crate::report::{Board, FAILED, SUCCESS, Said};
+use crate::node_state::{FAILED, SUCCESS, Said};
+use crate::report::Board;
 use crate::secrets::Secrets;
 
 /// A Secret that cannot be read for longer than this is reported.

@@ -23,6 +23,7 @@ mod lost_routes;
 mod merged;
 mod metrics;
 mod mgmtd;
+mod node_state;
 mod report;
 mod secrets;
 mod sessions;

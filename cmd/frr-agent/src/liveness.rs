@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::key::{Configuration, Queues, Report};
 use crate::mgmtd;
-use crate::report::FAILED;
+use crate::node_state::FAILED;
 
 const NOT_RESPONDING: &str = " is not responding";
 const PAUSE: Duration = Duration::from_secs(2);

@@ -4,13 +4,13 @@
 //! Invariant: a status fits into the API server's store; without a Node there is no report of it; what frr-k8s writes is left
 //! alone. Not here: what happened.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use api::frr_state::FRRNodeState;
-use api::frr_state::peers::{self, BOOTSTRAP_PEERS, Peer};
+use api::frr_state::peers::{self, BOOTSTRAP_PEERS};
 use frr_edge::Frr;
 use kube_edge::heartbeat::Written;
 use kube_edge::{Cache, Entry, WriteError, Writer};
@@ -27,14 +27,7 @@ use crate::caches::State;
 use crate::key::{Configuration, Report};
 use crate::liveness::{self, Hung};
 use crate::mgmtd;
-
-/// frr-k8s's word for all is well.
-pub(crate) const SUCCESS: &str = "success";
-/// What a result begins with otherwise.
-pub(crate) const FAILED: &str = "failed: ";
-
-/// Marks our objects, so that the cluster-manager can remove them with their node.
-pub(crate) const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "noverlay");
+use crate::node_state::{MANAGED_BY, Said};
 
 /// What was written is expected to be seen after this time, and is written again otherwise.
 pub(crate) const ECHO: Duration = Duration::from_secs(5);
@@ -49,18 +42,6 @@ const RELOAD_WAIT: Duration = Duration::from_secs(2);
 const LONGEST_RUNNING: usize = 1 << 20;
 /// The same for each of the two results.
 const LONGEST_RESULT: usize = 128 << 10;
-
-/// FRRNodeState's status; what is `None` stays as it is.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Said {
-    pub(crate) conversion: String,
-    pub(crate) reload: Option<String>,
-    pub(crate) running: Option<String>,
-    /// For the fabric guard. Unknown while the bootstrap file is invalid.
-    pub(crate) bootstrap_peers: Option<BTreeSet<Peer>>,
-    /// The file's objects, for the commands. Empty without a file.
-    pub(crate) bootstrap_copy: Option<String>,
-}
 
 /// What the configuration loop has to say; cheap to clone.
 #[derive(Debug, Clone, Default)]

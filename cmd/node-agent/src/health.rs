@@ -4,7 +4,7 @@
 //! Not here: the decision (`monitor`), NodeRoutes (`loops::api`).
 
 mod liveness;
-mod monitor;
+pub(crate) mod monitor;
 
 use std::sync::Arc;
 use std::time::Duration;

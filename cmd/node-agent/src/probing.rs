@@ -6,7 +6,7 @@
 mod confirmation;
 mod network;
 mod protocols;
-mod results;
+pub(crate) mod results;
 pub(crate) mod socket;
 mod targets;
 mod tunnels;

@@ -71,9 +71,9 @@ pub(crate) struct Sources {
     pub(crate) readiness: Readiness,
     pub(crate) mode: Mode,
     /// The latest results of the path probes.
-    pub(crate) probes: tokio::sync::watch::Sender<crate::probing::Results>,
+    pub(crate) probes: tokio::sync::watch::Sender<crate::probing::results::Results>,
     /// The state of the databases, of OVN's daemons and of the agent.
-    pub(crate) health: tokio::sync::watch::Sender<crate::health::Health>,
+    pub(crate) health: tokio::sync::watch::Sender<crate::health::monitor::Health>,
     /// Notified after an import has written routes or address sets.
     pub(crate) routes_written: Arc<tokio::sync::Notify>,
 }

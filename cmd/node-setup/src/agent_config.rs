@@ -10,9 +10,9 @@ use model::gateway::GatewayMode;
 use settings::{Daemon, Settings};
 
 use crate::bridge;
+use crate::options::Directories;
 use crate::system;
 use crate::uplink::steps::{Datapath, Kind, Record};
-use crate::vswitch::Directories;
 
 const HOST_PORTS: &str = "/proc/sys/net/ipv4/ip_local_port_range";
 /// The smallest SNAT port range that is worth using.

@@ -15,9 +15,9 @@ use serde_json::Value;
 
 use self::inspect::json;
 use crate::api_server::Cluster;
+use crate::options::{Directories, Host, Options};
 use crate::system::{self, command, log, output};
 use crate::uplink::steps::{Kind, Record, Step};
-use crate::vswitch::{Directories, Host, Options};
 use crate::{resolver, sysctls};
 
 fn record_path(directories: &Directories) -> PathBuf {

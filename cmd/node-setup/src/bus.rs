@@ -6,8 +6,8 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use serde_json::Value;
 
+use crate::options::Host;
 use crate::system::{command, output};
-use crate::vswitch::Host;
 
 /// `busctl` with its first arguments.
 pub(crate) fn request(host: &Host, words: &str) -> Result<Command> {

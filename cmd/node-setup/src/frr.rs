@@ -12,8 +12,8 @@ use anyhow::Result;
 use self::daemons::Daemons;
 use crate::bridge;
 use crate::children::{TICK, Termination};
+use crate::options::Directories;
 use crate::system::log;
-use crate::vswitch::Directories;
 
 pub(crate) fn run(directories: &Directories) -> Result<()> {
     let mut termination = Termination::watch()?;

@@ -11,6 +11,7 @@ mod children;
 mod database;
 mod frr;
 mod host_ports;
+mod options;
 mod plugin;
 mod resolver;
 mod sysctls;
@@ -41,17 +42,17 @@ enum Command {
         output: PathBuf,
     },
     /// Run ovsdb-server and ovs-vswitchd, and create the external bridge.
-    Openvswitch(vswitch::Options),
+    Openvswitch(options::Options),
     /// Remove the external bridge if no pod runs Open vSwitch. `openvswitch` starts this on the host.
     Guard(vswitch::guard::Options),
     /// Check that `openvswitch` in this container is working or is on standby.
-    Probe(vswitch::Directories),
+    Probe(options::Directories),
     /// Wait until the external bridge works.
-    WaitForBridge(vswitch::Directories),
+    WaitForBridge(options::Directories),
     /// Create or convert a database, then run ovsdb-server on it.
     Database(database::Options),
     /// Run the FRR daemons.
-    Frr(vswitch::Directories),
+    Frr(options::Directories),
     /// Run the FRR daemons on the host whenever no pod does.
     FrrStandby(frr::standby::Options),
     /// Check that FRR has loaded its configuration and established its BGP sessions.

@@ -9,9 +9,9 @@ use nix::net::if_::if_nametoindex;
 use serde_json::Value;
 
 use crate::bus;
+use crate::options::Host;
 use crate::system::{self, log, output};
 use crate::uplink::steps::Record;
-use crate::vswitch::Host;
 
 const SERVICE: &str = "org.freedesktop.resolve1";
 const MANAGER: &str = "/org/freedesktop/resolve1 org.freedesktop.resolve1.Manager";

@@ -9,7 +9,6 @@ mod flows;
 pub(crate) mod guard;
 pub(crate) mod handover;
 mod maintenance;
-mod options;
 mod startup;
 
 use std::time::Duration;
@@ -18,9 +17,9 @@ use anyhow::{Result, bail};
 
 use self::handover::Locks;
 use self::maintenance::Maintenance;
-pub(crate) use self::options::{Directories, Host, Options};
 use crate::bridge;
 use crate::children::{Children, TICK, Termination};
+use crate::options::{Directories, Options};
 use crate::system::{self, log, output};
 use crate::uplink::steps::Kind;
 

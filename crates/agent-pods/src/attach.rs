@@ -14,8 +14,8 @@ use crate::api::Publication;
 use crate::failures::AddError::{self, Ambiguous, Namespace};
 use crate::node::{Node, Records, is_gone};
 use crate::north::North;
+use crate::plugin::Plugin;
 use crate::port::{PodId, Port, Role};
-use crate::server::Plugin;
 use crate::switch::{OpenVswitch, State};
 use crate::{bandwidth, detach, layout, north, switch};
 

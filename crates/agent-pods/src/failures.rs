@@ -19,6 +19,11 @@ const MIN_SPAN: Duration = Duration::from_secs(10);
 /// Failures are forgotten after this time without another. It covers a request's timeouts and the kubelet's retry.
 const EXPIRY: Duration = Duration::from_secs(120);
 
+/// The error until the networks are known.
+pub(crate) fn starting() -> Failure {
+    Failure::try_again("the node-agent is not ready: it has not read its Node and networks yet")
+}
+
 /// A failed ADD, by what it implies for other pods.
 #[derive(Debug)]
 pub(crate) enum AddError {

@@ -24,6 +24,7 @@ mod locks;
 mod metrics;
 mod node;
 mod north;
+mod plugin;
 mod port;
 mod qos;
 mod server;

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 use crate::api::ApiServer;
 use crate::database::{CALL_TIMEOUT, Database};
-use crate::failures::Failures;
+use crate::failures::{Failures, starting};
 use crate::isolation::Admit;
 use crate::layer2::claims::Claims;
 use crate::listed::Listed;
@@ -138,11 +138,6 @@ impl Node {
         let detached = self.detached.lock().unwrap_or_else(PoisonError::into_inner);
         detached.iter().any(|other| other == uid)
     }
-}
-
-/// The error until the networks are known.
-pub(crate) fn starting() -> Failure {
-    Failure::try_again("the node-agent is not ready: it has not read its Node and networks yet")
 }
 
 /// The ports that either database records.

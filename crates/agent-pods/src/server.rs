@@ -6,16 +6,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cni_protocol::{Attachment, Code, Failure, MAX_MESSAGE, Reply, Request, encode};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{UnixListener, UnixStream};
-use tokio::time::{Instant, sleep, timeout};
+use cni_protocol::{Reply, Request};
+use tokio::net::UnixListener;
+use tokio::time::{Instant, sleep};
 
 use crate::node::Node;
+use crate::plugin::{Plugin, out_of_order};
 use crate::{attach, detach};
-
-/// How long the plugin may take to send a message.
-const PLUGIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Creates the socket, replacing that of an earlier process.
 pub(crate) fn listen(path: &Path) -> io::Result<UnixListener> {
@@ -80,64 +77,4 @@ async fn handle(node: Arc<Node>, mut plugin: Plugin) {
     let histogram = node.metrics.requests.with_label_values(&[command, label]);
     histogram.observe(start.elapsed().as_secs_f64());
     plugin.finish(&result.unwrap_or_else(Reply::Failed)).await;
-}
-
-/// The connection to one call of the plugin.
-pub(crate) struct Plugin(BufReader<UnixStream>);
-
-impl Plugin {
-    fn new(stream: UnixStream) -> Self {
-        Self(BufReader::new(stream))
-    }
-
-    /// Has the plugin create the veth pairs.
-    pub(crate) async fn create(&mut self, attachment: &Attachment) -> Result<(), Failure> {
-        let sent = self.send(&Reply::Attachment(attachment.clone())).await;
-        sent.map_err(|_| disconnected())?;
-        if self.receive().await? == Request::Connect {
-            Ok(())
-        } else {
-            Err(out_of_order())
-        }
-    }
-
-    /// Returns when the plugin closes the connection or sends something. It can be cancelled.
-    pub(crate) async fn closed(&mut self) -> Failure {
-        drop(self.0.fill_buf().await);
-        disconnected()
-    }
-
-    /// Sends the last reply. Later replies are discarded.
-    pub(crate) async fn finish(&mut self, reply: &Reply) {
-        drop(self.send(reply).await);
-        drop(self.0.shutdown().await);
-    }
-
-    async fn send(&mut self, reply: &Reply) -> io::Result<()> {
-        timeout(PLUGIN_TIMEOUT, self.0.write_all(&encode(reply)?)).await?
-    }
-
-    async fn receive(&mut self) -> Result<Request, Failure> {
-        let (mut line, mut limited) = (Vec::new(), (&mut self.0).take(MAX_MESSAGE));
-        let read = timeout(PLUGIN_TIMEOUT, limited.read_until(b'\n', &mut line)).await;
-        if read.is_err() {
-            let message = format!("the plugin sent nothing for {PLUGIN_TIMEOUT:?}");
-            return Err(Failure::try_again(message));
-        }
-        if line.is_empty() {
-            return Err(disconnected());
-        }
-        serde_json::from_slice(&line).map_err(|error| {
-            let message = format!("the node-agent cannot decode the request: {error}");
-            Failure::new(Code::DECODING, message)
-        })
-    }
-}
-
-fn disconnected() -> Failure {
-    Failure::try_again("the plugin closed the connection")
-}
-
-fn out_of_order() -> Failure {
-    Failure::new(Code::DECODING, "the plugin sent a request out of order")
 }

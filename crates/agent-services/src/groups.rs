@@ -12,7 +12,7 @@ use ovsdb::{
 use plan_services::Placement;
 use pod_network::Networks;
 
-use crate::north::hashed_uuid;
+use crate::row_ids::hashed_uuid;
 
 pub(crate) const GROUP: &str = "Load_Balancer_Group";
 pub(crate) const MEMBERS: &str = "load_balancer";

@@ -30,6 +30,7 @@ mod north;
 mod object;
 mod problems;
 mod remove;
+mod row_ids;
 mod stale;
 mod unrestricted;
 

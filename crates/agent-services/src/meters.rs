@@ -10,7 +10,7 @@ use pod_network::Networks;
 
 use crate::acls::{MARKER, is_managed};
 use crate::groups::{ROUTER, SWITCH};
-use crate::north::hashed_uuid;
+use crate::row_ids::hashed_uuid;
 
 pub(crate) const COPP: &str = "Copp";
 pub(crate) const METER: &str = "Meter";

@@ -16,10 +16,10 @@ use ovsdb::{
 };
 use plan_services::{Frontend, LoadBalancer, Placement, PodFilter, Protocol, keep_positions};
 use pod_network::{Networks, NodeNetwork};
-use sha2::{Digest, Sha256};
 
 use crate::acls::{self, ACL, MARKER};
 use crate::groups;
+use crate::row_ids::hashed_uuid;
 
 pub(crate) const LOAD_BALANCER: &str = "Load_Balancer";
 
@@ -29,12 +29,6 @@ pub(crate) fn monitor() -> Vec<MonitorTable> {
     let counters = MonitorTable::new("NB_Global", &["nb_cfg", "sb_cfg", "hv_cfg"]);
     let tables = [balancers, counters, acls::monitor()].into_iter();
     tables.chain(groups::monitor()).collect()
-}
-
-/// A UUID that depends only on `name`.
-pub(crate) fn hashed_uuid(name: &str) -> Uuid {
-    let digest = Sha256::digest(format!("noverlay services {name}"));
-    Uuid::version4(digest.first_chunk().copied().unwrap_or_default())
 }
 
 /// The common prefix of the UUIDs of a Service's rows. The last four bytes are the network ID, the protocol and the role.

@@ -11,7 +11,7 @@ use plan_services::{NodePorts, UNRESTRICTED_PORTS};
 use pod_network::Networks;
 
 use crate::acls::{MARKER, is_managed};
-use crate::north::hashed_uuid;
+use crate::row_ids::hashed_uuid;
 
 pub(crate) const GROUP: &str = "Port_Group";
 const PORT: &str = "Logical_Switch_Port";

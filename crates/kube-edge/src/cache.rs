@@ -14,135 +14,24 @@ use kube::{Api, Resource};
 use model::ObjectKey;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch as channel;
-use tokio::task::AbortHandle;
 
-use crate::installed::Unserved;
+use crate::installed::{Installed, Unserved};
 
+pub(crate) mod handle;
 mod health;
 mod item;
 pub mod relay;
 mod source;
 mod store;
 
+pub use handle::{Cache, Entry};
+use handle::{Changed, Inner, Watch};
 pub use health::broken_watches;
 use health::{Health, refusal};
 use item::Item;
 use source::{Collection, Text};
 use store::Store;
 pub use store::unreadable_objects;
-
-/// A decoded object with what writes need to know of it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Entry<T> {
-    /// `metadata.uid`.
-    pub uid: String,
-    /// `metadata.resourceVersion`. A change of it alone is no change.
-    pub version: String,
-    /// What it says.
-    pub value: T,
-}
-
-impl<T: PartialEq> Entry<T> {
-    /// The same object that says the same.
-    fn says(&self, other: &Self) -> bool {
-        self.uid == other.uid && self.value == other.value
-    }
-}
-
-#[derive(Debug)]
-struct Inner<T> {
-    map: BTreeMap<ObjectKey, Entry<T>>,
-    ready: bool,
-    /// Grows with every change.
-    revision: u64,
-    /// 403 or 404, with which the listing was refused the last time.
-    refused: Option<u16>,
-}
-
-/// The cache; cheap to clone. Its watch ends when the last clone is dropped.
-#[derive(Debug)]
-pub struct Cache<T> {
-    inner: Arc<RwLock<Inner<T>>>,
-    /// True from a failure of the watch to what shows that it works.
-    failing: channel::Receiver<bool>,
-    watch: Arc<Watch>,
-}
-
-impl<T> Clone for Cache<T> {
-    fn clone(&self) -> Self {
-        Self {
-            inner: Arc::clone(&self.inner),
-            failing: self.failing.clone(),
-            watch: Arc::clone(&self.watch),
-        }
-    }
-}
-
-/// The task that follows the watch.
-#[derive(Debug)]
-struct Watch(AbortHandle);
-
-impl Drop for Watch {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
-
-impl<T: Clone> Cache<T> {
-    /// True once the first listing is complete.
-    #[must_use]
-    pub fn ready(&self) -> bool {
-        self.inner
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .ready
-    }
-
-    /// 404 where the server has no such kind, 403 where it may not be listed; until a listing is complete.
-    #[must_use]
-    pub fn refused(&self) -> Option<u16> {
-        self.inner
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .refused
-    }
-
-    /// Whether the map may be old: the watch has failed, and has neither said anything since nor been silent for long enough.
-    #[must_use]
-    pub fn failing(&self) -> bool {
-        *self.failing.borrow()
-    }
-
-    /// Tells every change of [`Self::failing`].
-    pub(crate) fn failures(&self) -> channel::Receiver<bool> {
-        self.failing.clone()
-    }
-
-    /// Another number after every change of what objects say: whoever has made something of the map asks whether it is still
-    /// of this one.
-    #[must_use]
-    pub fn revision(&self) -> u64 {
-        self.inner
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .revision
-    }
-
-    /// Looks into the map.
-    pub fn with<R>(&self, f: impl FnOnce(&BTreeMap<ObjectKey, Entry<T>>) -> R) -> R {
-        f(&self
-            .inner
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .map)
-    }
-
-    /// One object.
-    #[must_use]
-    pub fn get(&self, key: &ObjectKey) -> Option<Entry<T>> {
-        self.with(|map| map.get(key).cloned())
-    }
-}
 
 /// Watches objects and keeps them decoded. `changed` is called after the map has the new state: with the key of a changed
 /// object, or with `None` when a first or repeated listing is complete, or is refused.
@@ -184,7 +73,7 @@ where
     start(api, selectors, unserved, decode, Some(unreadable), changed)
 }
 
-pub(crate) fn selecting(fields: Option<&str>) -> ListParams {
+fn selecting(fields: Option<&str>) -> ListParams {
     fields
         .into_iter()
         .fold(ListParams::default(), ListParams::fields)
@@ -205,7 +94,48 @@ where
     start(api, selectors, Unserved::new(None), decode, None, changed)
 }
 
-/// The same over any stream of watch events; `what` names it in the log.
+impl Installed {
+    /// Begins to watch the definitions, of which only the metadata are asked for.
+    #[must_use]
+    pub fn start(client: &kube::Client) -> Self {
+        Self::of(|changed| watch(Api::all(client.clone()), None, Self::version, changed))
+    }
+
+    /// [`watch`] of a kind that may not be installed: it is asked for again when its definition comes or changes.
+    pub fn watch<K, T>(
+        &self,
+        api: Api<K>,
+        fields: Option<&str>,
+        decode: impl Fn(&K) -> T + Send + 'static,
+        changed: impl Fn(Option<&ObjectKey>) + Send + 'static,
+    ) -> Cache<T>
+    where
+        K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
+        T: Clone + PartialEq + Send + Sync + 'static,
+    {
+        let unserved = self.unserved(api.resource_url());
+        start(api, selecting(fields), unserved, decode, None, changed)
+    }
+
+    /// Like [`Self::watch`], for the objects that a label selector matches.
+    pub fn watch_labeled<K, T>(
+        &self,
+        api: Api<K>,
+        labels: &str,
+        decode: impl Fn(&K) -> T + Send + 'static,
+        changed: impl Fn(Option<&ObjectKey>) + Send + 'static,
+    ) -> Cache<T>
+    where
+        K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
+        T: Clone + PartialEq + Send + Sync + 'static,
+    {
+        let unserved = self.unserved(api.resource_url());
+        let selectors = ListParams::default().labels(labels);
+        start(api, selectors, unserved, decode, None, changed)
+    }
+}
+
+/// Like [`watch`], over any stream of watch events; `what` names it in the log.
 pub fn follow<K, T>(
     what: String,
     stream: impl Stream<Item = Result<Event<K>, watcher::Error>> + Send + 'static,
@@ -243,7 +173,7 @@ where
     )
 }
 
-pub(crate) fn start<K, T>(
+fn start<K, T>(
     api: Api<K>,
     selectors: ListParams,
     unserved: Unserved,
@@ -301,9 +231,6 @@ fn map_event<A, B>(event: Event<A>, convert: impl FnOnce(A) -> B) -> Event<B> {
         Event::Delete(object) => Event::Delete(convert(object)),
     }
 }
-
-/// The `changed` callback of [`watch`].
-pub(crate) type Changed = Box<dyn Fn(Option<&ObjectKey>) + Send>;
 
 /// The state of the task that fills a cache.
 struct Follower<T> {

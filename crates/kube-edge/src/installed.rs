@@ -4,19 +4,17 @@
 //! Not here: schemas (`daemon::crds`); whether a kind is served, which only asking for it tells.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 use std::time::Duration;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::core::{ApiResource, PartialObjectMeta};
-use kube::{Api, Resource, ResourceExt};
+use kube::{Resource, ResourceExt};
 use model::ObjectKey;
 use reconcile::Backoff;
-use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::cache::{self, Cache, Changed};
+use crate::cache::handle::{Cache, Changed};
 
 /// Between attempts while nothing is known of definitions; grows to the second.
 const UNKNOWN: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(30));
@@ -39,14 +37,7 @@ pub struct Installed {
 }
 
 impl Installed {
-    /// Begins to watch the definitions, of which only the metadata are asked for.
-    #[must_use]
-    pub fn start(client: &kube::Client) -> Self {
-        let api: Api<PartialObjectMeta<CustomResourceDefinition>> = Api::all(client.clone());
-        Self::of(|changed| cache::watch(api, None, Self::version, changed))
-    }
-
-    fn of(cache: impl FnOnce(Changed) -> Cache<String>) -> Self {
+    pub(crate) fn of(cache: impl FnOnce(Changed) -> Cache<String>) -> Self {
         let (changed, changes) = watch::channel(());
         Self {
             definitions: cache(Box::new(move |_| changed.send_replace(()))),
@@ -54,49 +45,13 @@ impl Installed {
         }
     }
 
-    fn version(object: &PartialObjectMeta<CustomResourceDefinition>) -> String {
+    pub(crate) fn version(object: &PartialObjectMeta<CustomResourceDefinition>) -> String {
         object.resource_version().unwrap_or_default()
     }
 
-    /// [`cache::watch`] of a kind that may not be installed: it is asked for again when its definition comes or changes.
-    pub fn watch<K, T>(
-        &self,
-        api: Api<K>,
-        fields: Option<&str>,
-        decode: impl Fn(&K) -> T + Send + 'static,
-        changed: impl Fn(Option<&ObjectKey>) + Send + 'static,
-    ) -> Cache<T>
-    where
-        K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
-        T: Clone + PartialEq + Send + Sync + 'static,
-    {
-        let what = api.resource_url().to_owned();
-        let unserved = Unserved::new(name(&what).map(|name| (self.clone(), name)));
-        cache::start(
-            api,
-            cache::selecting(fields),
-            unserved,
-            decode,
-            None,
-            changed,
-        )
-    }
-
-    /// Like [`Self::watch`], for the objects that a label selector matches.
-    pub fn watch_labeled<K, T>(
-        &self,
-        api: Api<K>,
-        labels: &str,
-        decode: impl Fn(&K) -> T + Send + 'static,
-        changed: impl Fn(Option<&ObjectKey>) + Send + 'static,
-    ) -> Cache<T>
-    where
-        K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
-        T: Clone + PartialEq + Send + Sync + 'static,
-    {
-        let unserved = Unserved::new(name(api.resource_url()).map(|name| (self.clone(), name)));
-        let selectors = kube::api::ListParams::default().labels(labels);
-        cache::start(api, selectors, unserved, decode, None, changed)
+    /// The wait for the kind at `url` while the API server does not serve it.
+    pub(crate) fn unserved(&self, url: &str) -> Unserved {
+        Unserved::new(name(url).map(|name| (self.clone(), name)))
     }
 
     /// Whether the API server is known to have no definition of a kind: then there are no objects of it.

@@ -6,11 +6,13 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::lease::RENEW_DEADLINE;
+/// How long leadership lasts after a renewal was sent.
+pub(crate) const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 
 /// One time of leading, counted from 1 since the start of this process.
 pub type Term = u64;
@@ -55,7 +57,7 @@ impl Leadership {
         Self::default()
     }
 
-    /// True while the last renewal was sent less than [`RENEW_DEADLINE`] ago.
+    /// True while the last renewal was sent less than [`crate::lease::RENEW_DEADLINE`] ago.
     #[must_use]
     pub fn leads(&self) -> bool {
         self.state.borrow().leads()

@@ -19,12 +19,12 @@ use kube::api::PostParams;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::leadership::Leadership;
+use crate::leadership::{self, Leadership};
 
 /// How long a lease lives without renewal.
 pub const DURATION: Duration = Duration::from_secs(15);
 /// A leader whose last renewal was sent so long ago leads no longer, whether or not it knows.
-pub const RENEW_DEADLINE: Duration = Duration::from_secs(10);
+pub const RENEW_DEADLINE: Duration = leadership::RENEW_DEADLINE;
 /// From one attempt to the next.
 pub const RETRY: Duration = Duration::from_secs(2);
 

@@ -17,7 +17,7 @@ use crate::client::CALL_DEADLINE;
 use crate::leadership::Leadership;
 use crate::outcome::{Observer, Outcome};
 
-mod error;
+pub(crate) mod error;
 mod status;
 
 pub use self::error::WriteError;

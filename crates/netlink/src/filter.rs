@@ -6,7 +6,7 @@ use netlink_sys::protocols::NETLINK_NETFILTER;
 use netlink_sys::{AsyncSocket, AsyncSocketExt, SocketAddr, TokioSocket};
 
 use crate::message;
-use crate::watch::WatchError;
+use crate::watch::error::WatchError;
 
 /// `NFNLGRP_NFTABLES`.
 const GROUP: u32 = 7;

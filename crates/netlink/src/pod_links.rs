@@ -6,7 +6,7 @@ use netlink_sys::protocols::NETLINK_ROUTE;
 use netlink_sys::{AsyncSocket, AsyncSocketExt, SocketAddr, TokioSocket};
 
 use crate::message;
-use crate::watch::WatchError;
+use crate::watch::error::WatchError;
 
 const RTNLGRP_LINK: u32 = 1;
 const RTM_DELLINK: u16 = 17;

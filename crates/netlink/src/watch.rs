@@ -3,6 +3,8 @@
 //! tell all about routes (links, nexthop objects, addresses, IPv6 routes without one, too many of them), the hints say so.
 //! Not here: state; the kernel lets routes go without an event of theirs, so events alone are none.
 
+pub(crate) mod error;
+
 use netlink_sys::protocols::NETLINK_ROUTE;
 use netlink_sys::{AsyncSocket, AsyncSocketExt, Socket, SocketAddr, TokioSocket};
 use nix::sys::socket::{setsockopt, sockopt};
@@ -10,6 +12,7 @@ use nix::sys::socket::{setsockopt, sockopt};
 use model::Prefix;
 use model::route::{Hints, PROTOCOL_BGP, RouteChange, RouteEvent, TableId};
 
+pub use self::error::WatchError;
 use crate::message::{self, DEL_ROUTE, NEW_ROUTE};
 
 /// Receive buffer that is asked for, bytes: about 40,000 route events fit in.
@@ -35,11 +38,6 @@ const DONT_WAIT: i32 = 0x40;
 const REPLACE: u16 = 0x100;
 /// So many datagrams are taken at once, unless something was lost; under endless churn the rest is for the next call.
 const AT_ONCE: usize = 20_000;
-
-/// Why there is no subscription.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot subscribe to kernel events")]
-pub struct WatchError(#[source] pub(crate) std::io::Error);
 
 /// What changed since the last call.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

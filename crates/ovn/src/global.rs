@@ -8,8 +8,6 @@ use std::collections::BTreeMap;
 use model::nb::{CT_INV_MATCH, CT_INV_MATCH_OURS, CtInvMatch};
 use ovsdb::{AccessError, Condition, Datum, MonitorTable, Mutation, Replica, Transaction};
 
-use crate::north::DATABASE;
-
 pub(crate) const TABLE: &str = "NB_Global";
 /// What we write.
 const OFF: &str = "false";
@@ -29,7 +27,7 @@ pub fn transaction(
     replica: &Replica,
     wanted: CtInvMatch,
 ) -> Result<(Transaction, Option<String>), AccessError> {
-    let mut transaction = Transaction::new(DATABASE);
+    let mut transaction = Transaction::new(crate::NORTHBOUND);
     let Some((row, record)) = replica.table(TABLE)?.iter().next() else {
         return Ok((transaction, None));
     };

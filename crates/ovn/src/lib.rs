@@ -13,3 +13,5 @@ pub mod south;
 pub mod switch;
 
 pub use encode::EncodeError;
+
+const NORTHBOUND: &str = "OVN_Northbound";

@@ -40,7 +40,7 @@ pub use self::tunnels::has_transit_switch;
 use crate::columns::{children, columns, decode as decode_columns, optional_columns};
 
 /// Name of the database.
-pub const DATABASE: &str = "OVN_Northbound";
+pub const DATABASE: &str = crate::NORTHBOUND;
 
 /// What to follow: the tables and columns that plans use, and the references from parents to children.
 #[must_use]

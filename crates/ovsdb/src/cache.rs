@@ -8,6 +8,7 @@
 
 mod layout;
 mod record;
+mod shared_maps;
 mod updates;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -15,7 +16,8 @@ use std::sync::Arc;
 
 pub use self::layout::{TableLayout, Tables};
 pub use self::record::Record;
-use self::updates::{RowUpdate, SharedMaps, TableUpdate};
+use self::shared_maps::SharedMaps;
+use self::updates::{RowUpdate, TableUpdate};
 use crate::notation::{AccessError, TypeError, Uuid};
 
 /// How many changed rows are remembered; who asks about older ones is asked to look at everything.

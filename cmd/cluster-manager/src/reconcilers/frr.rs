@@ -7,7 +7,6 @@ use std::sync::Arc;
 use model::NodeName;
 use model::frr::FrrConfiguration;
 use plan_cluster::{RA_KEY, generated};
-use serde_json::Value;
 
 use super::ClusterReconciler;
 use super::writes::{Job, What};
@@ -41,9 +40,4 @@ impl ClusterReconciler {
 pub(super) fn node_of(object: &FrrConfiguration) -> Option<NodeName> {
     let identity = object.annotations.get(RA_KEY)?;
     identity.split('/').nth(2).map(NodeName::from)
-}
-
-/// The object as the body of an apply.
-pub(super) fn body(object: &FrrConfiguration) -> Value {
-    serde_json::to_value(api::audience::labeled(object)).unwrap_or_default()
 }

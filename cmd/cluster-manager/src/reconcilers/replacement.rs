@@ -21,8 +21,8 @@ use plan_cluster::{World, fabric};
 use telemetry::Chain;
 
 use super::ClusterReconciler;
-use super::frr::{body, node_of};
-use super::writes::{Done, Job, What};
+use super::frr::node_of;
+use super::writes::{Done, Job, What, body};
 use crate::key::Key;
 
 /// New objects, and the deletions that wait for them.

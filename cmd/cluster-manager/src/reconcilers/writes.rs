@@ -351,10 +351,7 @@ where
             let applied = writer.apply_only::<K>(&job.key, only, body.clone());
             applied.await
         }
-        What::Configure(object) => {
-            let body = super::frr::body(object);
-            writer.apply::<K>(&job.key, None, body).await
-        }
+        What::Configure(object) => writer.apply::<K>(&job.key, None, body(object)).await,
         What::Delete { uid } => writer.delete::<K>(&job.key, uid).await,
         What::Release {
             uid,
@@ -380,6 +377,11 @@ where
             writer.remove_label::<K>(&job.key, only, label).await
         }
     }
+}
+
+/// The object as the body of an apply.
+pub(super) fn body(object: &FrrConfiguration) -> Value {
+    serde_json::to_value(api::audience::labeled(object)).unwrap_or_default()
 }
 
 #[cfg(test)]

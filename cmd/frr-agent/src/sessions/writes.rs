@@ -18,7 +18,8 @@ use telemetry::Chain;
 use tokio::time::Instant;
 
 use crate::caches::SessionReport;
-use crate::report::{MANAGED_BY, RECONNECT};
+use crate::node_state::MANAGED_BY;
+use crate::report::RECONNECT;
 
 /// Writes that are under way together.
 const AT_ONCE: usize = 8;

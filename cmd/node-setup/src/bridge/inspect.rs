@@ -8,10 +8,10 @@ use anyhow::{Context, Result, anyhow};
 use serde::de::DeserializeOwned;
 
 use crate::api_server::Cluster;
+use crate::options::{Host, Options};
 use crate::system::{self, command, log, output};
 use crate::uplink::steps::{Datapath, Kind, Record};
 use crate::uplink::{Link, Route, Uplink};
-use crate::vswitch::{Host, Options};
 use crate::{bus, resolver, sysctls};
 
 /// The bridge to create.

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 
-use super::Directories;
+use crate::options::Directories;
 use crate::system::{self, log, output};
 
 pub(super) const INTEGRATION_BRIDGE: &str = "br-int";

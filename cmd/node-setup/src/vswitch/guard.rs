@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use super::Host;
 use super::handover::{Locks, acquired};
+use crate::options::Host;
 use crate::system::{self, log, output};
 use crate::{bridge, bus};
 

@@ -7,7 +7,7 @@ use anyhow::Result;
 use model::names::is_management_device;
 use nix::net::if_::{if_nameindex, if_nametoindex};
 
-use super::{Directories, Options};
+use crate::options::{Directories, Options};
 use crate::sysctls::{self, multipath};
 use crate::system::{self, command, log, output};
 use crate::uplink::steps::{Datapath, Kind, Record};

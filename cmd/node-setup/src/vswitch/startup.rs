@@ -11,9 +11,10 @@ use nix::net::if_::if_nametoindex;
 
 use super::flows::{self, INTEGRATION_BRIDGE};
 use super::handover::Locks;
-use super::{Options, guard, maintenance};
+use super::{guard, maintenance};
 use crate::bridge::inspect;
 use crate::children::Children;
+use crate::options::Options;
 use crate::sysctls::multipath;
 use crate::system::{self, command, log, output};
 use crate::uplink::Uplink;

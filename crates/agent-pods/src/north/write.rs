@@ -163,7 +163,7 @@ impl<'a> Batch<'a> {
     }
 
     fn locate(&self, port: &Port) -> Result<(&'a NodeNetwork, &'a Switch), Failure> {
-        let networks = self.networks.ok_or_else(crate::node::starting)?;
+        let networks = self.networks.ok_or_else(crate::failures::starting)?;
         let network = layout::built(networks, &port.network)?;
         Ok((network, self.view.switch(network)?))
     }

@@ -5,6 +5,7 @@ use kube::runtime::watcher::{self, Event};
 use tokio::time::Instant;
 
 use super::*;
+use crate::cache;
 
 type Meta = PartialObjectMeta<CustomResourceDefinition>;
 type Said = Result<Event<Meta>, watcher::Error>;

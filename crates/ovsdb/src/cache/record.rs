@@ -9,7 +9,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use super::layout::TableLayout;
-use super::updates::SharedMaps;
+use super::shared_maps::SharedMaps;
 use crate::notation::{AccessError, Atom, Datum, FromDatum, Parts, TypeError};
 
 /// The monitored columns of one row.

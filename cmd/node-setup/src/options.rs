@@ -13,7 +13,7 @@ use crate::uplink::steps::{Datapath, Kind};
 pub(crate) struct Directories {
     /// The host's directory for the sockets of Open vSwitch.
     #[arg(long, default_value = "/var/run/openvswitch")]
-    pub(super) run_dir: PathBuf,
+    pub(crate) run_dir: PathBuf,
     /// A writable directory that only this pod uses.
     #[arg(long, default_value = "/tmp")]
     pod_dir: PathBuf,
@@ -25,7 +25,7 @@ impl Directories {
         self.run_dir.join("noverlay")
     }
 
-    pub(super) fn role_file(&self) -> PathBuf {
+    pub(crate) fn role_file(&self) -> PathBuf {
         self.pod_dir.join("role")
     }
 
@@ -41,7 +41,7 @@ impl Directories {
 pub(crate) struct Options {
     /// The name of this node's Node object.
     #[arg(long)]
-    pub(super) node: String,
+    pub(crate) node: String,
     /// The Node's addresses, separated by commas. The interface that has the first one becomes the uplink.
     #[arg(long, required = true, value_delimiter = ',')]
     pub(crate) node_ips: Vec<IpAddr>,
@@ -59,10 +59,10 @@ pub(crate) struct Options {
     pub(crate) check_timeout: u64,
     /// Seconds to wait for a replacement pod after SIGTERM, before the bridge is removed.
     #[arg(long, default_value_t = 20)]
-    pub(super) successor_timeout: u64,
+    pub(crate) successor_timeout: u64,
     /// The configuration database.
     #[arg(long, default_value = "/var/lib/openvswitch/conf.db")]
-    pub(super) database: PathBuf,
+    pub(crate) database: PathBuf,
     /// The interface to move to the bridge. Default: the one with the first node address.
     #[arg(long)]
     pub(crate) uplink: Option<String>,
@@ -74,7 +74,7 @@ pub(crate) struct Options {
     force_move: bool,
     /// A directory that has the same path on the host. With it, a systemd unit removes the bridge if this container is killed.
     #[arg(long, requires = "system_bus")]
-    pub(super) guard_dir: Option<PathBuf>,
+    pub(crate) guard_dir: Option<PathBuf>,
     /// The file that receives a fatal error, for the pod's status.
     #[arg(long)]
     termination_log: Option<PathBuf>,
@@ -105,7 +105,7 @@ impl Options {
     }
 
     /// Exists beside the database until the uplink has moved for the first time.
-    pub(super) fn never_moved(&self) -> PathBuf {
+    pub(crate) fn never_moved(&self) -> PathBuf {
         with_suffix(&self.database, ".never-moved")
     }
 
