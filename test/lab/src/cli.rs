@@ -28,8 +28,8 @@ use crate::state::{Lab, Places, text};
 use crate::up::{Steps, Wanted, own_folder, up};
 use crate::values::Values;
 use crate::{
-    beside, daemons, dataplane, down, failover, faults, frr_k8s, measure, membership,
-    object_to_route, ovn_kubernetes, proof, report, status, supervisor,
+    beside, daemons, down, failover, faults, frr_k8s, measure, membership, object_to_route,
+    ovn_kubernetes, proof, report, status, supervisor,
 };
 
 #[derive(Parser)]
@@ -164,12 +164,6 @@ enum Cmd {
         /// Number of runs for --object-to-route.
         #[arg(long, default_value_t = 20)]
         runs: usize,
-    },
-    /// Measure throughput, CPU cost, latency and header overhead between pods on two nodes.
-    #[command(after_help = "Example:\n  hack/lab dataplane")]
-    Dataplane {
-        #[command(flatten)]
-        wanted: dataplane::Measure,
     },
     /// Inject failures under pod traffic and report the longest outage. Exits with 1 if an event fails.
     #[command(after_help = failover::help())]
@@ -343,7 +337,6 @@ pub(crate) fn run() -> Result<bool> {
         let has_no_records = matches!(
             command,
             Cmd::Measure { .. }
-                | Cmd::Dataplane { .. }
                 | Cmd::Pod { .. }
                 | Cmd::LoadImage { .. }
                 | Cmd::Kubectl { .. }
@@ -458,7 +451,6 @@ pub(crate) fn run() -> Result<bool> {
             object_to_route::print(&Lab::running(&name)?, runs)
         }
         Cmd::Measure { seconds, .. } => measure::print(&Lab::running(&name)?, seconds),
-        Cmd::Dataplane { wanted } => dataplane::print(&name, &wanted),
         Cmd::Failover { wanted } => locked(&name, |lab| failover::demonstrate(lab, &wanted)),
         Cmd::Faults { options } => locked(&name, |lab| faults::run(lab, &options)),
         Cmd::Soak { options } => locked(&name, |lab| faults::soak::run(lab, &options)),

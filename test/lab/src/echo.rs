@@ -12,7 +12,6 @@ use anyhow::{Context, Result, bail};
 use socket2::{Domain, Socket, Type};
 
 use crate::netns::inside;
-use crate::run::now;
 
 /// Where the servers listen, with TCP and UDP.
 pub(crate) const PORT: u16 = 7007;
@@ -87,28 +86,6 @@ pub(crate) fn udp(namespace: &str, to: IpAddr) -> Result<SocketAddr> {
             }
         }
         bail!("no answer to 3 packets")
-    })
-}
-
-/// How long each of so many exchanges with the server at `to` takes, one after the other over one socket. More than one in a
-/// hundred without an answer is an error.
-pub(crate) fn round_trips(namespace: &str, to: IpAddr, count: u32) -> Result<Vec<Duration>> {
-    inside(namespace, || {
-        let socket = asking(0, (to, PORT))?;
-        let mut buffer = [0; 64];
-        let mut all = Vec::new();
-        for _ in 0..count {
-            let start = now();
-            socket.send(b"?")?;
-            if socket.recv(&mut buffer).is_ok() {
-                all.push(start.elapsed());
-            }
-        }
-        let answered = u32::try_from(all.len())?;
-        if answered < count - count / 100 {
-            bail!("{answered} of {count} packets were answered");
-        }
-        Ok(all)
     })
 }
 

@@ -11,7 +11,6 @@ mod cli;
 mod cni_overlay;
 mod container;
 mod daemons;
-mod dataplane;
 mod down;
 mod echo;
 mod example;

@@ -191,7 +191,7 @@ fn probes_and_the_page_name_the_ports_that_the_daemons_listen_on() {
     }
 }
 
-/// A node has the host port for one pod, so an old one has to go first. `hack/rollout` shows it with the real controllers.
+/// A node has the host port for one pod, so an old one has to go first.
 #[test]
 fn a_rollout_needs_no_spare_node() {
     let Some(tools) = tools() else { return };

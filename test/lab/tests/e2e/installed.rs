@@ -1,7 +1,7 @@
 //! The commands of docs/install.md against a lab's API server and daemons.
 //! In: the page's blocks. Out: daemons that work with the ConfigMap, roles and admission policies that the commands made.
 //! The test stands in for the kubelet: it restarts the daemons with that ConfigMap, and the agents with tokens bound to their nodes.
-//! Not here: `kubectl rollout` (there are no pods: `hack/rollout`); a first installation, OpenShift and removal (test/kube).
+//! Not here: `kubectl rollout` (there are no pods); a first installation, OpenShift and removal (test/kube).
 #![expect(
     clippy::indexing_slicing,
     reason = "what is not in a document is null, and then compared"
