@@ -55,10 +55,7 @@ pub(crate) async fn read(site: &Site, flows: &[Flow]) -> Result<(Host, BTreeSet<
         tracing::debug!(%error, "cannot read the firewall");
         Firewall::default()
     });
-    host.dropping = firewall
-        .drop_policies(site.default_subnets(), Some(DEVICE_PREFIX))
-        .inspect_err(|error| tracing::debug!(%error, "cannot read the forward chains"))
-        .unwrap_or_default();
+    host.dropping = firewall.drop_policies(site.default_subnets(), Some(DEVICE_PREFIX));
     for &(address, slot, subnet) in flows {
         if let Some(rule) = firewall.drop_rule(subnet, &slot.device(), host.uplink(address)) {
             host.drop_rules.insert(address, (rule, subnet));

@@ -14,7 +14,9 @@ use crate::nft::command::NftError;
 pub async fn dropping_forwarded(
     subnets: &[Prefix],
 ) -> Result<Vec<(String, Vec<Prefix>)>, NftError> {
-    Firewall::read_forward().await?.drop_policies(subnets, None)
+    let firewall = Firewall::read_forward().await?;
+    firewall.knows_policies()?;
+    Ok(firewall.drop_policies(subnets, None))
 }
 
 /// Finds a forward rule that drops all of a subnet's external traffic.
@@ -30,10 +32,15 @@ pub mod forward_rules {
         /// Reads them.
         ///
         /// # Errors
-        /// If nft cannot list the chains.
+        /// If nft cannot list the chains or a table.
         #[deprecated(note = "use `Firewall::read_forward`")]
         pub async fn read() -> Result<Self, NftError> {
-            Firewall::read_forward().await.map(Self)
+            let firewall = Firewall::read_forward().await?;
+            let mut failures = firewall.unreadable().into_iter();
+            match failures.find(|text| text.starts_with("nftables")) {
+                Some(text) => Err(NftError::Failed(text)),
+                None => Ok(Self(firewall)),
+            }
         }
 
         /// Names the rule that drops every new connection from `subnet` on `device`, or every reply.

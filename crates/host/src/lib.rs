@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use model::ovs::{COOKIE, Flow};
 use reconcile::Backoff;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::net::UnixStream;
 use tokio::process::{Child, ChildStderr, ChildStdout, Command};
 
@@ -220,24 +220,8 @@ impl BridgeControl {
         if matches!(verb, "replace-flows" | "add-flows") {
             command.arg("--bundle");
         }
-        let mut child = command
-            .arg(verb)
-            .arg(self.target(bridge))
-            .args(arguments)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()
-            .map_err(FlowError::Run)?;
-        let stdin = child.stdin.take();
-        let whole = async {
-            if let Some(mut stdin) = stdin {
-                // A broken pipe means that it ended early; its own words tell why.
-                drop(stdin.write_all(text.as_bytes()).await);
-            }
-            child.wait_with_output().await
-        };
+        command.arg(verb).arg(self.target(bridge)).args(arguments);
+        let whole = nft::command::output(&mut command, text);
         let output = tokio::time::timeout(DEADLINE, whole)
             .await
             .map_err(|_| FlowError::Deadline {

@@ -67,12 +67,12 @@ impl Host {
         } else if !has_route && self.link_routes(address).is_empty() {
             format!("it has no usable IP{version} default route")
         } else if let Some((rule, subnet)) = self.drop_rules.get(&address) {
-            format!("the nftables rule {rule} drops the external traffic of {subnet}")
+            format!("the firewall rule {rule} drops the external traffic of {subnet}")
         } else {
             self.dropping.iter().find_map(|(chain, subnets)| {
                 let subnet = subnets.iter().find(|subnet| subnet.family() == family)?;
                 Some(format!(
-                    "the nftables chain {chain} has the policy drop, and does not accept {subnet}"
+                    "the firewall chain {chain} has the policy drop, and does not accept {subnet}"
                 ))
             })?
         };

@@ -42,7 +42,10 @@ async fn inspect(requests: &ByNetwork<Request>) -> ByNetwork<Findings> {
     let dropping = match held {
         Ok(_) => Firewall::read_forward()
             .await
-            .and_then(|firewall| firewall.drop_policies(&subnets, None))
+            .and_then(|all| {
+                all.knows_policies()
+                    .map(|()| all.drop_policies(&subnets, None))
+            })
             .map_err(text),
         Err(_) => Ok(Vec::new()),
     };

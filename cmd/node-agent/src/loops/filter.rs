@@ -64,13 +64,17 @@ impl FilterReconciler {
         }
         let mut dropped = Dropped::new();
         let firewall = Firewall::read_forward().await?;
-        for (chain, lacking) in firewall.drop_policies(&subnets, None)? {
+        for (chain, lacking) in firewall.drop_policies(&subnets, None) {
             for (network, inputs) in &plan.learn {
                 if let Some(text) = drops_forwarded(&chain, &lacking, &inputs.scope.cluster_subnets)
                 {
                     dropped.entry(network.clone()).or_insert(text);
                 }
             }
+        }
+        // An unreadable table must neither hide a finding nor clear the last one.
+        if dropped.is_empty() {
+            firewall.knows_policies()?;
         }
         Ok(dropped)
     }

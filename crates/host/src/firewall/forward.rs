@@ -33,25 +33,22 @@ impl Firewall {
     /// The forward chains whose policy is drop, each with the subnets that it does not accept unconditionally in both directions.
     ///
     /// If `devices` is set, a table is left out if it accepts the devices with that prefix by a wildcard.
-    ///
-    /// # Errors
-    /// If a table that may have such a chain could not be read.
+    /// So is a table that could not be read, which [`Self::knows_policies`] reports.
+    #[must_use]
     pub fn drop_policies(
         &self,
         subnets: &[Prefix],
         devices: Option<&str>,
-    ) -> Result<Vec<(String, Vec<Prefix>)>, NftError> {
+    ) -> Vec<(String, Vec<Prefix>)> {
         let mut found = Vec::new();
         for table in &self.tables {
-            let chains = Vec::from_iter(table.hooks.iter().filter(|chain| drops_forwarded(chain)));
-            if table.listing.is_null() && (table.saved.is_some() || !chains.is_empty()) {
-                let invalid = || format!("invalid JSON for table {}", table.label());
-                return Err(NftError::Failed(table.failure().unwrap_or_else(invalid)));
-            }
-            if devices.is_some_and(|prefix| table.accepts_devices(prefix)) {
+            if table.listing.is_null()
+                || devices.is_some_and(|prefix| table.accepts_devices(prefix))
+            {
                 continue;
             }
-            for name in chains.into_iter().map(|chain| text(chain, "name")) {
+            let chains = table.hooks.iter().filter(|chain| drops_forwarded(chain));
+            for name in chains.map(|chain| text(chain, "name")) {
                 let lacking = Vec::from_iter(
                     subnets
                         .iter()
@@ -63,7 +60,23 @@ impl Firewall {
                 }
             }
         }
-        Ok(found)
+        found
+    }
+
+    /// Whether [`Self::drop_policies`] is complete.
+    ///
+    /// # Errors
+    /// If a table that may have a drop policy could not be read.
+    pub fn knows_policies(&self) -> Result<(), NftError> {
+        let mut unread = self.tables.iter().filter(|table| table.listing.is_null());
+        match unread.find(|table| table.saved.is_some() || table.hooks.iter().any(drops_forwarded))
+        {
+            Some(table) => {
+                let invalid = || format!("invalid JSON for table {}", table.label());
+                Err(NftError::Failed(table.failure().unwrap_or_else(invalid)))
+            }
+            None => Ok(()),
+        }
     }
 
     /// Names the rule that drops every new connection from `subnet` on `device`, or every reply.

@@ -17,6 +17,8 @@ pub(super) struct Saved {
     pub(super) family: Family,
     /// Empty if the table could not be read.
     pub(super) text: String,
+    /// Why it could not be read.
+    pub(super) error: Option<String>,
 }
 
 pub(super) fn legacy_tables(family: Family) -> String {
@@ -39,14 +41,32 @@ impl Saved {
     /// Reads a table with one of [`NFT`] and [`LEGACY`]. Reading a legacy table that does not exist would create it.
     pub(super) async fn read([v4, v6]: [&'static str; 2], family: Family, table: &str) -> Self {
         let command = if family == Family::V4 { v4 } else { v6 };
-        let text = run_program(&format!("{command}-save"), &["-t", table], None).await;
+        let (text, error) = match run_program(&format!("{command}-save"), &["-t", table], None)
+            .await
+        {
+            Ok(text) if text.contains("\nCOMMIT") => (text, None),
+            Ok(_) => (
+                String::new(),
+                Some("it printed no table, as it does without the capability NET_RAW".to_owned()),
+            ),
+            Err(NftError::Failed(message)) => (
+                String::new(),
+                Some(format!("{message}; it needs the capability NET_RAW")),
+            ),
+            Err(error) => (
+                String::new(),
+                Some(
+                    std::error::Error::source(&error)
+                        .unwrap_or(&error)
+                        .to_string(),
+                ),
+            ),
+        };
         Self {
             command,
             family,
-            text: text
-                .ok()
-                .filter(|text| text.contains("\nCOMMIT"))
-                .unwrap_or_default(),
+            text,
+            error,
         }
     }
 

@@ -10,6 +10,7 @@ fn saved(policy: &str, rules: &str) -> Saved {
         command: "iptables-nft",
         family: Family::V4,
         text,
+        error: None,
     }
 }
 

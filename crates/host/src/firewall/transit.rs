@@ -66,15 +66,15 @@ pub async fn chain_for_forwarded() -> Result<Option<String>, NftError> {
     {
         return Err(NftError::Failed(error));
     }
-    let mut chains =
-        Vec::from_iter(objects(&firewall.chains, "chain").filter(|chain| is_transit(chain)));
-    chains.sort_by_key(|chain| table_of(chain));
-    let harmful = chains.into_iter().find(|chain| {
-        let mut tables = firewall.tables.iter().filter(|table| table.saved.is_none());
-        !tables.any(|table| {
-            (&*table.family, &*table.name) == table_of(chain) && only_accepts(&table.listing, chain)
+    let own = firewall.tables.iter().filter(|table| table.saved.is_none());
+    let harmful = own
+        .flat_map(|table| {
+            table
+                .hooks
+                .iter()
+                .filter(|chain| is_transit(chain) && !only_accepts(&table.listing, chain))
         })
-    });
+        .min_by_key(|chain| table_of(chain));
     let legacy = firewall.tables.iter().find_map(|table| {
         let chain = match table.saved.as_ref()?.text.as_str() {
             "" => "FORWARD",

@@ -78,7 +78,7 @@ impl Table {
         let listing = translate::listing(&saved.text, saved.family);
         let hooks = objects(&listing, "chain").cloned().collect();
         let mut table = Self::new((protocol(saved.family), name), hooks, listing);
-        if saved.text.is_empty() {
+        if saved.error.is_some() {
             table.listing = Value::Null;
         }
         table.saved = Some(saved);
@@ -93,13 +93,11 @@ impl Table {
 
     /// The table's name with the reason, if the command that lists it failed.
     pub(super) fn failure(&self) -> Option<String> {
-        let name = &self.name;
-        match &self.saved {
-            Some(Saved { command, text, .. }) => text.is_empty().then(|| {
-                format!("{command} table {name:?}: {command}-save failed; it needs the capability NET_RAW")
-            }),
-            None => Some(format!("nftables table {} {name:?}: {}", self.family, self.error.as_ref()?)),
-        }
+        let (owner, error) = match &self.saved {
+            Some(saved) => (format!("{} table", saved.command), &saved.error),
+            None => (format!("nftables table {}", self.family), &self.error),
+        };
+        Some(format!("{owner} {:?}: {}", self.name, error.as_ref()?))
     }
 
     /// Whether the rules are known, and the table is not dormant.

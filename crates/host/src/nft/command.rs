@@ -1,6 +1,6 @@
 //! Runs nft or another packet filter command with a deadline.
 
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use model::Family;
@@ -43,23 +43,8 @@ pub(crate) async fn run_program(
     arguments: &[&str],
     input: Option<String>,
 ) -> Result<String, NftError> {
-    let mut child = Command::new(program)
-        .args(arguments)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()
-        .map_err(NftError::Run)?;
-    let stdin = child.stdin.take();
-    let whole = async {
-        if let Some(mut stdin) = stdin {
-            // A broken pipe means that it ended early; its own words tell why.
-            let text = input.unwrap_or_default();
-            drop(stdin.write_all(text.as_bytes()).await);
-        }
-        child.wait_with_output().await
-    };
+    let mut command = Command::new(program);
+    let whole = output(command.args(arguments), input.unwrap_or_default());
     let output = tokio::time::timeout(DEADLINE, whole)
         .await
         .map_err(|_| NftError::Deadline)?
@@ -73,4 +58,15 @@ pub(crate) async fn run_program(
             said => said.replace('\n', "; "),
         }))
     }
+}
+
+/// Runs a command with this standard input. It is killed if the future is dropped.
+pub(crate) async fn output(command: &mut Command, input: String) -> std::io::Result<Output> {
+    let piped = command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut child = piped.stderr(Stdio::piped()).kill_on_drop(true).spawn()?;
+    if let Some(mut stdin) = child.stdin.take() {
+        // A broken pipe means that it ended early; its own words tell why.
+        drop(stdin.write_all(input.as_bytes()).await);
+    }
+    child.wait_with_output().await
 }

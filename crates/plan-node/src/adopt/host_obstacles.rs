@@ -30,7 +30,7 @@ pub fn drops_forwarded(chain: &str, lacking: &[Prefix], own: &[Prefix]) -> Optio
     let of_it: Vec<String> = of_it.map(ToString::to_string).collect();
     (!of_it.is_empty()).then(|| {
         format!(
-            "nftables chain {chain} drops forwarded traffic; add rules that accept all traffic to and from {}",
+            "firewall chain {chain} drops forwarded traffic; add rules that accept all traffic to and from {}",
             of_it.join(", ")
         )
     })

@@ -76,7 +76,7 @@ fn of_host(findings: &Findings, subnets: &[Prefix]) -> Option<Unbuilt> {
         (None, Err(error), _) => refusal(
             "PacketFilterUnusable",
             format!(
-                "cannot check for third-party nftables chains that drop forwarded traffic: {error}"
+                "cannot check for third-party firewall chains that drop forwarded traffic: {error}"
             ),
         ),
         (None, Ok(_), Err(error)) => refusal(

@@ -38,7 +38,7 @@ fn iptables(command: &str, arguments: &str) {
 
 async fn drop_policies(subnet: Prefix, devices: Option<&str>) -> Vec<(String, Vec<Prefix>)> {
     let firewall = Firewall::read_forward().await.unwrap();
-    firewall.drop_policies(&[subnet], devices).unwrap()
+    firewall.drop_policies(&[subnet], devices)
 }
 
 #[test]
@@ -172,6 +172,6 @@ fn an_unreadable_legacy_table_does_not_count_as_empty() {
         assert!(chain_for_forwarded().await.unwrap().is_some());
         assert_eq!(Firewall::read().await.unwrap().unreadable().len(), 1);
         let firewall = Firewall::read_forward().await.unwrap();
-        assert!(firewall.drop_policies(&[], None).is_err());
+        assert!(firewall.knows_policies().is_err());
     });
 }

@@ -16,7 +16,8 @@ async fn is_reported(family: &str, subnet: &str, rules: &str) -> bool {
     run(Command::new("nft").arg(format!("table {family} other {{ {chain}; }}")));
     let subnet: Prefix = subnet.parse().unwrap();
     let firewall = Firewall::read_forward().await.unwrap();
-    let found = firewall.drop_policies(&[subnet], None).unwrap();
+    firewall.knows_policies().unwrap();
+    let found = firewall.drop_policies(&[subnet], None);
     run(Command::new("nft").args(["delete", "table", family, "other"]));
     let expected = [(format!("{family} other pass"), vec![subnet])];
     assert!(found.is_empty() || found == expected, "{found:?}");

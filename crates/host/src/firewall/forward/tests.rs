@@ -27,12 +27,14 @@ fn legacy(text: &str) -> Firewall {
         command: "iptables-legacy",
         family: Family::V4,
         text: text.replace("; ", "\n").replace("NET", SUBNET),
+        error: text.is_empty().then(|| "denied".to_owned()),
     };
     firewall(Table::of_iptables("filter", saved))
 }
 
 fn has_drop_policy(firewall: &Firewall) -> Result<bool, NftError> {
-    let found = firewall.drop_policies(&[SUBNET.parse().unwrap()], Some("eg"))?;
+    firewall.knows_policies()?;
+    let found = firewall.drop_policies(&[SUBNET.parse().unwrap()], Some("eg"));
     Ok(!found.is_empty())
 }
 
@@ -155,4 +157,17 @@ fn an_unreadable_table_is_an_error_if_its_policy_may_be_drop() {
     assert!(!has_drop_policy(&nftables("accept", Value::Null)).unwrap());
     assert!(has_drop_policy(&legacy("")).is_err());
     assert_eq!(legacy("").unreadable().len(), 1);
+}
+
+#[test]
+fn an_unreadable_table_hides_no_other_drop_policy() {
+    let mut both = legacy("");
+    both.tables
+        .extend(nftables("drop", json!({"nftables": []})).tables);
+    let subnet = SUBNET.parse().unwrap();
+    assert_eq!(
+        both.drop_policies(&[subnet], None),
+        [("inet t f".to_owned(), vec![subnet])]
+    );
+    assert!(both.knows_policies().is_err());
 }
