@@ -5,6 +5,7 @@
 //! or the whole list is an error; a configuration differs from itself nowhere, and from another one the same way from both
 //! sides.
 //! Not here: sockets and processes.
+#![allow(deprecated, reason = "tests may call the released functions")]
 
 use serde_json::Value;
 

@@ -3,6 +3,7 @@
 //! In: one byte that chooses the grammar, then the file. Out: nothing.
 //! Invariant: reading ends; the same text gives the same settings; an error is one line that names the file, a warning is one line.
 //! Not here: what the keys mean.
+#![allow(deprecated, reason = "tests may call the released functions")]
 
 use std::net::{Ipv4Addr, SocketAddr};
 

@@ -37,7 +37,7 @@ pub(crate) use decode::frr as decode_frr;
 pub(crate) use decode::session as decode_session;
 use decode::{advertisement as decode_advertisement, cudn as decode_cudn};
 use operator::Operator;
-pub(crate) use worlds::{Generations, Planned, Snapshots, Worlds};
+pub(crate) use worlds::{Generations, Planned, Planner, Snapshots, Worlds};
 
 /// A condition as it stands on an object.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,6 +65,7 @@ pub(crate) struct Advertisement {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct UserNetwork {
     pub(crate) spec: user_network::ClusterUserDefinedNetwork,
+    pub(crate) transport: model::transport::NetworkTransport,
     pub(crate) conditions: Vec<ExistingCondition>,
     /// `metadata.generation`, also where the object cannot be read.
     pub(crate) generation: i64,

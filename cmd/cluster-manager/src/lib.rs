@@ -95,7 +95,7 @@ pub async fn serve(
     ended: impl Future<Output = std::io::Result<()>>,
 ) -> anyhow::Result<()> {
     let configuration = configuration.into();
-    let settings = configuration.now().settings.clone();
+    let settings = configuration.config().settings.clone();
     if let Some(conflict) = settings.ovn.conflict() {
         bail!(conflict);
     }
@@ -169,8 +169,7 @@ fn spawn_pod_network(
     caches: &Caches,
     (writer, leadership): (&Writer, &Leadership),
 ) {
-    let now = configuration.now();
-    let settings = &now.settings;
+    let settings = &*configuration.config();
     if settings.pod_network.network_policy || settings.pod_network.cni {
         policy_status::spawn(
             daemon,
@@ -182,11 +181,7 @@ fn spawn_pod_network(
         );
     }
     if settings.pod_network.cni {
-        let mut hosts = now
-            .file
-            .iter()
-            .flat_map(|(name, text)| settings::parse_hosts(name, text));
-        let (is_migrating, nodes) = (hosts.any(|hosts| hosts.migrate), caches.nodes.clone());
+        let (is_migrating, nodes) = (settings.hosts.migrate, caches.nodes.clone());
         caches
             .unavailable
             .spawn(daemon, writer.clone(), move |name| {

@@ -12,7 +12,6 @@ use model::NetworkName;
 use model::address::Family;
 use model::intent::Condition;
 use model::network::Topology;
-use model::user_network::{ClusterUserDefinedNetwork, UserTransport};
 use plan_cluster::networks::Usage;
 use prometheus::core::Collector;
 use prometheus::process_collector::ProcessCollector;
@@ -76,10 +75,11 @@ impl Networks {
     }
 
     /// What networks of users there are; those that cannot be read are none of these.
-    pub(crate) fn tell_networks<'a>(
-        &self,
-        networks: impl Iterator<Item = &'a ClusterUserDefinedNetwork>,
-    ) {
+    pub(crate) fn tell_networks(&self, cluster: &plan_cluster::Cluster) {
+        let networks = cluster
+            .cudns
+            .values()
+            .filter(|cudn| cudn.namespace().is_none());
         let mut counts: BTreeMap<[&str; 3], i64> = BTreeMap::new();
         for (cudn, network) in networks.filter_map(|cudn| Some((cudn, cudn.network.as_ref().ok()?)))
         {
@@ -92,11 +92,7 @@ impl Networks {
                 Topology::Layer2 => "Layer2",
                 Topology::Layer3 => "Layer3",
             };
-            let transport = match network.transport {
-                _ if cudn.annotations.contains_key(model::evpn::ANNOTATION) => "EVPN",
-                UserTransport::Unset | UserTransport::Geneve => "Geneve",
-                UserTransport::NoOverlay { .. } => "NoOverlay",
-            };
+            let transport = cluster.transport(cudn).name();
             *counts.entry([role, topology, transport]).or_default() += 1;
         }
         self.declared.reset();

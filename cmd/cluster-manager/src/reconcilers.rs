@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::caches::Planner;
 use daemon::Configuration;
 use k8s_openapi::api::core::v1::Node as KubeNode;
 use kube_edge::leadership::Term;
 use kube_edge::{Leadership, Writer, events};
 use model::intent::Event;
 use model::{NodeName, ObjectKey, Problem};
-use plan_cluster::World;
-use plan_cluster::advertise::{self, Planner};
+use plan_cluster::advertise;
 use plan_cluster::routes_ready::{Object, Targets};
 use plan_cluster::transport::DefaultNetwork;
 use plan_cluster::unsupported::Feature;
@@ -26,6 +26,7 @@ use crate::caches::{Caches, Generations, Snapshots, Worlds};
 use crate::key::Key;
 use crate::metrics::Metrics;
 use crate::routes_ready::{Assignment, Handle};
+use plan_cluster::Cluster;
 
 mod advertisement;
 mod attachment;
@@ -108,7 +109,7 @@ impl ClusterReconciler {
         Self {
             caches,
             worlds: Worlds::default(),
-            settings: configuration.now().settings.clone(),
+            settings: configuration.config().settings.clone(),
             in_force: configuration::InForce::new(configuration),
             term: None,
             clients,
@@ -184,7 +185,7 @@ impl ClusterReconciler {
         &mut self,
         subject: &'static str,
         problems: Vec<Problem>,
-        world: &Arc<World>,
+        world: &Arc<Cluster>,
     ) {
         let known = if self.reported.contains_key(subject) || problems.is_empty() {
             BTreeSet::new()
@@ -248,9 +249,9 @@ impl ClusterReconciler {
     }
 
     /// Tells the `RoutesReady` loop which objects have the condition. Every change of the world ends with this.
-    fn assign_routes_ready(&mut self, world: &Arc<World>, generations: Arc<Generations>) {
+    fn assign_routes_ready(&mut self, world: &Arc<Cluster>, generations: Arc<Generations>) {
         let planner = &mut self.planner;
-        let mut targets = Targets::of(world, &planned(|| planner.plan_all(world)));
+        let mut targets = Targets::new(world, &planned(|| planner.plan_all(world)));
         if self.others.is_some() {
             // The RouteAdvertisements may be OVN-Kubernetes' own.
             (targets.objects).retain(|object, _| matches!(object, Object::Network(_)));
@@ -272,13 +273,11 @@ impl ClusterReconciler {
             complete,
             fabric,
             generations,
-            vteps,
         } = snapshots;
-        self.planner.set_vteps(&vteps);
         match key {
             Key::Operator => self.operator().await,
             Key::Networks => self.networks(&world, &complete).await,
-            Key::Vteps => self.write_vteps(&world, &vteps).await,
+            Key::Vteps => self.write_vteps(&world).await,
             Key::EgressIps => self.assign_egress_ips(&world).await,
             Key::Transitions => self.advance_transitions(&world),
             Key::Fabric => self.fabric(&fabric, &complete).await,

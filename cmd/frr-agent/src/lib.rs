@@ -15,6 +15,7 @@ mod applier;
 mod beside;
 mod bootstrap;
 mod caches;
+mod compat;
 mod configuration;
 mod egress;
 mod key;
@@ -51,6 +52,7 @@ pub use crate::api_server::hold_api_server_address;
 use crate::beside::Beside;
 pub use crate::bootstrap::save_bootstrap;
 use crate::caches::{Caches, State, watch_state};
+pub use crate::compat::*;
 use crate::configuration::ConfigurationReconciler;
 use crate::key::{Configuration, Queues, Sessions};
 use crate::liveness::Hung;
@@ -82,43 +84,38 @@ pub struct Arguments {
     pub node: String,
 }
 
-/// Runs the daemon until it is asked to stop.
-///
-/// # Errors
-/// At start only: configuration, client, metrics address, frr-k8s on the same node.
-pub fn run(arguments: Arguments) -> anyhow::Result<()> {
-    let Arguments { config, node } = arguments;
-    daemon::run(
-        &config,
-        settings::Daemon::FrrAgent,
-        |configuration| async move { serve(&node, configuration, telemetry::ended()).await },
-    )
+/// What the agent starts with.
+#[non_exhaustive]
+pub struct Inputs<'a> {
+    /// The name of this node's Node object.
+    pub node: &'a str,
+    /// The configuration.
+    pub configuration: daemon::Configuration,
+    /// FRRConfigurations that also apply while this file exists. An invalid file is logged and reported in FRRNodeState.
+    pub bootstrap_file: Option<PathBuf>,
+}
+
+impl<'a> Inputs<'a> {
+    /// Without a bootstrap file.
+    pub fn new(node: &'a str, configuration: impl Into<daemon::Configuration>) -> Self {
+        Self {
+            node,
+            configuration: configuration.into(),
+            bootstrap_file: None,
+        }
+    }
 }
 
 /// Serves one node until `ended`.
 ///
 /// # Errors
 /// At start only: client, metrics address, frr-k8s on the same node.
-pub async fn serve(
-    node: &str,
-    configuration: impl Into<daemon::Configuration>,
+pub async fn run_until(
+    inputs: Inputs<'_>,
     ended: impl Future<Output = std::io::Result<()>>,
 ) -> anyhow::Result<()> {
-    serve_with_bootstrap(node, None, configuration, ended).await
-}
-
-/// Like [`serve`], and also applies the FRRConfigurations in `bootstrap_file` while that exists.
-///
-/// # Errors
-/// As [`serve`]. An invalid file is logged and reported in FRRNodeState.
-pub async fn serve_with_bootstrap(
-    node: &str,
-    bootstrap_file: Option<PathBuf>,
-    configuration: impl Into<daemon::Configuration>,
-    ended: impl Future<Output = std::io::Result<()>>,
-) -> anyhow::Result<()> {
-    let configuration = configuration.into();
-    let settings = configuration.now().settings.clone();
+    let (node, configuration) = (inputs.node, inputs.configuration);
+    let settings = configuration.config().settings.clone();
     let client = connect(settings.kubeconfig.as_deref()).await?;
     beside::refuse(&client, node).await?;
     tokio::spawn(crds::probe(client.clone(), crds::needs::FRR_AGENT));
@@ -128,7 +125,7 @@ pub async fn serve_with_bootstrap(
     daemon.tell_watches().context("cannot register metrics")?;
     let readiness = daemon.readiness.clone();
     let shared = Shared::start(client, node, settings, metrics, readiness);
-    spawn_tasks(&mut daemon, shared, bootstrap_file);
+    spawn_tasks(&mut daemon, shared, inputs.bootstrap_file);
     // Neither a reload under way nor an API server is waited for longer than the loops are.
     daemon.run(ended).await.context("ending")
 }

@@ -24,7 +24,7 @@ struct CommandLine {
 
 /// This runs alongside the host's frr-agent, which `daemon::run` would forbid.
 fn hold_address(config: &Path, file: PathBuf, node: &str) -> anyhow::Result<()> {
-    let settings = settings::load(config, settings::Daemon::FrrAgent)?;
+    let settings = settings::Config::load(config, settings::Daemon::FrrAgent)?;
     // The client would log each refused connection.
     let filter = format!("{},kube_client=off", settings.logging.level);
     telemetry::init_logging(&filter, settings.logging.text);
@@ -52,7 +52,7 @@ fn run(line: CommandLine) -> anyhow::Result<()> {
         |configuration| async move {
             match file {
                 Some(file) if exits => {
-                    let paths = configuration.now().settings.frr.clone();
+                    let paths = configuration.config().frr.clone();
                     frr_agent::save_bootstrap(
                         &file,
                         &node,
@@ -61,8 +61,9 @@ fn run(line: CommandLine) -> anyhow::Result<()> {
                     .await
                 }
                 file => {
-                    frr_agent::serve_with_bootstrap(&node, file, configuration, telemetry::ended())
-                        .await
+                    let mut inputs = frr_agent::Inputs::new(&node, configuration);
+                    inputs.bootstrap_file = file;
+                    frr_agent::run_until(inputs, telemetry::ended()).await
                 }
             }
         },

@@ -43,7 +43,7 @@ pub(crate) fn start(
     sources: &Sources,
     planned: &PlannedReceiver,
 ) -> anyhow::Result<()> {
-    let configured = crate::host_checks::settings(sources)?.fast_path;
+    let configured = sources.settings.hosts.fast_path;
     if !configured.unwrap_or(!sources.is_beside()) {
         daemon
             .readiness

@@ -48,7 +48,7 @@ pub(crate) fn start(
     if sources.is_beside() {
         return Ok(());
     }
-    let (hosts, faults) = (settings(sources)?, daemon.readiness.faults().clone());
+    let (hosts, faults) = (sources.settings.hosts, daemon.readiness.faults().clone());
     let help = "1 while the host or its pods have this fault";
     let gauge = IntGaugeVec::new(Opts::new("noverlay_host_fault", help), &["reason"])?;
     daemon.registry.register(Box::new(gauge.clone()))?;
@@ -72,11 +72,6 @@ pub(crate) fn start(
     };
     daemon.spawn_source("host checks", checks.run(planned.clone(), gauge));
     Ok(())
-}
-
-pub(crate) fn settings(sources: &Sources) -> anyhow::Result<Hosts> {
-    let (name, text) = sources.configuration.now().file.clone().unwrap_or_default();
-    Ok(settings::parse_hosts(&name, &text)?)
 }
 
 fn needs(planned: &PlannedReceiver) -> Option<Arc<HostNeeds>> {

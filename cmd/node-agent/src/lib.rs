@@ -14,9 +14,11 @@
 //!  FRR's sockets    --one probe, watch<Seen>--------'
 //!  other nodes      --echo requests as large as pods' packets, watch<PathReport>--> api
 //! ```
+#![cfg_attr(test, allow(deprecated))]
 
 mod adopt;
 mod appctl;
+mod compat;
 pub mod databases;
 mod evpn;
 mod fabric_guard;
@@ -132,7 +134,7 @@ pub async fn serve(
     ended: impl Future<Output = std::io::Result<()>>,
 ) -> anyhow::Result<()> {
     let configuration = configuration.into();
-    let settings = configuration.now().settings.clone();
+    let settings = configuration.config();
     let kube = connect(settings.kubeconfig.as_deref()).await?;
     tokio::spawn(crds::probe(kube.clone(), crds::needs::NODE_AGENT));
     let is_beside = settings.ovn.topology == OvnTopology::Adopt;
@@ -251,7 +253,7 @@ fn connected(
     configuration: Configuration,
     daemon: &mut Daemon,
 ) -> anyhow::Result<Sources> {
-    let settings = configuration.now().settings.clone();
+    let settings = configuration.config();
     let metrics = Metrics::new(&daemon.registry).context("cannot register metrics")?;
     (daemon.tell_configuration(configuration.clone())).context("cannot register metrics")?;
     daemon.tell_watches().context("cannot register metrics")?;
@@ -269,7 +271,7 @@ fn connected(
         north: Client::connect(databases::north(&settings, &node)?),
         node,
         switch: Client::connect(databases::switch(&settings)?),
-        settings: Arc::new(settings),
+        settings,
         configuration,
         refused_vrfs: RefusedVrfs::new(facts.clone()),
         mode,

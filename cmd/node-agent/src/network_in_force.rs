@@ -33,7 +33,7 @@ impl NetworkInForce {
         if !declared.listed {
             return None;
         }
-        let asked = self.configuration.now().settings.clone();
+        let asked = self.configuration.config().settings.clone();
         let (text, tunneling) = declared.default_in_force.clone().unzip();
         if let Some(text) = text.filter(|text| self.stored.as_ref() != Some(text)) {
             let what = format!(

@@ -13,10 +13,10 @@ use api::route_advertisements::RouteAdvertisements;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
 use kube_edge::{Cache, Installed, untyped};
-use model::evpn::Evpn;
 use model::intent::{OverlayAdvertisement, PodAdvertisement};
 use model::network::{Advertised, Topology};
 use model::selector::Labels;
+use model::transport::NetworkTransport;
 use model::{NetworkName, ObjectKey};
 use plan_node::beside::{Asked, Overlays, Wish};
 use plan_node::declared::{Objects, Said, Statement, read};
@@ -26,9 +26,9 @@ use plan_node::{Declared, declare};
 #[derive(Debug)]
 pub struct Networks {
     pub(crate) installed: Installed,
-    attachments: Cache<Option<(Statement, Option<Evpn>)>>,
+    attachments: Cache<Option<(Statement, Option<NetworkTransport>)>>,
     /// As of the last call of [`Self::declared`].
-    pub(crate) evpn: plan_node::evpn::Settings,
+    pub(crate) transports: plan_node::facts::Transports,
     advertisements: Cache<(PodAdvertisement, Option<OverlayAdvertisement>)>,
     /// Beside OVN-Kubernetes: what annotations of ClusterUserDefinedNetworks ask for.
     annotated: Option<Cache<Annotated>>,
@@ -55,8 +55,9 @@ impl Networks {
         let installed = Installed::start(client);
         let decode = move |object: &DynamicObject| {
             let key = ObjectKey::new(object.namespace().unwrap_or_default(), object.name_any());
-            let evpn = Evpn::of(object.annotations()).filter(|_| !beside && key != default);
-            Some((read(&key, &api::read_attachment(object), &default)?, evpn))
+            let stored = NetworkTransport::from_annotations(object.annotations())
+                .filter(|_| !beside && key != default);
+            Some((read(&key, &api::read_attachment(object), &default)?, stored))
         };
         let (of_attachments, of_advertisements) = (changed.clone(), changed.clone());
         let annotated = beside.then(|| {
@@ -100,7 +101,7 @@ impl Networks {
             ),
             installed,
             last: Declared::default(),
-            evpn: BTreeMap::new(),
+            transports: BTreeMap::new(),
             seen: None,
         }
     }
@@ -174,7 +175,7 @@ impl Networks {
         ];
         if self.seen != Some(seen) {
             let [(listed, _), (advertised, _)] = seen;
-            let (last, evpn) = (&self.last, &mut self.evpn);
+            let (last, transports) = (&self.last, &mut self.transports);
             let now = attachments.with(|attachments| {
                 let mut all = Vec::from_iter(
                     attachments
@@ -186,12 +187,12 @@ impl Networks {
                     std::cmp::Reverse((statement.deleting, statement.created))
                 });
                 // An unreadable object changes nothing.
-                evpn.retain(|name, _| {
+                transports.retain(|name, _| {
                     all.iter().any(|(own, _)| {
                         own.network == *name && !matches!(own.said, Said::Network(_))
                     })
                 });
-                evpn.extend(all.into_iter().filter_map(|(statement, own)| {
+                transports.extend(all.into_iter().filter_map(|(statement, own)| {
                     Some((statement.network.clone(), own.clone()?))
                 }));
                 let said = attachments.iter();

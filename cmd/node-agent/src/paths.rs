@@ -72,13 +72,7 @@ enum Ended {
 }
 
 impl<F: Fn() + Send + 'static> Pathfinder<F> {
-    /// Asks until the ways' sender is gone.
-    pub async fn run(self) {
-        let (_, probes) = watch::channel(Results::default());
-        self.run_with(probes).await;
-    }
-
-    /// Like [`Self::run`], and probes a node at once if the probes from the pod subnet begin or cease to fail.
+    /// Probes until the paths' sender is gone, and probes a node at once if the probes from the pod subnet begin or cease to fail.
     pub(crate) async fn run_with(mut self, mut probes: watch::Receiver<Results>) {
         if self.interval.is_zero() {
             self.report_off();

@@ -84,14 +84,15 @@ fn start_policies(
     sources: &Sources,
     planned: &PlannedReceiver,
 ) -> anyhow::Result<agent_policy::Policies> {
-    let south = databases::south(&sources.settings)?;
+    let mut inputs = agent_policy::Inputs::default();
+    inputs.south = Some(databases::south(&sources.settings)?);
     let (sender, unbuilt) = watch::channel(None);
+    inputs.unbuilt = unbuilt;
     let subnets = publish(planned.clone(), sender, |plan| plan.unbuilt_subnets.clone());
     daemon.spawn_source("unbuilt networks", subnets);
-    let (policies, task) = agent_policy::start_with_unbuilt(context, Some(south), unbuilt)?;
-    let (name, text) = sources.configuration.now().file.clone().unwrap_or_default();
-    policies.set_log_rate(settings::parse_log_rate(&name, &text)?);
-    let resolvers = settings::parse_resolvers(&name, &text)?;
+    let (policies, task) = agent_policy::run(context, inputs)?;
+    policies.set_log_rate(sources.settings.acl_log_rate);
+    let resolvers = sources.settings.resolvers.clone();
     policies.set_resolvers(resolvers.services, resolvers.addresses);
     daemon.spawn_source("network policies", task);
     let reuse = publish(planned.clone(), policies.address_reuse(), |plan| {
@@ -119,23 +120,18 @@ fn start_pods(
         &kube_edge::Installed,
     ),
 ) -> anyhow::Result<agent_egress::EgressIps> {
-    let definitions = settings.features.egress_ip.then_some(definitions);
-    let (egress, task) = agent_egress::start(
-        context.clone(),
-        databases::south(settings)?,
-        site,
-        definitions,
-    );
+    let mut inputs = agent_egress::Inputs::new(databases::south(settings)?, site);
+    inputs.definitions = settings.features.egress_ip.then_some(definitions);
+    let (egress, task) = agent_egress::run(context.clone(), inputs);
     daemon.spawn_source("egress addresses", task);
     let options = agent_pods::Options {
         socket: settings.pod_network.cni_socket.clone(),
         ovs_rundir: settings.ovs_rundir.clone(),
         policies,
     };
-    daemon.spawn_source(
-        "pods",
-        agent_pods::start_with_guard(context, options, Some(egress.clone()), guarded)?,
-    );
+    let mut inputs = agent_pods::Inputs::new(options);
+    (inputs.egress, inputs.guarded) = (Some(egress.clone()), guarded);
+    daemon.spawn_source("pods", agent_pods::run(context, inputs)?);
     daemon.spawn_source(
         "host ports",
         host_ports::run(context, settings.pod_network.services),

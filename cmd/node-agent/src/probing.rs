@@ -167,7 +167,7 @@ impl Task {
             return;
         };
         let reports = self.context.reports.borrow_and_update().clone();
-        let settings = self.context.configuration.now().settings.paths;
+        let settings = self.context.configuration.config().paths;
         self.prober
             .set_interval(settings.probe_interval.unwrap_or(IDLE));
         let (plan, now) = (&planned.plan, self.start.elapsed());

@@ -26,9 +26,7 @@ pub(crate) fn start(
     let (sender, receiver) = watch::channel(None);
     let mut health = sources.health.subscribe();
     let kubeconfig = sources.settings.kubeconfig.clone();
-    let (name, text) = sources.configuration.now().file.clone().unwrap_or_default();
-    // The daemon has validated the file.
-    let resolvers = settings::parse_resolvers(&name, &text).unwrap_or_default();
+    let resolvers = sources.settings.resolvers.clone();
     let mut local = LocalResolvers::new(&resolvers.services);
     daemon.spawn_source("node state", async move {
         let mut resolve = tokio::time::interval(RESOLVE);

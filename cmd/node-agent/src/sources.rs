@@ -21,7 +21,7 @@ use model::node::annotation;
 use model::{NodeName, ObjectKey};
 use netlink::Watcher;
 use ovsdb::{Client, Replica};
-use settings::Settings;
+use settings::Config;
 use telemetry::{Chain, Readiness};
 
 use self::relevance::Relevance;
@@ -59,7 +59,7 @@ const PUBLISHED_BESIDE: [&str; 4] = [
 pub(crate) struct Sources {
     pub(crate) node: NodeName,
     /// What the daemon was started with.
-    pub(crate) settings: Arc<Settings>,
+    pub(crate) settings: Arc<Config>,
     pub(crate) configuration: Configuration,
     pub(crate) north: Client,
     pub(crate) switch: Client,

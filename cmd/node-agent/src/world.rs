@@ -59,6 +59,7 @@ struct Told {
 /// What the planner of either mode returns.
 struct Outcome {
     plan: Plan,
+    evpn: Option<plan_node::evpn::Site>,
     violations: Vec<(Owner, Violation)>,
     unbuilt: BTreeMap<NetworkName, Unbuilt>,
     /// Plan again after this time, even if nothing changes.
@@ -68,7 +69,7 @@ struct Outcome {
 /// Who reads and plans.
 pub(crate) struct World {
     pub(crate) node: NodeName,
-    pub(crate) settings: Arc<Settings>,
+    pub(crate) settings: Arc<settings::Config>,
     /// What of the configuration may change while the daemon runs.
     pub(crate) configuration: Configuration,
     pub(crate) nodes: Cache<NodeEntry>,
@@ -129,14 +130,14 @@ impl World {
             self.forget_refused(&facts, &declared);
             self.discover(&mut memory, &mut facts);
             self.read_routed_links(&mut memory, &mut facts).await;
-            memory.set_evpn(self.networks.evpn.keys().cloned().collect());
+            memory.set_transports(self.networks.transports.clone());
             let mut snapshot = memory.snapshot(facts);
             let tunnels = self.select_paths(&mut selector, &mut snapshot);
             self.log(&snapshot, &declared, &mut told);
             self.explain_readiness(&snapshot);
             self.tell_paths(&snapshot);
             let outcome = self.plan_adopted(&snapshot, overlays.unwrap_or_default());
-            let mut outcome = outcome.unwrap_or_else(|| self.plan_built(&snapshot));
+            let mut outcome = outcome.unwrap_or_else(|| self.plan_built(&snapshot, &declared));
             memory.copy_host_routes(&snapshot, &mut outcome.plan.kernel);
             let again = outcome.again;
             let next = self.planned(&snapshot, schema, &declared, &mut told, outcome);
@@ -191,7 +192,7 @@ impl World {
     ) -> (Vec<Network>, Undeclared, bool) {
         let network = in_force.network(declared);
         let known = network.is_some() && declared.default_network.is_some();
-        let configured = || self.configuration.now().settings.default_network();
+        let configured = || self.configuration.config().default_network();
         let default = Network {
             advertised: declared.default_network.unwrap_or_default(),
             ..network.unwrap_or_else(configured)
@@ -322,7 +323,7 @@ impl World {
         };
         let states = names.map(|name| (name.clone(), built(name)));
         self.metrics.built.set(states);
-        let evpn = self.evpn_site(snapshot, declared);
+        let evpn = outcome.evpn.map(Arc::new);
         Planned {
             has_address_reuse: self.has_address_reuse(snapshot),
             fast_path: crate::fast_path::scope::Scope::of(snapshot, &plan).map(Arc::new),

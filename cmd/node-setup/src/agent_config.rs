@@ -31,7 +31,7 @@ pub(crate) struct Options {
 }
 
 pub(crate) fn write(options: &Options) -> Result<()> {
-    let settings = settings::load(&options.config, Daemon::NodeAgent)?;
+    let settings = settings::Config::load(&options.config, Daemon::NodeAgent)?;
     let record = bridge::wait(&options.directories)?;
     let range = system::read(Path::new(HOST_PORTS))?;
     let mut ports = range

@@ -2,6 +2,7 @@
 //! In: a subcommand from a pod template. Out: daemons, the external bridge, and files for the other containers.
 //! Invariant: every subcommand can be killed at any point and run again.
 //! Not here: anything that needs the Kubernetes API; this program only checks that the server accepts connections.
+#![cfg_attr(test, allow(deprecated))]
 
 mod agent_config;
 mod api_server;

@@ -37,17 +37,14 @@ pub(crate) struct Options {
 
 pub(crate) fn install(options: &Options) -> Result<()> {
     let mut termination = Termination::watch()?;
-    let settings = settings::load(&options.config, settings::Daemon::NodeAgent)?;
+    let settings = settings::Config::load(&options.config, settings::Daemon::NodeAgent)?;
     let socket = &settings.pod_network.cni_socket;
     ensure!(
         settings.pod_network.cni,
         "{}: [pod-network] cni is false; the plugin needs true",
         options.config.display()
     );
-    let hosts = settings::parse_hosts(
-        &options.config.to_string_lossy(),
-        &system::read(&options.config)?,
-    )?;
+    let hosts = settings.hosts;
     copy(&options.plugin, &options.bin_dir.join(PLUGIN))?;
     add_missing_programs(options)?;
     let portmap = options.bin_dir.join("portmap").symlink_metadata().is_ok();

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 /// Namespace of the daemons' pods and Leases.
-pub(crate) const NAMESPACE: &str = "noverlay-system";
+pub(crate) use api::heartbeat::NAMESPACE;
 /// Name of the cluster-manager's leader election Lease.
 pub(crate) const LEADER_LEASE: &str = "noverlay-cluster-manager";
 

@@ -2,6 +2,7 @@
 //! In: a kubeconfig with the read-only role, a bundle, or files. Out: text; exit status 0, 1 (something is wrong) or 2 (cannot be read).
 //! Invariant: but for the annotation of `uninstall-node` it writes nothing to the cluster.
 //! Not here: how a state came about (daemons).
+#![cfg_attr(test, allow(deprecated))]
 
 mod budgets;
 mod bundle;

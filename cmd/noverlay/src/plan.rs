@@ -118,8 +118,8 @@ impl Simulation {
         nodes::documents_of(&self.after.state(), &self.before.objects)
     }
 
-    pub(crate) fn world(&self) -> plan_cluster::World {
-        offline::world(&self.after.in_force.settings, &self.after.objects)
+    pub(crate) fn world(&self) -> plan_cluster::Cluster {
+        offline::cluster(&self.after.in_force.settings, &self.after.objects)
     }
 
     /// What is rejected or cannot be done.

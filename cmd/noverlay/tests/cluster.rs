@@ -1,4 +1,5 @@
 //! `noverlay status`, `frr diff` and `plan` on a real API server, with the rights of the account that only looks.
+#![allow(deprecated, reason = "tests may call the released functions")]
 #![expect(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 
 mod bundle;

@@ -1,6 +1,7 @@
 //! What the node-agent shares with its pod, Service and network policy components.
 
 pub mod attached;
+mod compat;
 pub mod conntrack;
 pub mod events;
 pub mod faults;

@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+pub use crate::compat::*;
 use ovsdb::{
     Client, ClientConfig, Condition, Function, MonitorTable, Mutation, Mutator, OpResult, Replica,
     Transaction,
@@ -15,9 +16,9 @@ use ovsdb::{
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-const NORTH: &str = "NB_Global";
+pub(crate) const NORTH: &str = "NB_Global";
 const SOUTH: &str = "SB_Global";
-const COUNTER: &str = "nb_cfg";
+pub(crate) const COUNTER: &str = "nb_cfg";
 const ACKNOWLEDGED: &str = "sb_cfg";
 /// The pause after a failed transaction.
 const RETRY: Duration = Duration::from_millis(500);
@@ -33,13 +34,6 @@ pub fn monitor() -> MonitorTable {
 pub fn connect_south(base: ClientConfig) -> Client {
     let tables = vec![MonitorTable::new(SOUTH, &[COUNTER])];
     Client::connect(ClientConfig { tables, ..base })
-}
-
-/// Makes a transaction increment the counter, even if another increment is in flight. Prefer [`advance`].
-#[must_use]
-pub fn increment(transaction: Transaction) -> Transaction {
-    let one = Mutation::new(COUNTER, Mutator::Add, 1_i64);
-    transaction.mutate(NORTH, Vec::new(), vec![one])
 }
 
 /// Returns once the counter covers every transaction that was committed before the call. The session must monitor `sb_cfg`.

@@ -68,7 +68,10 @@ impl Devices {
         }
         // A node whose Open vSwitch is down must still give up its addresses.
         let ports = self.write_ports(wanted).await;
-        let kernel = netlink::egress::apply_balanced(wanted, routes, balanced.clone()).await;
+        let mut plan = netlink::egress::Wanted::default();
+        (plan.hosted, plan.routes, plan.balanced) =
+            (wanted.to_vec(), routes.clone(), balanced.clone());
+        let kernel = netlink::egress::sync(plan).await;
         ports?;
         kernel?;
         if wanted.is_empty() {

@@ -7,6 +7,7 @@
 mod admission;
 mod announce;
 mod claiming;
+mod compat;
 mod devices;
 mod error;
 mod hosting;
@@ -31,16 +32,39 @@ use plan_egress::Site;
 use tokio::sync::watch;
 
 pub use admission::{AdmitError, EgressIps};
+pub use compat::*;
 pub use removal::remove;
 
-/// Returns the handle for admitting pods, and the task, which never ends. Without `definitions`, only EgressQoS is on.
-pub fn start(
+/// What the component starts with.
+#[non_exhaustive]
+pub struct Inputs<'a> {
+    /// The Southbound database.
+    pub south: ClientConfig,
+    /// The node's networks.
+    pub site: watch::Receiver<Option<Arc<Site>>>,
+    /// The installed CRDs. Without them, only EgressQoS is on.
+    pub definitions: Option<&'a Installed>,
+}
+
+impl Inputs<'_> {
+    /// Only EgressQoS is on.
+    #[must_use]
+    pub const fn new(south: ClientConfig, site: watch::Receiver<Option<Arc<Site>>>) -> Self {
+        Self {
+            south,
+            site,
+            definitions: None,
+        }
+    }
+}
+
+/// Returns the handle for admitting pods, and the task, which never ends.
+pub fn run(
     context: Context,
-    south: ClientConfig,
-    site: watch::Receiver<Option<Arc<Site>>>,
-    definitions: Option<&Installed>,
+    inputs: Inputs<'_>,
 ) -> (EgressIps, impl Future<Output = ()> + Send + use<>) {
-    let inputs = inputs::Inputs::watch(&context.kube, site, definitions);
+    let south = inputs.south;
+    let inputs = inputs::Inputs::watch(&context.kube, inputs.site, inputs.definitions);
     let (progress, receiver) = watch::channel(admission::Progress::default());
     let handle = EgressIps {
         inputs: inputs.clone(),

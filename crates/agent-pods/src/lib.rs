@@ -11,6 +11,7 @@ mod api;
 mod attach;
 mod audit;
 mod bandwidth;
+mod compat;
 mod database;
 mod detach;
 mod failures;
@@ -40,6 +41,7 @@ use agent_core::Context;
 use agent_core::readiness::Check;
 use agent_policy::Policies;
 
+pub use crate::compat::*;
 use crate::node::Node;
 
 /// The component's own settings.
@@ -71,46 +73,44 @@ pub enum StartError {
     Metrics(#[from] prometheus::Error),
 }
 
+/// What the component starts with.
+#[non_exhaustive]
+pub struct Inputs {
+    /// Its settings.
+    pub options: Options,
+    /// If set, new pods wait for their EgressIPs.
+    pub egress: Option<agent_egress::EgressIps>,
+    /// If set, new pods wait for the fabric guard.
+    pub guarded: Option<agent_policy::fabric::Guarded>,
+}
+
+impl Inputs {
+    /// Pods wait only for their policies.
+    #[must_use]
+    pub const fn new(options: Options) -> Self {
+        Self {
+            options,
+            egress: None,
+            guarded: None,
+        }
+    }
+}
+
 /// Creates the socket, and returns the task that serves it. The caller must run the task, which never ends.
 ///
 /// # Errors
 /// If the socket or the subscription to link events cannot be created.
-pub fn start(
+pub fn run(
     context: &Context,
-    options: Options,
+    inputs: Inputs,
 ) -> Result<impl Future<Output = ()> + Send + use<>, StartError> {
-    start_with_egress(context, options, None)
-}
-
-/// Like [`start`], but new pods also wait for their EgressIPs.
-///
-/// # Errors
-/// As for [`start`].
-pub fn start_with_egress(
-    context: &Context,
-    options: Options,
-    egress: Option<agent_egress::EgressIps>,
-) -> Result<impl Future<Output = ()> + Send + use<>, StartError> {
-    start_with_guard(context, options, egress, None)
-}
-
-/// Like [`start_with_egress`], but new pods also wait for the fabric guard.
-///
-/// # Errors
-/// As for [`start`].
-pub fn start_with_guard(
-    context: &Context,
-    options: Options,
-    egress: Option<agent_egress::EgressIps>,
-    guarded: Option<agent_policy::fabric::Guarded>,
-) -> Result<impl Future<Output = ()> + Send + use<>, StartError> {
-    let path = options.socket.clone();
+    let path = inputs.options.socket.clone();
     let listener = server::listen(&path).map_err(|source| StartError::Listen { path, source })?;
     let links = netlink::PodLinkWatcher::open()?;
     let check = Check::new("pods", &context.readiness);
-    let (mut node, writers) = Node::new(context, options)?;
-    node.egress = egress;
-    node.guarded = guarded;
+    let (mut node, writers) = Node::new(context, inputs.options)?;
+    node.egress = inputs.egress;
+    node.guarded = inputs.guarded;
     let node = Arc::new(node);
     let serve = server::serve(Arc::clone(&node), listener);
     let (faults, gauge) = (node.faults.clone(), node.metrics.failing.clone());

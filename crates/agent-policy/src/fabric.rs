@@ -27,6 +27,7 @@ use tokio::sync::{Notify, watch};
 
 pub use self::admission::{Guarded, Unguarded};
 use self::peers::Peers;
+use crate::north::ACL_COLUMNS;
 use crate::north::{ACL, PORT, PORT_GROUP, diff};
 
 const NAME: &str = "fabric-guard";
@@ -122,19 +123,13 @@ fn group_name(management_port: &str) -> String {
 
 fn monitor() -> Vec<MonitorTable> {
     let owned = || Condition::includes("external_ids", Datum::map([(COMPONENT, NAME)]));
-    let acl = [
-        "direction",
-        "priority",
-        "match",
-        "action",
-        "options",
-        "external_ids",
-    ];
     vec![
         MonitorTable::new(PORT, &["name", "addresses", "external_ids"])
             .or(Condition::equal("type", "")),
         MonitorTable::new(PORT_GROUP, &["name", "ports", "acls", "external_ids"]).or(owned()),
-        MonitorTable::new(ACL, &acl).optional(&["tier"]).or(owned()),
+        MonitorTable::new(ACL, ACL_COLUMNS)
+            .optional(&["tier"])
+            .or(owned()),
     ]
 }
 

@@ -5,6 +5,7 @@
 //! Not here: what the rows contain (`plan-policy`).
 
 mod admission;
+mod compat;
 mod controller;
 pub mod decode;
 mod dns;
@@ -23,6 +24,7 @@ use ovsdb::ClientConfig;
 use tokio::sync::watch;
 
 pub use admission::{AdmitError, Policies};
+pub use compat::*;
 pub use dns::LocalResolvers;
 pub use north::meter::{LOG_METER, SHARED_LOG_METER};
 pub use removal::remove_rows;
@@ -31,40 +33,36 @@ pub use subnets::{Subnets, Unbuilt};
 /// The reason of a Node's event about policy log records that the rate limit dropped.
 pub const RECORDS_DROPPED: &str = "PolicyLogRecordsDropped";
 
+/// What the component starts with.
+#[non_exhaustive]
+pub struct Inputs {
+    /// If set, admissions also verify ovn-northd's acknowledgment in the Southbound database.
+    pub south: Option<ClientConfig>,
+    /// The subnets of the networks that [`Context::networks`] lacks. Their pods keep running across a restart of the agent.
+    /// Nothing is written while it holds `None`.
+    pub unbuilt: watch::Receiver<Option<Arc<Unbuilt>>>,
+}
+
+impl Default for Inputs {
+    fn default() -> Self {
+        Self {
+            south: None,
+            unbuilt: watch::channel(Some(Arc::default())).1,
+        }
+    }
+}
+
 /// Starts the watches. Returns the handle for admitting pods, and the loop, which the caller must run and which never ends.
 ///
 /// # Errors
 /// If the metrics are already registered.
-pub fn start(
+pub fn run(
     context: &Context,
-) -> Result<(Policies, impl Future<Output = ()> + Send + use<>), prometheus::Error> {
-    start_with_southbound(context, None)
-}
-
-/// Like [`start`], but admissions also verify ovn-northd's acknowledgment in the Southbound database.
-///
-/// # Errors
-/// If the metrics are already registered.
-pub fn start_with_southbound(
-    context: &Context,
-    south: Option<ClientConfig>,
-) -> Result<(Policies, impl Future<Output = ()> + Send + use<>), prometheus::Error> {
-    start_with_unbuilt(context, south, watch::channel(Some(Arc::default())).1)
-}
-
-/// Like [`start_with_southbound`], with the subnets of the networks that [`Context::networks`] lacks. Their pods keep running
-/// across a restart of the agent. Nothing is written while `unbuilt` holds `None`.
-///
-/// # Errors
-/// If the metrics are already registered.
-pub fn start_with_unbuilt(
-    context: &Context,
-    south: Option<ClientConfig>,
-    unbuilt: watch::Receiver<Option<Arc<Unbuilt>>>,
+    inputs: Inputs,
 ) -> Result<(Policies, impl Future<Output = ()> + Send + use<>), prometheus::Error> {
     let (requests, receiver) = tokio::sync::mpsc::unbounded_channel();
-    let subnets = subnets::Known::new(unbuilt);
-    let controller = controller::Controller::new(context, south, subnets, receiver)?;
+    let subnets = subnets::Known::new(inputs.unbuilt);
+    let controller = controller::Controller::new(context, inputs.south, subnets, receiver)?;
     let existing = controller.inputs.admin.existing.clone();
     let check = Check::new("network-policy", &context.readiness);
     let address_reuse = controller.inputs.address_reuse.clone();

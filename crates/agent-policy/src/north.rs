@@ -23,24 +23,25 @@ pub(crate) const PORT_GROUP: &str = "Port_Group";
 pub(crate) const ADDRESS_SET: &str = "Address_Set";
 pub(crate) const ACL: &str = "ACL";
 
+pub(crate) const ACL_COLUMNS: &[&str] = &[
+    "direction",
+    "priority",
+    "match",
+    "action",
+    "options",
+    "external_ids",
+];
+
 pub(crate) type Ids<'a> = BTreeMap<&'a str, &'a str>;
 
 pub(crate) fn monitor() -> Vec<MonitorTable> {
     let is_pod = Condition::includes("external_ids", Datum::map([("pod", "true")]));
-    let acl = [
-        "direction",
-        "priority",
-        "match",
-        "action",
-        "options",
-        "external_ids",
-    ];
     vec![
         MonitorTable::new(GLOBAL, &["sb_cfg"]),
         MonitorTable::new(PORT, &["name", "addresses", "external_ids"]).or(is_pod),
         MonitorTable::new(PORT_GROUP, &["name", "ports", "acls", "external_ids"]),
         MonitorTable::new(ADDRESS_SET, &["name", "addresses", "external_ids"]),
-        MonitorTable::new(ACL, &acl).optional(&["tier"]),
+        MonitorTable::new(ACL, ACL_COLUMNS).optional(&["tier"]),
         meter::monitor(),
     ]
 }

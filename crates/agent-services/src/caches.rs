@@ -206,7 +206,9 @@ impl Caches {
                 slices: &slices,
                 pod_addresses: &pod_addresses,
             };
-            plan_services::plan_for_all_networks(&inputs, network, cluster, node_ports)
+            let mut request = plan_services::Request::new(&inputs, network);
+            (request.cluster, request.node_ports) = (cluster, node_ports);
+            plan_services::plan_service(request)
         });
         for pod in used.into_inner() {
             self.pod_users

@@ -14,6 +14,7 @@
 mod acls;
 mod affinity;
 mod caches;
+mod compat;
 mod controller;
 pub mod decode;
 mod filter;
@@ -43,6 +44,7 @@ use host::BridgeControl;
 use model::ovs::INTEGRATION_BRIDGE;
 pub use plan_services::Cluster;
 
+pub use crate::compat::*;
 use crate::controller::Controller;
 pub use crate::host_ports::publish_host_ports;
 use crate::ingress::Ingress;
@@ -65,41 +67,38 @@ pub trait Task: Future<Output = ()> + Send + 'static {}
 
 impl<F: Future<Output = ()> + Send + 'static> Task for F {}
 
-/// Calls [`start_on`] for a healthy node without a zone or known peers.
-///
-/// # Errors
-/// If the metrics cannot be registered.
-pub fn start(
-    context: &Context,
-    options: Options,
-) -> Result<(impl Task + use<>, impl Task + use<>), prometheus::Error> {
-    let (_, node) = tokio::sync::watch::channel(Some(Arc::default()));
-    start_on(context, options, node)
+/// What the component starts with.
+#[non_exhaustive]
+pub struct Inputs {
+    /// Its settings.
+    pub options: Options,
+    /// The node's state.
+    pub node: NodeReceiver,
+    /// The other nodes, whose node ports it balances.
+    pub underlay: UnderlayReceiver,
+}
+
+impl Inputs {
+    /// A healthy node without a zone or known peers.
+    #[must_use]
+    pub fn new(options: Options) -> Self {
+        Self {
+            options,
+            node: tokio::sync::watch::channel(Some(Arc::default())).1,
+            underlay: tokio::sync::watch::channel(Some(Arc::default())).1,
+        }
+    }
 }
 
 /// Starts the watches, and returns two tasks that never end: one writes the load balancers, and one does everything else.
 ///
 /// # Errors
 /// If the metrics cannot be registered.
-pub fn start_on(
+pub fn run(
     context: &Context,
-    options: Options,
-    node: NodeReceiver,
+    inputs: Inputs,
 ) -> Result<(impl Task + use<>, impl Task + use<>), prometheus::Error> {
-    let (_, underlay) = tokio::sync::watch::channel(Some(Arc::default()));
-    start_with_underlay(context, options, node, underlay)
-}
-
-/// Like [`start_on`], and also balances the node ports of other nodes.
-///
-/// # Errors
-/// If the metrics cannot be registered.
-pub fn start_with_underlay(
-    context: &Context,
-    options: Options,
-    node: NodeReceiver,
-    underlay: UnderlayReceiver,
-) -> Result<(impl Task + use<>, impl Task + use<>), prometheus::Error> {
+    let (options, node) = (inputs.options, inputs.node);
     let metrics = Metrics::new(&context.registry)?;
     let socket = options
         .ovs_rundir
@@ -123,5 +122,5 @@ pub fn start_with_underlay(
     let host = async move {
         tokio::join!(writer.run(node_ports), flusher, affinity, proxy.serve());
     };
-    Ok((controller.run(services, underlay, expired), host))
+    Ok((controller.run(services, inputs.underlay, expired), host))
 }

@@ -341,8 +341,10 @@ fn decode_attachment(object: &NetworkAttachmentDefinition) -> m::Attachment {
     let mut owners = owners.filter(|o| {
         o.controller == Some(true) && (o.kind == OWNER || is_ours && o.kind == m::tenant::KIND)
     });
-    let has_evpn = model::evpn::Evpn::of(kube::ResourceExt::annotations(object)).is_some();
-    let (described, undescribed) = match nad::described_with(&config, has_evpn) {
+    let stored = model::transport::NetworkTransport::from_annotations(
+        kube::ResourceExt::annotations(object),
+    );
+    let (described, undescribed) = match nad::described_with(&config, stored.as_ref()) {
         Ok(network) => (Some(network), None),
         Err(why) => (None, Some(why)),
     };

@@ -10,6 +10,7 @@
 
 pub mod audience;
 pub mod cluster_user_defined_network;
+mod compat;
 pub mod crds;
 mod decode_frr;
 mod decode_network;
@@ -41,8 +42,9 @@ pub mod user_defined_network;
 pub mod vtep;
 mod warnings;
 
+pub use compat::*;
 pub use decode_frr::{decode_source, read_source, remains};
-pub use decode_network::evpn::read_cudn_with_evpn;
+pub use decode_network::evpn::read_network;
 pub use decode_network::tenant::as_cluster_network;
 pub use decode_network::{
     decode_namespace, read_attachment, read_cudn, read_egress_ip, with_transport_override,

@@ -5,10 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use crate::compat::nad::*;
 use kube::{CustomResource, KubeSchema};
 use model::address::{ClusterSubnet, Family};
-use model::evpn::Evpn;
 use model::network::{Routing, Topology};
+use model::transport::NetworkTransport;
 use model::user_network::{
     JOIN_SUBNETS, Layer2Extras, TRANSIT_SUBNETS, Undescribed, UserNetwork, UserTransport, tenant,
 };
@@ -20,7 +21,7 @@ use serde_json::{Map, Value, json};
 pub const CNI: &str = "ovn-k8s-cni-overlay";
 /// `cniVersion`, OVN-Kubernetes' own.
 const CNI_VERSION: &str = "1.1.0";
-/// Every key that [`config`] writes.
+/// Every key that [`annotated_config`] writes.
 const KEYS: [&str; 16] = [
     "cniVersion",
     "type",
@@ -63,9 +64,8 @@ pub fn default_config() -> String {
     r#"{"cniVersion":"1.1.0","name":"ovn-kubernetes","type":"ovn-k8s-cni-overlay"}"#.to_owned()
 }
 
-/// `spec.config` of one of a network's objects.
-#[must_use]
-pub fn config(name: &NetworkName, network: &UserNetwork, key: &ObjectKey) -> String {
+/// The keys that every transport has.
+fn common_config(name: &NetworkName, network: &UserNetwork, key: &ObjectKey) -> Map<String, Value> {
     let is_layer3 = network.topology == Topology::Layer3;
     let role = if network.primary {
         "primary"
@@ -87,10 +87,10 @@ pub fn config(name: &NetworkName, network: &UserNetwork, key: &ObjectKey) -> Str
     for (key, value) in options(network) {
         map.insert(key.to_owned(), value);
     }
-    Value::Object(map).to_string()
+    map
 }
 
-/// Like [`config`], for an object with these annotations. Earlier node-agents refuse the transport of an EVPN network.
+/// `spec.config` of an object with these annotations. Earlier node-agents refuse the transport of an EVPN network.
 #[must_use]
 pub fn annotated_config(
     name: &NetworkName,
@@ -98,11 +98,10 @@ pub fn annotated_config(
     key: &ObjectKey,
     annotations: &BTreeMap<String, String>,
 ) -> String {
-    let text = config(name, network, key);
-    let (Some(evpn), Ok(Value::Object(mut map))) =
-        (Evpn::of(annotations), serde_json::from_str(&text))
-    else {
-        return text;
+    let mut map = common_config(name, network, key);
+    let transport = NetworkTransport::from_annotations(annotations);
+    let Some(evpn) = transport.as_ref().and_then(NetworkTransport::evpn).cloned() else {
+        return Value::Object(map).to_string();
     };
     let vrfs = [("ipVRF", evpn.ip_vrf), ("macVRF", evpn.mac_vrf)]
         .into_iter()
@@ -125,14 +124,19 @@ pub fn annotated_config(
     Value::Object(map).to_string()
 }
 
-/// Like [`described`]. OVN-Kubernetes' EVPN networks lack noverlay's annotation, and stay unsupported.
-pub(crate) fn described_with(config: &str, has_evpn: bool) -> Result<UserNetwork, Undescribed> {
-    if has_evpn && let Ok(Value::Object(mut map)) = serde_json::from_str(config) {
+/// Reads `spec.config` beside the transport that the annotations store. OVN-Kubernetes' EVPN networks lack noverlay's annotation, and stay unsupported.
+pub(crate) fn described_with(
+    config: &str,
+    stored: Option<&NetworkTransport>,
+) -> Result<UserNetwork, Undescribed> {
+    if let Some(transport) = stored
+        && let Ok(Value::Object(mut map)) = serde_json::from_str(config)
+    {
         map.remove("evpn");
         map.remove("transport");
         let network = described(&Value::Object(map).to_string())?;
         return Ok(UserNetwork {
-            transport: model::evpn::TRANSPORT,
+            transport: transport.in_ovn(),
             ..network
         });
     }
@@ -205,7 +209,7 @@ fn transit_subnets(network: &UserNetwork) -> Vec<String> {
     }
 }
 
-/// The network that [`config`] was made of, or why there is none: another program has said more of it than that. Who routes
+/// The network that [`annotated_config`] was made of, or why there is none: another program has said more of it than that. Who routes
 /// is not in it.
 pub(crate) fn described(config: &str) -> Result<UserNetwork, Undescribed> {
     let wrong = |why: String| Undescribed::Config(format!("spec.config: {why}"));
@@ -279,7 +283,7 @@ fn transport_of(config: &Map<String, Value>) -> Result<UserTransport, Undescribe
 /// Lengths of nodes' shares where none is said (OVN-Kubernetes' defaults).
 const HOST_LENGTHS: (u8, u8) = (24, 64);
 
-/// A subnet as [`config`] writes it: that of a layer-3 network with its host length, which OVN-Kubernetes leaves out where nobody said
+/// A subnet as [`annotated_config`] writes it: that of a layer-3 network with its host length, which OVN-Kubernetes leaves out where nobody said
 /// one.
 fn subnet_of(text: &str, topology: Topology) -> Option<ClusterSubnet> {
     let (cidr, host_len) = match topology {

@@ -11,47 +11,53 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use settings::kubeadm::ClusterConfiguration;
-use settings::{Kept, Settings, SettingsError};
+use settings::{Config, Kept, Settings, SettingsError, Source};
 use tokio::sync::watch;
 
 /// How often the file is looked at.
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// The file as a daemon goes by it.
+/// The configuration of a running daemon at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Followed {
+#[non_exhaustive]
+pub struct Loaded {
     /// What is in force.
-    pub settings: Settings,
+    pub config: Arc<Config>,
     /// What the file says and is not in force, a sentence each.
     pub refused: Vec<String>,
-    /// Name and text of the file when it could be read the last time; none where there is no file.
+    /// The name and text of the file when it was last valid, if there is a file.
     pub file: Option<(String, String)>,
 }
 
-impl From<Settings> for Followed {
-    fn from(settings: Settings) -> Self {
-        Self {
-            settings,
-            refused: Vec::new(),
-            file: None,
-        }
-    }
+fn loaded(config: Config, file: Option<(String, String)>) -> Arc<Loaded> {
+    Arc::new(Loaded {
+        config: Arc::new(config),
+        refused: Vec::new(),
+        file,
+    })
 }
 
 /// The settings in force, and how they change. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Configuration {
-    now: watch::Receiver<Arc<Followed>>,
+    now: watch::Receiver<Arc<Loaded>>,
     /// How many statements the daemon itself does not take over.
     kept: Arc<watch::Sender<usize>>,
     /// Where nobody follows a file: without a sender nobody could wait for a change.
-    _fixed: Option<Arc<watch::Sender<Arc<Followed>>>>,
+    _fixed: Option<Arc<watch::Sender<Arc<Loaded>>>>,
 }
 
 impl From<Settings> for Configuration {
     /// Settings that stay.
     fn from(settings: Settings) -> Self {
-        let (sender, now) = watch::channel(Arc::new(Followed::from(settings)));
+        Config::from(settings).into()
+    }
+}
+
+impl From<Config> for Configuration {
+    /// A configuration that never changes.
+    fn from(config: Config) -> Self {
+        let (sender, now) = watch::channel(loaded(config, None));
         Self {
             now,
             kept: Arc::default(),
@@ -61,20 +67,19 @@ impl From<Settings> for Configuration {
 }
 
 impl Configuration {
-    /// Follows a file that said `settings`. Has to be called in a runtime; the task ends with the last clone.
+    /// Follows the file from which `config` was read. Has to be called in a runtime; the task ends with the last clone.
     #[must_use]
-    pub fn follow(path: &Path, daemon: settings::Daemon, settings: Settings) -> Self {
-        let mut followed = Followed::from(settings);
+    pub fn of_file(path: &Path, daemon: settings::Daemon, config: Config) -> Self {
         // As it is now: what it was when the settings were read is seen at the first look.
         let text = std::fs::read_to_string(path).unwrap_or_default();
-        followed.file = Some((path.display().to_string(), text));
+        let state = loaded(config, Some((path.display().to_string(), text)));
         let file = File {
             path: path.to_owned(),
             daemon,
             ranges: None,
             last: None,
         };
-        Self::start(file, followed)
+        Self::start(file, state)
     }
 
     /// Follows a file in which kubeadm's ranges take precedence.
@@ -90,29 +95,23 @@ impl Configuration {
             last: None,
         };
         let (name, text) = (path.display().to_string(), file.text(&read(path).await)?);
-        let mut followed = Followed::from(settings::parse_for(&name, &text, daemon)?);
-        let pods = followed
-            .settings
+        let config = Config::parse(Source::new(&name, &text, Some(daemon)))?;
+        let pods = config
             .network
             .cluster_subnets
             .iter()
             .map(ToString::to_string);
-        let services = followed
-            .settings
-            .service_cidrs
-            .iter()
-            .map(ToString::to_string);
+        let services = config.service_cidrs.iter().map(ToString::to_string);
         tracing::info!(
             cluster_subnets = pods.collect::<Vec<_>>().join(","),
             service_cidrs = services.collect::<Vec<_>>().join(","),
             "applied the ranges that kubeadm sets"
         );
-        followed.file = Some((name, text));
-        Ok(Self::start(file, followed))
+        Ok(Self::start(file, loaded(config, Some((name, text)))))
     }
 
-    fn start(file: File, followed: Followed) -> Self {
-        let (sender, now) = watch::channel(Arc::new(followed));
+    fn start(file: File, state: Arc<Loaded>) -> Self {
+        let (sender, now) = watch::channel(state);
         tokio::spawn(file.follow(sender));
         Self {
             now,
@@ -123,11 +122,17 @@ impl Configuration {
 
     /// What is in force now.
     #[must_use]
-    pub fn now(&self) -> Arc<Followed> {
+    pub fn loaded(&self) -> Arc<Loaded> {
         Arc::clone(&self.now.borrow())
     }
 
-    /// Tells how many statements of [`Self::now`] the daemon itself does not take over.
+    /// Every key that is in force now.
+    #[must_use]
+    pub fn config(&self) -> Arc<Config> {
+        Arc::clone(&self.now.borrow().config)
+    }
+
+    /// Tells how many statements of [`Self::loaded`] the daemon itself does not take over.
     pub fn tell_kept(&self, count: usize) {
         self.kept
             .send_if_modified(|kept| std::mem::replace(kept, count) != count);
@@ -137,7 +142,7 @@ impl Configuration {
     pub(crate) async fn count_refused(mut self, tell: impl Fn(usize)) {
         let mut kept = self.kept.subscribe();
         loop {
-            let count = self.now().refused.len() + *kept.borrow_and_update();
+            let count = self.loaded().refused.len() + *kept.borrow_and_update();
             tell(count);
             tokio::select! {
                 () = self.changed() => {}
@@ -168,7 +173,7 @@ struct File {
 }
 
 impl File {
-    async fn follow(mut self, sender: watch::Sender<Arc<Followed>>) {
+    async fn follow(mut self, sender: watch::Sender<Arc<Loaded>>) {
         while !sender.is_closed() {
             self.look(&sender).await;
             tokio::time::sleep(PERIOD).await;
@@ -176,8 +181,9 @@ impl File {
     }
 
     /// Looks once, and tells whoever listens when something is another than before.
-    async fn look(&mut self, sender: &watch::Sender<Arc<Followed>>) {
-        let running = sender.borrow().settings.clone();
+    async fn look(&mut self, sender: &watch::Sender<Arc<Loaded>>) {
+        let before = Arc::clone(&sender.borrow());
+        let mut running = Config::clone(&before.config);
         let over = running.operator_file(self.daemon).map(Path::to_owned);
         let seen = read(&self.path).await;
         let seen_over = match &over {
@@ -188,18 +194,18 @@ impl File {
         if self.last.as_ref() == Some(&seen) {
             return;
         }
-        let before = Arc::clone(&sender.borrow());
         let followed = match self.parse(&seen, over.as_deref()) {
             Ok(new) => {
-                let Kept { settings, refused } = new.replacing(&running, self.daemon);
+                let Kept { settings, refused } = new.settings.replacing(&running, self.daemon);
                 let text = self.text(&seen.0).unwrap_or_default();
-                Followed {
-                    settings,
+                running.settings = settings;
+                Loaded {
+                    config: Arc::new(running),
                     refused,
                     file: Some((self.path.display().to_string(), text)),
                 }
             }
-            Err(error) => Followed {
+            Err(error) => Loaded {
                 refused: vec![telemetry::Chain(&error).to_string()],
                 ..(*before).clone()
             },
@@ -214,7 +220,7 @@ impl File {
         if followed.refused.is_empty() {
             tracing::info!("the configuration file changed and was applied");
         }
-        telemetry::set_level(&followed.settings.logging.level);
+        telemetry::set_level(&followed.config.logging.level);
         sender.send_replace(Arc::new(followed));
     }
 
@@ -230,17 +236,16 @@ impl File {
         &self,
         (seen, seen_over): &(Seen, Option<Seen>),
         over: Option<&Path>,
-    ) -> Result<Settings, SettingsError> {
+    ) -> Result<Config, SettingsError> {
         let file = self.path.display().to_string();
         let text = self.text(seen)?;
-        match (over, seen_over) {
-            (Some(path), Some(seen)) => {
-                let name = path.display().to_string();
-                let over = text_of(path, seen)?;
-                settings::parse_over(&file, &text, (&name, &over), self.daemon)
-            }
-            _ => settings::parse_for(&file, &text, self.daemon),
-        }
+        let overrides = match (over, seen_over) {
+            (Some(path), Some(seen)) => Some((path.display().to_string(), text_of(path, seen)?)),
+            _ => None,
+        };
+        let mut source = Source::new(&file, &text, Some(self.daemon));
+        source.overrides = overrides.as_ref().map(|(name, text)| (&**name, &**text));
+        Config::parse(source)
     }
 }
 

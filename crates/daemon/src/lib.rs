@@ -2,7 +2,9 @@
 //! In: a configuration file, tasks. Out: an exit status with its reason. Invariant: a task that ends or panics ends the process;
 //! after its start a daemon ends for no other reason but a signal.
 //! Not here: what the tasks do.
+#![cfg_attr(test, allow(deprecated))]
 
+mod compat;
 mod configuration;
 pub mod crds;
 mod kubeadm;
@@ -19,7 +21,8 @@ use settings::Settings;
 use telemetry::{CertificateFiles, Readiness, Secure};
 use tokio::sync::watch;
 
-pub use crate::configuration::{Configuration, Followed};
+pub use crate::compat::*;
+pub use crate::configuration::{Configuration, Loaded};
 use crate::review::Reviews;
 pub use crate::sole::Taken;
 use crate::tasks::Tasks;
@@ -53,7 +56,7 @@ where
     E: From<StartError>,
     F: Future<Output = Result<(), E>>,
 {
-    let settings = settings::load(config, daemon).map_err(StartError::Settings)?;
+    let settings = settings::Config::load(config, daemon).map_err(StartError::Settings)?;
     telemetry::init_logging(&settings.logging.level, settings.logging.text);
     end_on_panic();
     if let Err(error) = open_files::raise_limit() {
@@ -82,7 +85,7 @@ where
             let followed = Configuration::follow_with_ranges(config, daemon, ranges).await;
             followed.map_err(StartError::Settings)?
         } else {
-            Configuration::follow(config, daemon, settings)
+            Configuration::of_file(config, daemon, settings)
         };
         serve(followed).await
     });

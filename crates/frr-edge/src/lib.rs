@@ -2,9 +2,11 @@
 //! In: text of frr.conf. Out: applied or not, in FRR's own words; session states and the running configuration.
 //! Invariant: the file is replaced in one step and is readable by its owner only; every call has a deadline.
 //! Not here: what the text says (`frr`), when to reload (the frr-agent).
+#![cfg_attr(test, allow(deprecated))]
 
 mod additions;
 mod clock;
+mod compat;
 mod default_instance;
 mod deferral;
 pub mod evpn;

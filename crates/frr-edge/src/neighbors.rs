@@ -88,10 +88,10 @@ fn is_valid(entry: &Value) -> bool {
 }
 
 impl Frr {
-    /// [`Self::sessions`], with their details.
+    /// Every BGP session with its details, sorted.
     ///
     /// # Errors
-    /// As [`Self::sessions`].
+    /// If bgpd does not answer, or its answer has an unknown form.
     pub async fn neighbors(&self) -> Result<Vec<(SessionState, Details)>, ShowError> {
         let text = self.ask("bgpd", "show bgp vrf all neighbors json").await?;
         read_with(&text, |value| {

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::Frr;
+pub use crate::compat::*;
 use crate::file::DAEMONS;
 use crate::forwarding;
 use crate::program::{self, ProgramError};
@@ -163,15 +164,6 @@ impl Frr {
         self.ask("bgpd", &command).await
     }
 
-    /// Every BGP session, sorted.
-    ///
-    /// # Errors
-    /// When bgpd does not answer, or not in the form that we know.
-    pub async fn sessions(&self) -> Result<Vec<SessionState>, ShowError> {
-        let text = self.ask("bgpd", "show bgp vrf all neighbors json").await?;
-        read_sessions(&text).map_err(ShowError::Json)
-    }
-
     /// FRR's running configuration as vtysh shows it, with passwords taken out.
     ///
     /// # Errors
@@ -210,17 +202,6 @@ impl Frr {
             }
         }
         running
-    }
-
-    /// The daemons that run and do not answer. The question is cheap, whatever the size of the configuration.
-    pub async fn unresponsive(&self) -> Vec<&'static str> {
-        let mut unresponsive = Vec::new();
-        for daemon in DAEMONS {
-            if self.is_unresponsive(daemon).await {
-                unresponsive.push(daemon);
-            }
-        }
-        unresponsive
     }
 
     /// The same for one daemon.
@@ -272,17 +253,6 @@ fn read_paths(text: &str) -> Result<Vec<Path>, serde_json::Error> {
         return Ok(Vec::new());
     }
     serde_json::from_str(text).map(|shown: Shown| shown.paths)
-}
-
-/// What `show bgp vrf all neighbors json` of bgpd says: every BGP session, sorted.
-///
-/// # Errors
-/// When it is not the JSON that we know, or a neighbor in it lacks what a session needs.
-pub fn read_sessions(text: &str) -> Result<Vec<SessionState>, serde_json::Error> {
-    Ok(read_with(text, |_| ())?
-        .into_iter()
-        .map(|(session, ())| session)
-        .collect())
 }
 
 /// The sessions, each with what `more` reads from its JSON.

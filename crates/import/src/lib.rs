@@ -10,6 +10,7 @@
 //!   rows ------------------------> Place.rows --- differ? --> due --step(n)--> add, remove
 //!   FRR, suppression --losses--> retained ---- budget -----'
 //! ```
+#![cfg_attr(test, allow(deprecated))]
 
 pub mod budget;
 pub mod copies;

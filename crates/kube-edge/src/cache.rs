@@ -17,6 +17,7 @@ use tokio::sync::watch as channel;
 
 use crate::installed::{Installed, Unserved};
 
+mod compat;
 pub(crate) mod handle;
 mod health;
 mod item;
@@ -24,6 +25,9 @@ pub mod relay;
 mod source;
 mod store;
 
+#[cfg(test)]
+pub(crate) use compat::follow_kind;
+pub use compat::*;
 pub use handle::{Cache, Entry};
 use handle::{Changed, Inner, Watch};
 pub use health::broken_watches;
@@ -133,44 +137,6 @@ impl Installed {
         let selectors = ListParams::default().labels(labels);
         start(api, selectors, unserved, decode, None, changed)
     }
-}
-
-/// Like [`watch`], over any stream of watch events; `what` names it in the log.
-pub fn follow<K, T>(
-    what: String,
-    stream: impl Stream<Item = Result<Event<K>, watcher::Error>> + Send + 'static,
-    decode: impl Fn(&K) -> T + Send + 'static,
-    changed: impl Fn(Option<&ObjectKey>) + Send + 'static,
-) -> Cache<T>
-where
-    K: Resource + Send + 'static,
-    T: Clone + PartialEq + Send + Sync + 'static,
-{
-    follow_kind(what, stream, Unserved::new(None), decode, changed)
-}
-
-/// The same with what is waited for while the kind is not served.
-pub(crate) fn follow_kind<K, T>(
-    what: String,
-    stream: impl Stream<Item = Result<Event<K>, watcher::Error>> + Send + 'static,
-    unserved: Unserved,
-    decode: impl Fn(&K) -> T + Send + 'static,
-    changed: impl Fn(Option<&ObjectKey>) + Send + 'static,
-) -> Cache<T>
-where
-    K: Resource + Send + 'static,
-    T: Clone + PartialEq + Send + Sync + 'static,
-{
-    Follower::spawn(
-        what,
-        unserved,
-        Box::new(changed),
-        |mut follower| async move {
-            let events =
-                stream.map(move |event| Ok(map_event(event?, |object| Item::of(&object, &decode))));
-            follower.run(&mut events.boxed()).await;
-        },
-    )
 }
 
 fn start<K, T>(

@@ -2,6 +2,7 @@
 //! In: objects. Out: model values with their uid; writes.
 //! Invariant: a cache enqueues only when the decoded value changed; every call has a deadline; one field manager a daemon.
 //! Not here: what to write (planners).
+#![cfg_attr(test, allow(deprecated))]
 
 pub mod cache;
 pub mod client;

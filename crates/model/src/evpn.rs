@@ -1,15 +1,11 @@
 //! EVPN networks and their VXLAN tunnel endpoints (VTEPs).
-//!
-//! To the planners, an EVPN network is an unmanaged no-overlay network without SNAT, which also has an [`Evpn`] value.
-//! That value travels in the annotation [`ANNOTATION`], which only noverlay sets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::Ipv4Addr;
 
 use crate::address::Prefix;
-use crate::network::Routing;
-use crate::user_network::UserTransport;
+pub use crate::compat::*;
 
 /// The annotation of a NetworkAttachmentDefinition, such as `vtep=rack ip-vrf=200/65000:200 managed cidr=192.0.2.0/24`.
 pub const ANNOTATION: &str = "noverlay.io/evpn";
@@ -21,11 +17,6 @@ pub const FINALIZER: &str = "k8s.ovn.org/vtep-protection";
 pub const PORT: u16 = 4789;
 /// The bytes that VXLAN over IPv4 adds to an IP packet.
 pub const OVERHEAD: u32 = 50;
-/// The transport that the planners see.
-pub const TRANSPORT: UserTransport = UserTransport::NoOverlay {
-    outbound_snat: false,
-    routing: Routing::Unmanaged,
-};
 
 /// An IP-VRF or MAC-VRF.
 #[derive(Debug, Clone, PartialEq, Eq)]

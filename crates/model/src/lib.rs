@@ -7,6 +7,7 @@ pub mod address;
 pub mod asn;
 pub mod bypass;
 pub mod cause;
+mod compat;
 pub mod diff;
 pub mod direct;
 pub mod discovery;
@@ -41,6 +42,7 @@ pub mod selector;
 pub mod steering;
 pub mod subnets;
 pub mod text;
+pub mod transport;
 pub mod tunneling;
 pub mod user_network;
 

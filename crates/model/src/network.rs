@@ -13,7 +13,7 @@ use crate::tunneling::{Original, Tunneling};
 /// `[bgp-managed]`, in TOML. Nodes take the transport and routing from it, not from their file.
 pub const IN_FORCE: &str = "noverlay.io/configuration-in-force";
 
-/// How pods of different nodes reach each other. Source: `[default] transport`, `spec.network.transport`.
+/// Whether OVN tunnels or routes between nodes; [`crate::transport::NetworkTransport`] has every transport. Source: `[default] transport`, `spec.network.transport`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Transport {
     /// By the Geneve overlay.

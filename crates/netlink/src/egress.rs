@@ -21,6 +21,7 @@ use netlink_packet_route::rule::{RuleAction, RuleAttribute};
 use rtnetlink::{Handle, LinkUnspec, RouteMessageBuilder};
 
 pub use self::survey::{Survey, survey};
+pub use crate::compat::*;
 use crate::dump::{self, DumpError};
 use crate::facts::{Address, EGRESS_METRIC, IFA_RT_PRIORITY, Neighbor, Rule, TableRoute};
 use crate::message::{AF_INET, AF_INET6, NEW_ADDRESS, NEW_ROUTE, NEW_RULE};
@@ -46,38 +47,28 @@ pub enum EgressError {
     Io(#[from] io::Error),
 }
 
-/// Applies `wanted`. Returns the addresses that are in a link's subnet, for which the kernel answers ARP and neighbor discovery.
+/// What an egress node must have.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Wanted {
+    /// Its addresses and their devices.
+    pub hosted: Vec<Hosted>,
+    /// The routes of the traffic that leaves.
+    pub routes: LinkRoutes,
+    /// The addresses that a load balancer announces, and that no link gets.
+    pub balanced: BTreeSet<IpAddr>,
+}
+
+/// Applies a plan. Returns the addresses that are in a link's subnet, for which the kernel answers ARP and neighbor discovery.
 ///
 /// # Errors
 /// The first failure. The other addresses are still applied.
-pub async fn apply(wanted: &[Hosted]) -> Result<Vec<(IpAddr, LinkFact)>, EgressError> {
-    apply_routed(wanted, &LinkRoutes::new()).await
-}
-
-/// [`apply`], with routes for the traffic that leaves.
-///
-/// # Errors
-/// As for [`apply`].
-pub async fn apply_routed(
-    wanted: &[Hosted],
-    routes: &LinkRoutes,
-) -> Result<Vec<(IpAddr, LinkFact)>, EgressError> {
-    apply_balanced(wanted, routes, BTreeSet::new()).await
-}
-
-/// [`apply_routed`]. A load balancer announces the `balanced` addresses, so no link gets them.
-///
-/// # Errors
-/// As for [`apply`].
-pub async fn apply_balanced(
-    wanted: &[Hosted],
-    routes: &LinkRoutes,
-    balanced: BTreeSet<IpAddr>,
-) -> Result<Vec<(IpAddr, LinkFact)>, EgressError> {
-    let (owned, routes) = (wanted.to_vec(), routes.clone());
-    let kernel = tokio::task::spawn_blocking(move || Kernel::prune(&owned, routes, balanced))
-        .await
-        .map_err(io::Error::other)??;
+pub async fn sync(plan: Wanted) -> Result<Vec<(IpAddr, LinkFact)>, EgressError> {
+    let (wanted, owned) = (&plan.hosted, plan.hosted.clone());
+    let kernel =
+        tokio::task::spawn_blocking(move || Kernel::prune(&owned, plan.routes, plan.balanced))
+            .await
+            .map_err(io::Error::other)??;
     let (connection, handle, _) = rtnetlink::new_connection()?;
     let task = tokio::spawn(connection);
     let additions = async {

@@ -80,14 +80,6 @@ impl FilterWatcher {
         open().map_err(WatchError)
     }
 
-    /// Waits for a change and takes all that is there. Cancel-safe.
-    ///
-    /// # Errors
-    /// When the socket fails for good.
-    pub async fn changed(&mut self) -> Result<(), WatchError> {
-        self.committed(None).await
-    }
-
     /// Waits for a transaction that changes `table`, or any table. Cancel-safe.
     ///
     /// # Errors

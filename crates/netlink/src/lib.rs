@@ -3,6 +3,7 @@
 //! Invariant: a dump that did not end well is an error, never an empty list; events that do not tell all say so.
 //! Not here: what a route means (`rib`, planners), Open vSwitch.
 
+mod compat;
 pub mod conntrack;
 pub mod dump;
 pub mod egress;

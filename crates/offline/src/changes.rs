@@ -92,7 +92,7 @@ impl Changes {
     }
 
     /// Returns whether an EgressIP changed.
-    fn assign(&mut self, world: &World, objects: &mut Objects) -> bool {
+    fn assign(&mut self, world: &plan_cluster::Cluster, objects: &mut Objects) -> bool {
         let answers = egress::probe_targets(world)
             .into_iter()
             .map(|ip| (ip, true))
@@ -102,8 +102,8 @@ impl Changes {
             local: None,
         };
         let mut has_changed = false;
-        for (name, assignment) in
-            egress::assign(world, &self.in_force.settings.transit_subnets, &liveness)
+        let transit = &self.in_force.settings.transit_subnets;
+        for (name, (assignment, _)) in egress::plan(egress::Inputs::new(world, transit, &liveness))
         {
             let cause = Cause::EgressIpNotAssigned.name();
             self.problems.extend(

@@ -10,6 +10,7 @@
 pub mod apply;
 mod assumed;
 mod changes;
+mod compat;
 mod discovery;
 mod in_force;
 mod objects;
@@ -21,15 +22,16 @@ mod vteps;
 mod worlds;
 
 pub use changes::Changes;
+pub use compat::*;
 pub use discovery::discover;
 pub use in_force::{in_force, requested};
 pub use objects::Objects;
-pub use passes::{Plans, settle, settle_refusing, write};
-pub use preview::{Preview, preview, preview_changes};
+pub use passes::{Plans, write};
+pub use preview::{Preview, preview_changes};
 pub use ranges::{Overlaps, overlaps};
 pub use state::state;
 pub use vteps::plan as vteps;
-pub use worlds::{admit_tenants, empty_world, world};
+pub use worlds::{admit_networks, admit_tenants, cluster, empty_world};
 
 /// Kinds by the names that objects bear.
 pub mod kind {

@@ -12,37 +12,7 @@ use serde_json::{Value, json};
 pub struct Objects(BTreeMap<(String, String), Value>);
 
 impl Objects {
-    /// Reads YAML or JSON documents; lists are taken apart.
-    ///
-    /// # Errors
-    /// One sentence where the text is no YAML, or a document is no object.
-    pub fn read(&mut self, text: &str) -> Result<(), String> {
-        let documents: Vec<Value> =
-            serde_saphyr::from_multiple(text).map_err(|error| error.to_string())?;
-        for document in documents.into_iter().filter(|document| !document.is_null()) {
-            match document.get("items").and_then(Value::as_array) {
-                Some(items) => items.iter().try_for_each(|item| self.put(item.clone()))?,
-                None => self.put(document)?,
-            }
-        }
-        Ok(())
-    }
-
-    /// Merges objects without regard to field ownership: spec and status are replaced where they are given, labels and annotations are
-    /// added, what only a server sets stays.
-    ///
-    /// # Errors
-    /// One sentence where the text is no YAML, or a document is no object.
-    pub fn apply(&mut self, text: &str) -> Result<(), String> {
-        let mut given = Self::default();
-        given.read(text)?;
-        given
-            .0
-            .into_values()
-            .try_for_each(|object| self.add(object))
-    }
-
-    /// Applies one object; see [`Self::apply`].
+    /// Merges an object without regard to field ownership. A given spec or status is replaced, and labels and annotations are added.
     ///
     /// # Errors
     /// Where it has no kind or no name.

@@ -16,9 +16,8 @@ use plan_cluster::attachments::{Configured, DefaultWanted};
 use plan_cluster::fabric::roles::ROLE_LABEL;
 use plan_cluster::in_force::Memory;
 use plan_cluster::transport::DefaultNetwork;
-use plan_cluster::vteps::Vteps;
 use plan_cluster::{
-    FABRIC_LABEL, MANAGED_BY, World, advertise, fabric, generated, networks, others, transport,
+    Cluster, FABRIC_LABEL, MANAGED_BY, advertise, fabric, generated, networks, others, transport,
 };
 use serde_json::{Value, json};
 use settings::{InForce, Settings};
@@ -55,32 +54,27 @@ pub struct Plans {
 impl Plans {
     /// The plans of a world as the API server has it.
     #[must_use]
-    pub fn of(world: &World, settings: &Settings) -> Self {
-        Self::refusing(world, &Vteps::default(), settings, Configured::default())
+    pub fn new(world: &Cluster, settings: &Settings) -> Self {
+        Self::refusing(world, settings, Configured::default())
     }
 
     /// The same, where something else is asked for than what is in force.
-    fn refusing(
-        world: &World,
-        vteps: &Vteps,
-        settings: &Settings,
-        mut configured: Configured,
-    ) -> Self {
+    fn refusing(world: &Cluster, settings: &Settings, mut configured: Configured) -> Self {
         configured.in_force = settings.network_in_force();
-        let complete = fabric::complete(world.clone());
-        let advertisements = advertise::plan_with_vteps(&complete, vteps);
+        let complete = world.clone().map(fabric::complete);
+        let advertisements = complete.plan_advertisements();
         let advertised = attachments::advertised(&complete, &advertisements);
-        let attachments = attachments::plan(&complete, &advertised);
+        let attachments = complete.plan_attachments(&advertised);
         let conditions = complete.cudns.iter().map(|(name, cudn)| {
             let created = attachments.created.get(name).cloned();
             let accepted = if complete.beside && matches!(cudn.annotated, Some(Err(_))) {
                 transport::beside(&complete, cudn, &advertisements, None)
             } else {
-                transport::condition(&complete, cudn, &advertisements)
-                    .map(|condition| plan_cluster::evpn::transport(condition, cudn, vteps))
+                complete.transport_accepted(cudn, &advertisements)
             };
             let support =
-                plan_cluster::network_support::condition(cudn).filter(|_| settings.pod_network.cni);
+                plan_cluster::network_support::unsupported(cudn, &complete.transport(cudn))
+                    .filter(|_| settings.pod_network.cni);
             let all = [created, accepted, support].into_iter().flatten();
             (
                 name.clone(),
@@ -93,7 +87,7 @@ impl Plans {
         let hold = others::hold(world, &fabric, nad, configured.network_stays, None);
         // Nodes in a file need not have a node-agent yet, and these passes annotate NetworkAttachmentDefinitions themselves.
         let hold = hold.filter(|hold| matches!(hold.cause, others::Cause::Reported(_)));
-        let mut networks = networks::plan(world);
+        let mut networks = networks::plan_allocations(networks::Inputs::new(world));
         networks.problems.extend(world.mismatches.iter().cloned());
         Self {
             networks,
@@ -113,22 +107,6 @@ impl Plans {
     }
 }
 
-/// Plans and writes until nothing is left to write.
-///
-/// # Errors
-/// Where there is no end of writing, which is a defect of ours.
-pub fn settle(settings: &Settings, objects: &mut Objects) -> Result<Plans, String> {
-    settled(settings, &Configured::default(), &Memory::new(), objects)
-}
-
-/// The same, where something else may be asked for than what is in force.
-///
-/// # Errors
-/// As [`settle`].
-pub fn settle_refusing(in_force: &InForce, objects: &mut Objects) -> Result<Plans, String> {
-    settle_remembering(in_force, &Memory::new(), objects)
-}
-
 pub(crate) fn settle_remembering(
     in_force: &InForce,
     memory: &Memory,
@@ -142,7 +120,7 @@ pub(crate) fn settle_remembering(
     settled(&in_force.settings, &configured, memory, objects)
 }
 
-fn settled(
+pub(crate) fn settled(
     settings: &Settings,
     configured: &Configured,
     memory: &Memory,
@@ -150,10 +128,9 @@ fn settled(
 ) -> Result<Plans, String> {
     for _ in 0..PASSES {
         let world = remembering(settings, objects, memory);
-        let vteps = crate::vteps::plan(settings, &world, objects);
-        let plans = Plans::refusing(&world, &vteps, settings, configured.clone());
+        let plans = Plans::refusing(&world, settings, configured.clone());
         let before = objects.clone();
-        crate::vteps::write(&vteps, objects);
+        crate::vteps::write(&world.vteps, objects);
         write(&plans, settings, objects)?;
         if *objects == before {
             return Ok(plans);

@@ -14,9 +14,9 @@ use crate::changes::Changes;
 use crate::kind::{CUDN, RA};
 use crate::objects::{Objects, set};
 use crate::passes::{self, PASSES, Plans};
-use crate::worlds::world;
+use crate::worlds::cluster;
 
-/// The result of [`preview`].
+/// The result of [`preview_changes`].
 #[derive(Debug)]
 pub struct Preview {
     /// The plans once nothing is left to write.
@@ -25,18 +25,10 @@ pub struct Preview {
     pub assumptions: Vec<&'static str>,
 }
 
-/// Writes what the cluster-manager would write.
+/// Writes what the cluster-manager would write, and changes the default network to the `requested` transport and routing.
 ///
 /// # Errors
 /// If the writes do not converge, which is a bug.
-pub fn preview(in_force: &InForce, objects: &mut Objects) -> Result<Preview, String> {
-    preview_changes(in_force, in_force, objects).map(|(preview, _)| preview)
-}
-
-/// Like [`preview`], and also changes the default network to the `requested` transport and routing.
-///
-/// # Errors
-/// As [`preview`].
 pub fn preview_changes(
     in_force: &InForce,
     requested: &InForce,
@@ -73,8 +65,8 @@ fn adopt(settings: &Settings, objects: &mut Objects) -> Result<Preview, String> 
     let (mut expected, mut assumptions, mut hold) = (objects.clone(), Assumptions::new(), None);
     for _ in 0..PASSES {
         let before = expected.clone();
-        let world = world(settings, &expected);
-        let mut plans = Plans::of(&world, settings);
+        let world = cluster(settings, &expected);
+        let mut plans = Plans::new(&world, settings);
         hold = others::hold(
             &world,
             &plans.fabric,
@@ -90,7 +82,7 @@ fn adopt(settings: &Settings, objects: &mut Objects) -> Result<Preview, String> 
         if expected != before {
             continue;
         }
-        let complete = fabric::completed(world, &plans.fabric);
+        let complete = fabric::completed(world.world, &plans.fabric);
         for objects in [&mut expected, &mut *objects] {
             passes::roles(&plans, objects);
             match &hold {

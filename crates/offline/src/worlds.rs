@@ -8,7 +8,7 @@ use model::user_network::tenant;
 use model::{ObjectKey, Prefix, intent};
 use plan_cluster::in_force::Memory;
 use plan_cluster::world::{AutoSizes, FabricSettings, FabricTopology, Features};
-use plan_cluster::{World, tenants, user_networks};
+use plan_cluster::{Cluster, World, tenants, user_networks};
 use serde_json::Value;
 use settings::{OvnTopology, Profile, Settings, Topology};
 
@@ -78,13 +78,13 @@ pub(crate) fn reserved(settings: &Settings) -> Vec<(String, Prefix)> {
 
 /// The world of these objects, as the manager's caches make it.
 #[must_use]
-pub fn world(settings: &Settings, objects: &Objects) -> World {
+pub fn cluster(settings: &Settings, objects: &Objects) -> Cluster {
     remembering(settings, objects, &Memory::new())
 }
 
 /// The world of a leader that has taken steps which the objects do not record yet.
-pub(crate) fn remembering(settings: &Settings, objects: &Objects, memory: &Memory) -> World {
-    let mut world = empty_world(settings);
+pub(crate) fn remembering(settings: &Settings, objects: &Objects, memory: &Memory) -> Cluster {
+    let mut world = Cluster::new(empty_world(settings));
     for node in objects.nodes() {
         world.nodes.insert(node.name.clone(), node);
     }
@@ -124,14 +124,19 @@ pub(crate) fn remembering(settings: &Settings, objects: &Objects, memory: &Memor
     }
     world.remove_nodes_without_ovn();
     crate::discover(&mut world, settings);
-    let vteps = crate::vteps::plan(settings, &world, objects);
-    plan_cluster::evpn::admit(&mut world, &vteps, settings.pod_network.cni);
-    admit_tenants(&mut world, settings);
-    user_networks::keep_led(&mut world);
-    plan_cluster::in_force::apply(&mut world, &settings.network.nad, memory);
-    let networks = user_networks::networks(&world);
-    world.networks.extend(networks);
+    world.vteps = crate::vteps::plan(settings, &world, objects);
+    admit_networks(&mut world, settings, memory);
     world
+}
+
+/// Admits the user-defined networks of a cluster that has its objects and VTEPs, and applies the transports in force.
+pub fn admit_networks(cluster: &mut Cluster, settings: &Settings, memory: &Memory) {
+    cluster.admit_evpn(settings.pod_network.cni);
+    admit_tenants(cluster, settings);
+    user_networks::keep_led(cluster);
+    cluster.apply_in_force(&settings.network.nad, memory);
+    let networks = user_networks::networks(cluster);
+    cluster.networks.extend(networks);
 }
 
 /// Limits the UserDefinedNetworks of a world that has its nodes, namespaces and NetworkAttachmentDefinitions.
@@ -142,25 +147,16 @@ pub fn admit_tenants(world: &mut World, settings: &Settings) {
     tenants::admit(world, tenants::limit(&masquerade));
 }
 
-fn add_networks(world: &mut World, objects: &Objects) {
+fn add_networks(world: &mut Cluster, objects: &Objects) {
     let tenants = objects.all(tenant::KIND).filter(|_| !world.beside);
     let tenants = Vec::from_iter(tenants.map(api::as_cluster_network));
     for object in objects.all(CUDN).chain(&tenants) {
-        let mut cudn = if world.beside {
-            api::read_cudn(object)
-        } else {
-            api::read_cudn_with_evpn(object)
-        };
+        let (mut cudn, transport) = api::read_network(object, world.beside);
         // A manifest has no UID, but owner references need one.
         if cudn.uid.is_empty() {
             cudn.uid = format!("uid-of-{}", cudn.name);
         }
-        if world.beside {
-            cudn = cudn.beside();
-        } else {
-            cudn = api::with_transport_override(cudn);
-        }
-        world.cudns.insert(name_of(object), cudn);
+        world.add_network(name_of(object), cudn, transport);
     }
 }
 

@@ -1,4 +1,5 @@
 //! Adopt mode takes OVN-Kubernetes' settings from the Nodes' annotations, and compares them with the file.
+#![allow(deprecated, reason = "tests may call the released functions")]
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use offline::Objects;

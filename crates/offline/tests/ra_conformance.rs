@@ -5,6 +5,7 @@
 //! `difference.diff` is that difference, every line of it, and `note.md` says why.
 //! Not here: names of objects, which are derived; the managed-by label; labels and annotations of our own (`noverlay.io/`); `NetworkAllocationSucceeded`, OVN-Kubernetes' own;
 //! what an API server refuses (the kube tests have case 33).
+#![allow(deprecated, reason = "tests may call the released functions")]
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,

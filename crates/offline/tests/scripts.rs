@@ -2,6 +2,7 @@
 //! In: commands of `testkit::script` and `testkit::objects`, and `config` with a configuration file as its body. Out: failed
 //! tests that name the script. Invariant: `plan` writes what is planned and plans again until nothing is left to write, as the
 //! manager does. Not here: the API server, time.
+#![allow(deprecated, reason = "tests may call the released functions")]
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -4,6 +4,7 @@
 //! Not here: sessions (`ovsdb`), which rows there should be (planners).
 
 mod columns;
+mod compat;
 pub mod encode;
 pub mod global;
 pub mod in_force;

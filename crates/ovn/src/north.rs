@@ -31,13 +31,14 @@ pub use self::discovery::discover;
 pub use self::egress_ips::egress_ip_sets;
 pub use self::features::{Features, features};
 pub use self::foreign::{Named, OTHER_NODE, bound_elsewhere};
-pub use self::imports::{Imports, RouteChange, RouteFollower, decode_imports, imported_among};
+pub use self::imports::{RouteChange, RouteFollower, imported_among};
 pub use self::pod_routes::pod_routes;
 pub use self::prerequisites::occupied;
 pub use self::quiet::Quiet;
 pub use self::signs::{Scene, Signs, signs};
 pub use self::tunnels::has_transit_switch;
 use crate::columns::{children, columns, decode as decode_columns, optional_columns};
+pub use crate::compat::*;
 
 /// Name of the database.
 pub const DATABASE: &str = crate::NORTHBOUND;

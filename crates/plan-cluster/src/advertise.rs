@@ -12,12 +12,11 @@ use model::intent::{Condition, RouteAdvertisements};
 use model::node::Node;
 use model::{Network, NetworkName, NodeName, ObjectKey, Problem};
 
-use crate::check;
 use crate::fabric::{self, roles::Awaited, roles::Role};
 use crate::generated::{self, label_value};
-use crate::vteps::Vteps;
 use crate::world::World;
 
+pub mod check;
 mod draft;
 mod egress;
 mod isolation;
@@ -29,9 +28,12 @@ pub(crate) mod node_address;
 mod raw;
 mod route_filter;
 mod select;
+mod shared;
 mod unreachable;
 mod withdrawn;
 
+use crate::cluster::Cluster;
+pub use crate::compat::advertise::*;
 pub(crate) use draft::{Draft, Facts};
 use maker::Maker;
 use message::{cut, shortened};
@@ -125,51 +127,46 @@ fn pending(message: &str) -> Refusal {
 /// Plans by the RA's name.
 pub type Plans = BTreeMap<String, Plan>;
 
-/// The plans of all RAs, and of those that are gone and left objects behind.
-#[must_use]
-pub fn plan_all(world: &World) -> Plans {
-    plan_with_vteps(world, &Vteps::default())
-}
-
-/// Like [`plan_all`], with the addresses that EVPN networks need.
-#[must_use]
-pub fn plan_with_vteps(world: &World, vteps: &Vteps) -> Plans {
-    let mut facts = Facts::of(world);
-    facts.vteps = Some(vteps);
-    let mut unusable = BTreeSet::new();
-    // Another round only where a reflector could not load what makes it one.
-    let drafts = loop {
-        let mut drafts = drafts(world, &facts, &unusable);
-        check::evaluate(world, &facts, &mut drafts);
-        let found = drafts.get(&fabric::base_name()).map(members::unusable);
-        let found = found.unwrap_or_default();
-        if found.is_subset(&unusable) {
-            break drafts;
+impl Cluster {
+    /// The plans of all RAs, and of those that are gone and left objects behind.
+    #[must_use]
+    pub fn plan_advertisements(&self) -> Plans {
+        let facts = Facts::of(self);
+        let mut unusable = BTreeSet::new();
+        // Another round only where a reflector could not load what makes it one.
+        let drafts = loop {
+            let mut drafts = drafts(self, &facts, &unusable);
+            check::evaluate(self, &facts, &mut drafts);
+            let found = drafts.get(&fabric::base_name()).map(members::unusable);
+            let found = found.unwrap_or_default();
+            if found.is_subset(&unusable) {
+                break drafts;
+            }
+            unusable.extend(found);
+        };
+        let mut drafts = drafts;
+        if let Some(settings) = &self.fabric
+            && let Some(mut draft) = drafts.remove(&fabric::base_name())
+        {
+            members::settle(self, settings, &mut draft, &mut drafts);
+            drafts.insert(fabric::base_name(), draft);
         }
-        unusable.extend(found);
-    };
-    let mut drafts = drafts;
-    if let Some(settings) = &world.fabric
-        && let Some(mut draft) = drafts.remove(&fabric::base_name())
-    {
-        members::settle(world, settings, &mut draft, &mut drafts);
-        drafts.insert(fabric::base_name(), draft);
+        unreachable::report(self, &mut drafts);
+        withdrawn::take_out(self, drafts.values_mut());
+        if let Some((draft, filter)) =
+            (drafts.get_mut(route_filter::PLAN)).zip(route_filter::wanted(self))
+        {
+            draft.refusal = None;
+            draft.desired.insert(filter.key.clone(), Arc::new(filter));
+        }
+        drafts
+            .into_iter()
+            .map(|(name, draft)| {
+                let plan = finish(&name, draft);
+                (name, plan)
+            })
+            .collect()
     }
-    unreachable::report(world, &mut drafts);
-    withdrawn::take_out(world, drafts.values_mut());
-    if let Some((draft, filter)) =
-        (drafts.get_mut(route_filter::PLAN)).zip(route_filter::wanted(world))
-    {
-        draft.refusal = None;
-        draft.desired.insert(filter.key.clone(), Arc::new(filter));
-    }
-    drafts
-        .into_iter()
-        .map(|(name, draft)| {
-            let plan = finish(&name, draft);
-            (name, plan)
-        })
-        .collect()
 }
 
 /// Names of what is planned: all RAs, those that are gone and left objects behind, the fabric, under its base object's, and adopt
@@ -207,52 +204,9 @@ fn drafts<'a>(
 }
 
 /// The managed networks whose routes members of the fabric receive.
-pub(crate) fn taken_in(world: &World) -> Vec<&Network> {
+pub(crate) fn taken_in(world: &Cluster) -> Vec<&Network> {
     let facts = Facts::of(world);
     select::taken_in(world, &facts, &select::all(world, &facts))
-}
-
-/// The plan of one RA, beside those of all others. An RA that is not in the world plans nothing, so that its objects go.
-#[must_use]
-pub fn plan(world: &World, ra: &str) -> Plan {
-    plan_all(world)
-        .remove(ra)
-        .unwrap_or_else(|| plan_of_gone(ra))
-}
-
-/// The last plans, for as long as the world is the same one: passes of several RAs and of the state share them.
-#[derive(Debug, Default)]
-pub struct Planner {
-    last: Option<(Arc<World>, Arc<Plans>)>,
-    vteps: Arc<Vteps>,
-}
-
-impl Planner {
-    /// Sets the VTEPs of the next plans.
-    pub fn set_vteps(&mut self, vteps: &Arc<Vteps>) {
-        if self.vteps != *vteps {
-            self.last = None;
-        }
-        self.vteps = Arc::clone(vteps);
-    }
-
-    /// The VTEPs that it plans with.
-    #[must_use]
-    pub fn vteps(&self) -> &Vteps {
-        &self.vteps
-    }
-
-    /// [`plan_all`] of this world.
-    pub fn plan_all(&mut self, world: &Arc<World>) -> Arc<Plans> {
-        let known = self.last.take().filter(|(of, _)| Arc::ptr_eq(of, world));
-        let (_, plans) = self.last.insert(known.unwrap_or_else(|| {
-            (
-                Arc::clone(world),
-                Arc::new(plan_with_vteps(world, &self.vteps)),
-            )
-        }));
-        Arc::clone(plans)
-    }
 }
 
 /// The plan of an RA that is not in the world: its objects go.

@@ -21,16 +21,17 @@ use model::{NetworkName, ObjectKey};
 
 use crate::RA_KEY;
 use crate::advertise;
+use crate::cluster::Cluster;
+pub use crate::compat::attachments::*;
 use crate::suitable;
 use crate::user_networks::{self, Ids, NETWORK_ID, NETWORK_NAME, Owners};
 use crate::world::World;
+pub use model::user_network::attachment::NAME_LABEL;
 pub use of_default::{Configured, DefaultWanted, REFUSED, of_default_network};
 use tunnel_keys::TunnelKeys;
 
 /// Label that a namespace needs for a primary network (OVN-Kubernetes' own).
 pub const PRIMARY_LABEL: &str = "k8s.ovn.org/primary-user-defined-network";
-/// Label of a managed network, by which its RouteAdvertisements selects it; its value is the object's name.
-pub const NAME_LABEL: &str = "k8s.ovn.org/metadata.name";
 /// Annotations that begin so belong to OVN-Kubernetes and to us, and are not copied from the network.
 const RESERVED: &str = "k8s.ovn.org";
 /// Annotations whose absence matters too.
@@ -89,31 +90,33 @@ pub struct Plan {
     pub created: BTreeMap<String, Condition>,
 }
 
-/// The plan. `advertised` are the names of the RouteAdvertisements that serve each network.
-#[must_use]
-pub fn plan(world: &World, advertised: &BTreeMap<NetworkName, BTreeSet<String>>) -> Plan {
-    let mut maker = Maker {
-        world,
-        advertised,
-        ids: user_networks::ids(world),
-        owners: Owners::of(world),
-        keys: TunnelKeys::of(world),
-        claimed: BTreeMap::new(),
-        plan: Plan::default(),
-    };
-    let mut cudns: Vec<&ClusterUserDefinedNetwork> = world.cudns.values().collect();
-    cudns.sort_by_key(|cudn| (cudn.created, &cudn.name));
-    for cudn in cudns {
-        maker.one(cudn);
+impl Cluster {
+    /// The plan. `advertised` are the names of the RouteAdvertisements that serve each network.
+    #[must_use]
+    pub fn plan_attachments(&self, advertised: &BTreeMap<NetworkName, BTreeSet<String>>) -> Plan {
+        let mut maker = Maker {
+            world: self,
+            advertised,
+            ids: user_networks::ids(self),
+            owners: Owners::of(self),
+            keys: TunnelKeys::of(self),
+            claimed: BTreeMap::new(),
+            plan: Plan::default(),
+        };
+        let mut cudns: Vec<&ClusterUserDefinedNetwork> = self.cudns.values().collect();
+        cudns.sort_by_key(|cudn| (cudn.created, &cudn.name));
+        for cudn in cudns {
+            maker.one(cudn);
+        }
+        let mut plan = maker.plan;
+        orphans(self, &mut plan);
+        plan
     }
-    let mut plan = maker.plan;
-    orphans(world, &mut plan);
-    plan
 }
 
 /// Makes the plan, one ClusterUserDefinedNetwork after the other.
 struct Maker<'a> {
-    world: &'a World,
+    world: &'a Cluster,
     advertised: &'a BTreeMap<NetworkName, BTreeSet<String>>,
     ids: Ids,
     owners: Owners<'a>,
@@ -147,8 +150,7 @@ impl<'a> Maker<'a> {
         if let Some(why) = unsuitable.clone().filter(|_| own.is_empty()) {
             return self.plan.failed(&cudn.name, "SubnetsInUse", why);
         }
-        let is_evpn = cudn.annotations.contains_key(model::evpn::ANNOTATION);
-        let too_large = suitable::mtu(self.world, network, is_evpn);
+        let too_large = suitable::mtu(self.world, network, &self.world.transport(cudn));
         if let Some(why) = too_large.clone().filter(|_| own.is_empty()) {
             return self.plan.failed(&cudn.name, "MTUTooLarge", why);
         }
@@ -242,6 +244,9 @@ impl<'a> Maker<'a> {
             wanted
                 .annotations
                 .extend(tunneling.map(|(key, value)| (key.to_owned(), value)));
+            wanted
+                .annotations
+                .extend(self.world.transport(cudn).annotation());
             self.plan.desired.insert(key, wanted);
         }
         (good, wrong)
@@ -341,12 +346,6 @@ impl Plan {
         self.created
             .insert(cudn.to_owned(), created(false, reason, why));
     }
-}
-
-/// Whether a ClusterUserDefinedNetwork that stays selects a namespace that stays.
-pub(crate) fn selects_any(world: &World, cudn: &ClusterUserDefinedNetwork) -> bool {
-    let mut staying = world.namespaces.values().filter(|ns| !ns.deleting);
-    !cudn.deleting && staying.any(|ns| cudn.selects(ns))
 }
 
 /// The objects that were made for a ClusterUserDefinedNetwork.

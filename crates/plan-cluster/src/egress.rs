@@ -22,6 +22,8 @@ pub use observed::{NodeReport, Observed};
 pub use placement::{Liveness, probe_targets};
 use placement::{Placement, bgp_peers, selects};
 
+use crate::cluster::Cluster;
+pub use crate::compat::egress::*;
 use crate::world::World;
 
 const LONGEST_PROBLEM: usize = 900;
@@ -37,38 +39,38 @@ pub(crate) fn uses(world: &World, network: &NetworkName) -> bool {
     slots.any(|((_, name), _)| name == network)
 }
 
-/// What each EgressIP is to record. `transit` has the transit subnets.
-#[must_use]
-pub fn assign(
-    world: &World,
-    transit: &[Prefix],
-    liveness: &Liveness,
-) -> BTreeMap<String, Assignment> {
-    let plans = plan(world, transit, liveness, None).into_iter();
-    plans
-        .map(|(name, (assignment, _))| (name, assignment))
-        .collect()
+/// What egress addresses are assigned from.
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub struct Inputs<'a> {
+    /// The objects.
+    pub cluster: &'a Cluster,
+    /// The transit subnets.
+    pub transit: &'a [Prefix],
+    /// The results of the health checks.
+    pub liveness: &'a Liveness,
+    /// What the nodes report.
+    pub observed: Option<&'a Observed>,
 }
 
-/// [`assign`], by what the nodes report. Also returns the assigned addresses that lose traffic.
-#[must_use]
-pub fn assign_observed(
-    world: &World,
-    transit: &[Prefix],
-    liveness: &Liveness,
-    observed: &Observed,
-) -> BTreeMap<String, (Assignment, Faults)> {
-    plan(world, transit, liveness, Some(observed))
+impl<'a> Inputs<'a> {
+    /// Without the nodes' reports.
+    #[must_use]
+    pub const fn new(cluster: &'a Cluster, transit: &'a [Prefix], liveness: &'a Liveness) -> Self {
+        Self {
+            cluster,
+            transit,
+            liveness,
+            observed: None,
+        }
+    }
 }
 
-fn plan(
-    world: &World,
-    transit: &[Prefix],
-    liveness: &Liveness,
-    observed: Option<&Observed>,
-) -> BTreeMap<String, (Assignment, Faults)> {
-    let mut allocator = Allocator::new(world, transit, liveness, observed);
-    by_precedence(world)
+/// What each EgressIP is to record, and the assigned addresses that lose traffic.
+#[must_use]
+pub fn plan(inputs: Inputs<'_>) -> BTreeMap<String, (Assignment, Faults)> {
+    let mut allocator = Allocator::new(inputs);
+    by_precedence(inputs.cluster)
         .into_iter()
         .filter(|(name, _)| !is_service(name))
         .map(|(name, request)| (name.clone(), allocator.assign(name, request)))
@@ -82,7 +84,7 @@ fn by_precedence(world: &World) -> Vec<(&String, &Request)> {
 }
 
 struct Allocator<'a> {
-    world: &'a World,
+    world: &'a Cluster,
     transit: &'a [Prefix],
     primary: BTreeMap<&'a str, NetworkName>,
     placement: Placement<'a>,
@@ -97,12 +99,13 @@ struct Allocator<'a> {
 }
 
 impl<'a> Allocator<'a> {
-    fn new(
-        world: &'a World,
-        transit: &'a [Prefix],
-        liveness: &'a Liveness,
-        observed: Option<&'a Observed>,
-    ) -> Self {
+    fn new(inputs: Inputs<'a>) -> Self {
+        let Inputs {
+            cluster: world,
+            transit,
+            liveness,
+            observed,
+        } = inputs;
         let mut allocator = Self {
             world,
             transit,
@@ -257,8 +260,7 @@ impl<'a> Allocator<'a> {
         let has_own_vrf = !name.is_default()
             && advertisements
                 .any(|ra| ra.target_vrf != TargetVrf::Default && selects(world, ra, name));
-        let is_evpn = crate::evpn::networks(world).contains_key(name);
-        (is_layer2 || has_own_vrf || is_evpn).then(|| {
+        (is_layer2 || has_own_vrf || world.stays_in_own_vrf(name)).then(|| {
             format!("spec.namespaceSelector selects network {name}, whose external traffic is dropped; allowed: Layer 3 networks that use the default VRF")
         })
     }

@@ -6,6 +6,7 @@
 pub mod as_number;
 pub mod awaited;
 pub mod inferred;
+mod keys;
 pub(crate) mod layer2;
 pub mod members;
 mod password;
@@ -27,12 +28,13 @@ use model::selector::{LabelSelector, Labels, Operator, Requirement};
 use model::user_network::{ClusterUserDefinedNetwork, UserTransport};
 use model::{Network, NetworkName, NodeName, ObjectKey, Problem};
 
-use crate::advertise;
-use crate::attachments::NAME_LABEL;
+pub use crate::compat::fabric::*;
+use crate::exclusions::Exclusions;
 use crate::generated::label_value;
 use crate::ranges::Ranges;
-use crate::world::{Exclusions, FabricSettings, World};
+use crate::world::{FabricSettings, World};
 use crate::{FABRIC_LABEL, MANAGED_BY};
+use model::user_network::attachment::NAME_LABEL;
 use roles::Roles;
 
 /// Name of the BFD profile of the resilient fabric.
@@ -305,15 +307,6 @@ pub(crate) fn received<'a>(
         }
     }
     out
-}
-
-/// Whether FRR's running configuration is that of a node that reflects.
-#[must_use]
-pub fn passes_on(world: &World, running: &str) -> bool {
-    let world = complete(world.clone());
-    let taken_in = advertise::taken_in(&world);
-    let received = received(taken_in, &Ranges::all(&world));
-    members::passes_on(running, &received)
 }
 
 fn base(

@@ -11,68 +11,71 @@ use model::tunneling::{Original, Tunneling};
 use model::user_network::attachment::{ROUTING, routing_of};
 use model::user_network::{Attachment, UserTransport};
 
+use crate::cluster::Cluster;
+pub use crate::compat::in_force::*;
 use crate::user_networks::Owners;
 use crate::world::{Running, World};
+use model::transport::NetworkTransport;
 
 /// What is in force, by [`Running::uid`].
 pub type Memory = BTreeMap<String, InForce>;
 
-/// Fills [`World::running`]. The default network's transport is already the one in force.
-pub fn apply(world: &mut World, default: &ObjectKey, memory: &Memory) {
-    if world.beside {
-        return;
-    }
-    if let Some(network) = world.default_network() {
-        let stored = || Some(Tunneling::of(&world.attachments.get(default)?.annotations));
-        let tunneling = memory.get("").map(|known| known.tunneling).or_else(stored);
-        let in_force = InForce {
-            transport: network.transport,
-            tunneling: tunneling.unwrap_or_default(),
-        };
-        let running = Running {
-            uid: String::new(),
-            in_force,
-            requested: None,
-            is_attached: true,
-        };
-        world.running.insert(network.name.clone(), running);
-    }
-    let stored = stored(world);
-    for cudn in world.cudns.values_mut() {
-        let name = cudn.network_name();
-        let is_evpn = cudn.annotations.contains_key(model::evpn::ANNOTATION);
-        let network = cudn.network.as_mut().ok().filter(|_| !is_evpn);
-        let Some(network) = network.filter(|n| n.primary && n.topology == Topology::Layer3) else {
-            continue;
-        };
-        let spec = network.transport.transport();
-        let requested = cudn.annotated.clone().unwrap_or(Ok(network.transport));
-        let requested = requested.ok().map(UserTransport::transport);
-        let in_force = match stored.get(&cudn.uid) {
-            Some((stored, _)) => *memory.get(&cudn.uid).unwrap_or(stored),
-            // A network without a NetworkAttachmentDefinition has no pods.
-            None => new(spec, requested.unwrap_or(spec)),
-        };
-        if in_force.transport != spec {
-            network.transport =
-                in_force
-                    .transport
-                    .no_overlay()
-                    .map_or(UserTransport::Geneve, |options| UserTransport::NoOverlay {
-                        outbound_snat: options.outbound_snat,
-                        routing: options.routing,
-                    });
+impl Cluster {
+    /// Fills [`World::running`]. The default network's transport is already the one in force.
+    pub fn apply_in_force(&mut self, default: &ObjectKey, memory: &Memory) {
+        let world = &mut self.world;
+        if world.beside {
+            return;
         }
-        let uid = cudn.uid.clone();
-        world.running.insert(
-            name,
-            Running {
-                uid,
+        if let Some(network) = world.default_network() {
+            let stored = || Some(Tunneling::of(&world.attachments.get(default)?.annotations));
+            let tunneling = memory.get("").map(|known| known.tunneling).or_else(stored);
+            let in_force = InForce {
+                transport: network.transport,
+                tunneling: tunneling.unwrap_or_default(),
+            };
+            let running = Running {
+                uid: String::new(),
                 in_force,
-                requested,
-                is_attached: stored.get(&cudn.uid).is_some_and(|(_, count)| *count > 0),
-            },
-        );
+                requested: None,
+                is_attached: true,
+            };
+            world.running.insert(network.name.clone(), running);
+        }
+        let stored = stored(world);
+        for cudn in world.cudns.values_mut() {
+            let name = cudn.network_name();
+            let can_change = self
+                .transports
+                .get(&cudn.name)
+                .is_none_or(NetworkTransport::can_change);
+            let network = cudn.network.as_mut().ok().filter(|_| can_change);
+            let Some(network) = network.filter(|n| n.primary && n.topology == Topology::Layer3)
+            else {
+                continue;
+            };
+            let spec = network.transport.transport();
+            let requested = cudn.annotated.clone().unwrap_or(Ok(network.transport));
+            let requested = requested.ok().map(UserTransport::transport);
+            let in_force = match stored.get(&cudn.uid) {
+                Some((stored, _)) => *memory.get(&cudn.uid).unwrap_or(stored),
+                // A network without a NetworkAttachmentDefinition has no pods.
+                None => new(spec, requested.unwrap_or(spec)),
+            };
+            if in_force.transport != spec {
+                network.transport = NetworkTransport::from(in_force.transport).in_ovn();
+            }
+            let uid = cudn.uid.clone();
+            world.running.insert(
+                name,
+                Running {
+                    uid,
+                    in_force,
+                    requested,
+                    is_attached: stored.get(&cudn.uid).is_some_and(|(_, count)| *count > 0),
+                },
+            );
+        }
     }
 }
 

@@ -1,15 +1,19 @@
 //! What the cluster should hold: allocations, the managed fabric, per-node FRRConfigurations, conditions, events.
-//! In: [`World`], a snapshot of the objects as model values. Out: plans, one module each.
+//! In: [`Cluster`], a snapshot of the objects as model values. Out: plans, one module each.
 //! Invariant: total and deterministic; a bad node, network or source costs only itself; nothing that forwards is withdrawn because something is not there *yet*.
 //! Not here: objects' YAML (`api`), the API server (`kube-edge`), time.
+#![cfg_attr(test, allow(deprecated))]
 
 pub mod advertise;
 pub mod attachments;
-pub mod check;
+mod cluster;
+mod compat;
 pub mod discovery;
 pub mod egress;
 pub mod evpn;
+mod exclusions;
 pub mod fabric;
+mod feature;
 pub mod generated;
 pub mod in_force;
 pub mod network_support;
@@ -31,6 +35,8 @@ pub mod user_networks;
 pub mod vteps;
 pub mod world;
 
+pub use advertise::check;
+pub use cluster::Cluster;
 pub use world::World;
 
 /// Label and its value that mark the base FRRConfiguration of the managed fabric (design document of the no-overlay mode).

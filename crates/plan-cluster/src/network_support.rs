@@ -1,7 +1,8 @@
 //! Reports the fields of a user-defined network that noverlay's CNI plugin does not implement.
 
-use model::evpn;
+pub use crate::compat::network_support::*;
 use model::intent::Condition;
+use model::transport::NetworkTransport;
 use model::user_network::{ClusterUserDefinedNetwork, NO_OVERLAY, layer2};
 
 /// The condition's type. It is False or absent.
@@ -9,7 +10,10 @@ pub const CONDITION: &str = "FeaturesSupported";
 
 /// The condition, if the network asks for something that its pods will not get.
 #[must_use]
-pub fn condition(cudn: &ClusterUserDefinedNetwork) -> Option<Condition> {
+pub fn unsupported(
+    cudn: &ClusterUserDefinedNetwork,
+    transport: &NetworkTransport,
+) -> Option<Condition> {
     let network = cudn.network.as_ref().ok()?;
     let (reason, message) = if !network.primary {
         (
@@ -19,14 +23,12 @@ pub fn condition(cudn: &ClusterUserDefinedNetwork) -> Option<Condition> {
         )
     } else if let Some(why) = layer2::unsupported(network) {
         ("LayoutNotSupported", why)
-    } else if [evpn::ANNOTATION, NO_OVERLAY]
-        .iter()
-        .all(|key| cudn.annotations.contains_key(*key))
-    {
+    } else if !transport.can_change() && cudn.annotations.contains_key(NO_OVERLAY) {
         (
             "TransportChangeNotSupported",
             format!(
-                "annotation {NO_OVERLAY} cannot change the transport of an EVPN network; remove it"
+                "annotation {NO_OVERLAY} cannot change the transport of an {} network; remove it",
+                transport.name()
             ),
         )
     } else if network.layer2.persistent_ips {

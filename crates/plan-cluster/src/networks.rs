@@ -15,6 +15,7 @@ use model::user_network::tenant;
 use model::{Network, NetworkName, NodeName, Prefix, Problem};
 
 pub use self::occupied::PodAddress;
+pub use crate::compat::networks::*;
 use crate::generated::{self, Generated};
 use crate::ranges::Ranges;
 use crate::suitable;
@@ -78,15 +79,27 @@ impl Plan {
     }
 }
 
-/// Gives ids and subnets: the smallest free ones, to nodes in the order of their names.
-#[must_use]
-pub fn plan(world: &World) -> Plan {
-    plan_around(world, &[])
+/// What IDs and subnets are allocated from.
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub struct Inputs<'a> {
+    /// The objects.
+    pub world: &'a World,
+    /// A subnet that contains one of these addresses can only return to the pod's own node.
+    pub pods: &'a [PodAddress],
 }
 
-/// Like [`plan`], but a subnet that contains one of these addresses can only return to the pod's own node.
+impl<'a> Inputs<'a> {
+    /// Without pods.
+    #[must_use]
+    pub const fn new(world: &'a World) -> Self {
+        Self { world, pods: &[] }
+    }
+}
+
+/// Gives ids and subnets: the smallest free ones, to nodes in the order of their names.
 #[must_use]
-pub fn plan_around(world: &World, pods: &[PodAddress]) -> Plan {
+pub fn plan_allocations(Inputs { world, pods }: Inputs<'_>) -> Plan {
     let ours = generated::all(world).filter(Generated::is_ours);
     let originated = generated::originated(world, ours);
     let mut all = Ranges::beside(world, &originated);

@@ -23,12 +23,6 @@ pub struct Ranges {
 }
 
 impl Ranges {
-    /// Those of one network.
-    #[must_use]
-    pub fn of(world: &World, network: &Network) -> Self {
-        Self::all(world).remove(&network.name).unwrap_or_default()
-    }
-
     /// Those of each network of the world.
     #[must_use]
     pub fn all(world: &World) -> BTreeMap<&NetworkName, Self> {

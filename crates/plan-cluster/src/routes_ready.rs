@@ -13,6 +13,7 @@ use model::user_network::{ClusterUserDefinedNetwork, UserTransport};
 use model::{LabelSelector, NetworkName};
 
 use crate::advertise::Plan;
+use crate::cluster::Cluster;
 use crate::world::World;
 pub use network::{Evaluator, Member};
 pub use report::{Fault, Peers, Report, Routes};
@@ -58,13 +59,11 @@ pub struct Targets {
 impl Targets {
     /// Every no-overlay ClusterUserDefinedNetwork, and each RouteAdvertisements whose plan advertises no-overlay pods.
     #[must_use]
-    pub fn of(world: &World, plans: &BTreeMap<String, Plan>) -> Self {
+    pub fn new(world: &Cluster, plans: &BTreeMap<String, Plan>) -> Self {
         let cudns = world.cudns.values();
         let names: BTreeMap<NetworkName, String> = cudns
             // A MAC-VRF has no routes to node subnets.
-            .filter(|cudn| {
-                model::evpn::Evpn::of(&cudn.annotations).is_none_or(|evpn| evpn.mac_vrf.is_none())
-            })
+            .filter(|cudn| !world.transport(cudn).is_bridged())
             .filter(|cudn| is_no_overlay(world, cudn))
             .map(|cudn| (cudn.network_name(), cudn.name.clone()))
             .collect();

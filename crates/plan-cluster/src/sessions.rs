@@ -13,6 +13,7 @@ use model::NodeName;
 use model::address::Family;
 use model::intent::{Condition, Event, REPORTS_MISSING};
 
+pub use crate::compat::sessions::*;
 use crate::fabric::roles::Role;
 use crate::world::World;
 
@@ -85,13 +86,8 @@ pub struct Evaluation {
     pub again_at: Option<Duration>,
 }
 
-/// The sessions' state by all reports at a moment.
-#[must_use]
-pub fn evaluate(world: &World, ends: &[End], before: &Trying, now: Duration) -> Evaluation {
-    evaluate_polled(world, ends, &BTreeSet::new(), before, now)
-}
-
-/// Like [`evaluate`], if the reports of the `polled` nodes can be [`POLL_INTERVAL`] old. Their sessions get that much more time.
+/// The sessions' state by all reports at a moment. The reports of the `polled` nodes can be [`POLL_INTERVAL`] old, so their
+/// sessions get that much more time.
 #[must_use]
 pub fn evaluate_polled(
     world: &World,

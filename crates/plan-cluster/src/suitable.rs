@@ -4,12 +4,10 @@
 //! (`advertise::select`), what follows (`attachments`, `transport`).
 
 use model::Prefix;
-use model::user_network::{UserNetwork, UserTransport};
+use model::user_network::UserNetwork;
 
 use crate::world::World;
-
-/// Bytes that Geneve adds to a packet, as OpenShift's design document counts them.
-const GENEVE: u32 = 100;
+use model::transport::NetworkTransport;
 
 /// Why the network's subnets cannot be used, naming the field; `None` where they can.
 pub(crate) fn subnets(world: &World, network: &UserNetwork) -> Option<String> {
@@ -91,20 +89,24 @@ fn taken(world: &World, prefix: &Prefix) -> Option<(String, Prefix)> {
 
 /// Why packets of the network's size do not pass between the nodes, naming the node that carries least; `None` where they
 /// do, or no node says what it carries.
-pub(crate) fn mtu(world: &World, network: &UserNetwork, is_evpn: bool) -> Option<String> {
+pub(crate) fn mtu(
+    world: &World,
+    network: &UserNetwork,
+    transport: &NetworkTransport,
+) -> Option<String> {
     let asked = network.mtu?;
     let known = world
         .nodes
         .values()
         .filter_map(|n| Some((*n.host_mtu.known()?, &n.name)));
     let (carries, node) = known.min()?;
-    let (overhead, why) = match network.transport {
-        UserTransport::NoOverlay { .. } if is_evpn => {
-            (model::evpn::OVERHEAD, ", of which VXLAN uses 50")
-        }
-        UserTransport::NoOverlay { .. } => (0, ""),
-        UserTransport::Unset | UserTransport::Geneve => (GENEVE, ", of which Geneve uses 100"),
-    };
+    let headers = transport
+        .ovn_encapsulation()
+        .or(transport.host_encapsulation());
+    let overhead = headers.map_or(0, |headers| headers.overhead);
+    let why = headers
+        .map(|headers| format!(", of which {} uses {overhead}", headers.protocol))
+        .unwrap_or_default();
     let most = carries.saturating_sub(overhead);
     (asked > most).then(|| {
         format!(
@@ -118,6 +120,11 @@ mod tests {
     use super::*;
     use crate::samples::{mk_cudn, mk_world};
     use model::node::Fact;
+    use model::user_network::UserTransport;
+
+    fn mtu(world: &World, network: &UserNetwork) -> Option<String> {
+        super::mtu(world, network, &network.transport.transport().into())
+    }
 
     #[test]
     fn a_range_that_the_cluster_uses_is_refused_and_one_of_another_network_is_not() {
@@ -206,21 +213,21 @@ mod tests {
         };
         let routed = mk_cudn("new", 1).network.unwrap().transport;
         assert_eq!(
-            mtu(&world, &of(routed, 9000), false),
+            mtu(&world, &of(routed, 9000)),
             None,
             "no node says anything"
         );
         for (node, host) in world.nodes.values_mut().zip([9000, 1500, 9000]) {
             node.host_mtu = Fact::Known(host);
         }
-        assert_eq!(mtu(&world, &of(routed, 1500), false), None);
-        let said = mtu(&world, &of(routed, 1501), false).unwrap();
+        assert_eq!(mtu(&world, &of(routed, 1500)), None);
+        let said = mtu(&world, &of(routed, 1501)).unwrap();
         for words in ["mtu 1501", "node n2", "1500 bytes", "at most 1500"] {
             assert!(said.contains(words), "{said}");
         }
-        assert_eq!(mtu(&world, &of(UserTransport::Geneve, 1400), false), None);
+        assert_eq!(mtu(&world, &of(UserTransport::Geneve, 1400)), None);
         assert!(
-            mtu(&world, &of(UserTransport::Unset, 1401), false)
+            mtu(&world, &of(UserTransport::Unset, 1401))
                 .unwrap()
                 .contains("at most 1400")
         );

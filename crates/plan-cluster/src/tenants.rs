@@ -231,7 +231,7 @@ fn unusable(world: &World, namespace: &str, network: &UserNetwork) -> Option<Ref
     if let Some(why) = suitable::subnets(world, network).or_else(|| special(network)) {
         return Some(("SubnetsInUse", why));
     }
-    if let Some(why) = suitable::mtu(world, network, false) {
+    if let Some(why) = suitable::mtu(world, network, &network.transport.transport().into()) {
         return Some(("MTUTooLarge", why));
     }
     Some((

@@ -290,6 +290,12 @@ fn as_attached(world: &World, cudn: &ClusterUserDefinedNetwork) -> Option<UserNe
     Some(network)
 }
 
+/// Whether a ClusterUserDefinedNetwork that stays selects a namespace that stays.
+pub(crate) fn selects_any(world: &World, cudn: &ClusterUserDefinedNetwork) -> bool {
+    let mut staying = world.namespaces.values().filter(|ns| !ns.deleting);
+    !cudn.deleting && staying.any(|ns| cudn.selects(ns))
+}
+
 #[cfg(test)]
 mod tests {
     use model::NodeName;

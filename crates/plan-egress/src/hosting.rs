@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use model::egress::{DEVICE_PREFIX, Exit, Hosted, Request, Requests, Slot, TransitLink};
 use model::{Family, Mac};
 
+pub use crate::compat::*;
 use crate::site::{Site, port_name};
 
 /// The nftables table, in family `inet`.
@@ -48,23 +49,6 @@ fn link(site: &Site, exit: Exit<'_>) -> Option<TransitLink> {
     })
 }
 
-/// The name, hook and rules of each chain. `hosted` must not be empty.
-#[must_use]
-pub fn chains(hosted: &[Hosted]) -> [(&'static str, &'static str, Vec<String>); 7] {
-    chains_with(hosted, &BTreeSet::new())
-}
-
-/// Like [`chains`]. The `balanced` addresses belong to Services, and therefore also accept connections.
-///
-/// Its rules have anonymous maps, on which nft 1.0 crashes if a newer nft has written them. Prefer [`table`].
-#[must_use]
-pub fn chains_with(
-    hosted: &[Hosted],
-    balanced: &BTreeSet<IpAddr>,
-) -> [(&'static str, &'static str, Vec<String>); 7] {
-    build(hosted, balanced, |_, _, elements| elements)
-}
-
 /// The name, hook and rules of each chain.
 type Chains = [(&'static str, &'static str, Vec<String>); 7];
 
@@ -92,7 +76,7 @@ pub fn table(hosted: &[Hosted], balanced: &BTreeSet<IpAddr>) -> Table {
 }
 
 /// `map` takes a map's name, types and elements, and returns how a rule refers to it.
-fn build(
+pub(crate) fn build(
     hosted: &[Hosted],
     balanced: &BTreeSet<IpAddr>,
     mut map: impl FnMut(&str, &str, String) -> String,

@@ -6,8 +6,10 @@
 //!
 //! The port identifies the address, so an egress node forwards without knowledge of pods, and every gateway mode uses the same path.
 //! Invariant: a selected pod's external traffic reaches such a port or is dropped.
+#![cfg_attr(test, allow(deprecated))]
 
 pub mod claims;
+mod compat;
 pub mod host;
 pub mod hosting;
 pub mod neighbor;

@@ -15,6 +15,7 @@ use model::network::Network;
 use model::node::Node;
 use model::user_network::tenant;
 
+pub use crate::compat::claims::*;
 use model::subnets::{Owners, Subnets};
 
 /// Reason of a problem: a pod subnet that is in none of the network's subnets.
@@ -80,16 +81,7 @@ pub struct Claims {
 /// Evaluates the annotation `k8s.ovn.org/node-subnets` of all nodes for a network. What it says of other networks matters to the
 /// default one alone: the others have a routing table of their own, in which the same subnets are theirs. `built` are subnets of
 /// this node's networks by what was known when they were built: they stay other networks', also where no annotation says so now.
-#[must_use]
-pub fn evaluate(
-    network: &Network,
-    nodes: &[impl Borrow<Node>],
-    built: &[(&NetworkName, &[Prefix])],
-) -> Claims {
-    evaluate_without(network, nodes, built, |_| false)
-}
-
-/// Like [`evaluate`], but the subnets of other networks that are `ignored` hide no route.
+/// The subnets of other networks that are `ignored` hide no route.
 pub(crate) fn evaluate_without(
     network: &Network,
     nodes: &[impl Borrow<Node>],

@@ -10,6 +10,7 @@ use model::{NetworkName, NodeName, Prefix};
 
 use crate::build::north::rows_builder::RowsBuilder;
 use crate::build::north::topology::mac_vrf;
+pub use crate::compat::evpn::*;
 use crate::datapath::Carrier;
 use crate::prefixes::except;
 use crate::snapshot::{NetworkView, Snapshot};
@@ -70,8 +71,7 @@ pub struct Site {
 
 impl Site {
     /// `None` until the node and its networks are known.
-    #[must_use]
-    pub fn of(
+    pub(crate) fn plan(
         snapshot: &Snapshot,
         declared: &Declared,
         settings: &Settings,
@@ -119,6 +119,13 @@ impl Site {
         Some(site)
     }
 
+    /// Leaves a network's devices as they are.
+    pub(crate) fn set_aside(&mut self, name: &NetworkName) {
+        let tenant = self.tenants.remove(name);
+        self.unknown
+            .extend(tenant.map(|tenant| (tenant.id, tenant.evpn)));
+    }
+
     /// Whether the node needs nothing for EVPN.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -164,7 +171,7 @@ pub fn segment_port(view: NetworkView<'_>) -> Option<String> {
 }
 
 /// Lets the pods of every network send VXLAN only to each other. Any other address may be a VTEP that would pass the frame to a tenant.
-pub fn guard(snapshot: &Snapshot, plan: &mut Plan) {
+pub(crate) fn close_vxlan(snapshot: &Snapshot, plan: &mut Plan) {
     for (name, view) in snapshot.here() {
         let Some(planned) = plan.north.get_mut(&Owner::Network(name.clone())) else {
             continue;

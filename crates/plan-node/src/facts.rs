@@ -5,7 +5,6 @@
 
 mod direct_macs;
 mod discovered;
-mod evpn;
 mod host_routes;
 mod inputs;
 mod machine;
@@ -19,6 +18,7 @@ mod routed_links;
 mod service_cidrs;
 mod services;
 mod share;
+mod transports;
 mod undeclared;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,6 +45,7 @@ pub use inputs::{Facts, NodeConfig, ServiceAddresses};
 pub use node_addresses::{HOSTS_WITHIN, POD_ADDRESS};
 pub use remotes::NOT_ITS_OWN;
 pub use share::SUBNET_TAKEN;
+pub use transports::Transports;
 pub use undeclared::Undeclared;
 
 /// What was known of the node before; one for the life of a process.
@@ -55,7 +56,7 @@ pub struct Memory {
     discovered: Parameters,
     contradictions: Vec<Contradiction>,
     load_balancers: bool,
-    evpn: BTreeSet<NetworkName>,
+    transports: Transports,
     allow_no_uplink: bool,
     pod_bypass: PodBypass,
     host_routes: Vec<ForeignRoute>,
@@ -105,7 +106,7 @@ impl Memory {
             discovered: Parameters::default(),
             contradictions: Vec::new(),
             load_balancers: false,
-            evpn: BTreeSet::new(),
+            transports: Transports::new(),
             allow_no_uplink: false,
             pod_bypass: PodBypass::Off,
             host_routes: Vec::new(),
@@ -142,7 +143,7 @@ impl Memory {
     #[must_use]
     pub fn snapshot(&mut self, mut facts: Facts) -> Snapshot {
         let undeclared = std::mem::take(&mut facts.undeclared);
-        self.confine_evpn(&mut facts.networks);
+        self.confine(&mut facts.networks);
         undeclared.remember(&mut facts.networks, &self.shares);
         let has_users = !self.config.beside && has_users(&facts, &undeclared);
         let families: BTreeSet<Family> =

@@ -15,7 +15,8 @@ use model::subnets::{Owners, Subnets};
 use probes::Target;
 
 use crate::build::bridge::bypass;
-pub use crate::build::fallbacks::{fallbacks, topology_prefixes, without_fallbacks};
+pub use crate::build::fallbacks::{fallbacks, without_fallbacks};
+pub use crate::compat::fallbacks::*;
 use crate::datapath::{Carrier, Exit};
 use crate::snapshot::{Machine, PodBypass, Snapshot};
 use crate::vrf;

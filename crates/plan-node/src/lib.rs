@@ -10,7 +10,7 @@
 //!                                                   |
 //!    of the node:     north::shared, bridge, annotations       of each network:  north (topology, snat), kernel, learn
 //!                                                   v
-//!                                       plan() --> Plan --- check::plan
+//!                                       plan_node() --> NodePlan, checked
 //! ```
 
 pub mod adopt;
@@ -18,6 +18,7 @@ pub mod annotations;
 pub mod build;
 pub mod check;
 pub mod claims;
+mod compat;
 mod datapath;
 pub mod declared;
 pub mod evpn;
@@ -25,6 +26,7 @@ pub mod facts;
 pub mod host_paths;
 pub mod learn;
 pub mod mtu;
+mod node_plan;
 mod not_yet;
 pub mod paths;
 mod prefixes;
@@ -44,15 +46,15 @@ use model::nft::Ruleset;
 use model::ovs::InternalPort;
 use model::sb::RemoteChassisByName;
 
-use crate::check::{Severity, Violation};
-
 /// The earlier name of [`adopt`].
 pub use adopt as beside;
 pub use bridge::FlowTable;
 pub use build::{bridge, kernel, nft, north, south};
+pub use compat::*;
 pub use declared::{Declared, declare};
 pub use facts::{Facts, Memory, NodeConfig, NotYet, ServiceAddresses, Undeclared};
 pub use learn::Inputs;
+pub use node_plan::{NodePlan, Request, plan_node};
 pub use snapshot::{
     GatewayView, Machine, NetworkShare, NetworkView, NodeView, PodBypass, RemoteNode, Reserved,
     Services, Share, Snapshot, Standing, UnknownShare, Vrf,
@@ -107,83 +109,4 @@ impl Plan {
         let mut others = self.north.iter().filter(|(other, _)| *other != owner);
         others.any(|(_, rows)| rows.contains_key(row))
     }
-}
-
-/// The plan of a snapshot without networks whose part breaks an invariant, and every violation. Such a network counts as not
-/// known: nothing of it is written anywhere, and what stands for it stays.
-#[must_use]
-pub fn sound_plan(mut snapshot: Snapshot) -> (Plan, Vec<(Owner, Violation)>) {
-    let mut all = Vec::new();
-    loop {
-        let mut plan = plan(&snapshot);
-        let found = check::plan(&snapshot, &plan);
-        let is_error =
-            |(_, violation): &&(Owner, Violation)| violation.severity() == Severity::Error;
-        let broken = found.iter().find(is_error).map(|(owner, _)| owner.clone());
-        match broken {
-            None => {
-                all.extend(found);
-                return (plan, all);
-            }
-            Some(Owner::Node) => {
-                // The node's rows alone: they stay as they are, like those of a network that is not known.
-                plan.north.remove(&Owner::Node);
-                all.extend(found);
-                return (plan, all);
-            }
-            Some(Owner::Network(name)) => {
-                let of_it =
-                    |(owner, _): &(Owner, Violation)| *owner == Owner::Network(name.clone());
-                all.extend(found.into_iter().filter(of_it));
-                snapshot.set_aside(&name);
-            }
-        }
-    }
-}
-
-/// The plan of a snapshot.
-#[must_use]
-pub fn plan(snapshot: &Snapshot) -> Plan {
-    let mut plan = Plan {
-        unknown: unknown(snapshot),
-        north: BTreeMap::new(),
-        ct_inv_match: north::global::plan(snapshot),
-        south: south::plan(snapshot),
-        ports: BTreeMap::new(),
-        kernel: kernel::services::host(snapshot),
-        nft: nft::plan(snapshot),
-        flows: bridge::plan(snapshot),
-        learn: learn::plan(snapshot),
-        annotations: annotations::with_other_addresses(snapshot),
-        steering: model::steering::Entries::default(),
-        steps: adopt::Steps::new(),
-        probing: probing::build_mode(snapshot),
-        without_tunnel: std::collections::BTreeSet::new(),
-    };
-    if let FlowTable::Full { complete, .. } | FlowTable::Internal { complete, .. } = &mut plan.flows
-    {
-        *complete &= !snapshot.unlisted;
-    }
-    for (name, view) in snapshot.here() {
-        let owner = Owner::Network(name.clone());
-        plan.north.insert(owner, north::plan(view));
-        plan.kernel.extend(kernel::plan(view));
-        plan.kernel.extend(kernel::isolation(snapshot, view));
-        plan.ports
-            .extend(kernel::port(view).map(|port| (name.clone(), port)));
-    }
-    if let Some(node) = &snapshot.node {
-        let networks = snapshot.here().map(|(_, view)| view);
-        let rows = north::shared::plan(node, networks);
-        if !rows.is_empty() {
-            plan.north.insert(Owner::Node, rows);
-        }
-    }
-    plan
-}
-
-fn unknown(snapshot: &Snapshot) -> Unknown {
-    let names = snapshot.unknown().map(|(name, _)| name.clone());
-    let planned = || snapshot.here().map(|(name, _)| name.clone()).collect();
-    Unknown::new(names.collect(), snapshot.unlisted.then(planned))
 }

@@ -18,6 +18,7 @@
 mod admin;
 mod budget;
 pub mod cidr;
+mod compat;
 mod decision;
 pub mod dns;
 pub mod fabric;

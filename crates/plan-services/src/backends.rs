@@ -176,19 +176,8 @@ impl Selection {
     }
 }
 
-/// The backends that a plan gives one port. `address` returns an endpoint's address on the Service's network.
-#[must_use]
-pub fn select_backends(
-    slices: &[&Slice],
-    port: &Port,
-    family: Family,
-    policy: TrafficPolicy,
-    address: impl Fn(&Endpoint) -> Option<IpAddr>,
-) -> BTreeSet<SocketAddr> {
-    select_backends_in_zone(slices, port, family, (policy, None), address)
-}
-
-/// The same for a node that may have a zone.
+/// The backends that a plan gives one port on a node that may have a zone. `address` returns an endpoint's address on the
+/// Service's network.
 #[must_use]
 pub fn select_backends_in_zone(
     slices: &[&Slice],

@@ -16,6 +16,7 @@ mod backends;
 mod balancers;
 mod claims;
 mod cluster;
+mod compat;
 mod context;
 mod frontends;
 mod host;
@@ -28,10 +29,11 @@ mod plan;
 mod port_mappings;
 mod sources;
 
-pub use backends::{keep_positions, select_backends, select_backends_in_zone};
+pub use backends::{keep_positions, select_backends_in_zone};
 pub use balancers::{IDLE_TIMEOUT, LoadBalancer, Placement, Role};
 pub use claims::Claims;
 pub use cluster::Cluster;
+pub use compat::*;
 pub use context::Inputs;
 pub use frontends::Frontend;
 pub use host::{Exposure, HealthCheck, HostPlan};
@@ -40,5 +42,5 @@ pub use input::{
 };
 pub use node_ports::{NodePorts, UNRESTRICTED_PORTS, is_fabric_port};
 pub use other_networks::OtherNetworks;
-pub use plan::{Plan, plan, plan_for_all_networks, plan_in, plan_with_node_ports};
+pub use plan::{Plan, Request, plan_service};
 pub use sources::PodFilter;

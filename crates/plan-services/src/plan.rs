@@ -5,6 +5,7 @@ mod other_nodes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
+use std::sync::LazyLock;
 
 use model::address::Family;
 use model::gateway::GatewayMode;
@@ -42,38 +43,44 @@ pub struct Plan {
     pub problems: BTreeSet<Problem>,
 }
 
-/// Plans a Service without zones, and without knowledge of the nodes' and the API server's addresses.
-#[must_use]
-pub fn plan(inputs: &Inputs<'_>, network: &NodeNetwork) -> Plan {
-    plan_in(inputs, network, &Cluster::default())
+/// What a Service is planned from.
+#[derive(Clone, Copy)]
+#[non_exhaustive]
+pub struct Request<'a> {
+    /// The Service, its endpoints and the node.
+    pub inputs: &'a Inputs<'a>,
+    /// The primary network of its namespace.
+    pub network: &'a NodeNetwork,
+    /// The zone, and the addresses of the nodes and the API server.
+    pub cluster: &'a Cluster,
+    /// The node ports of other nodes, which are balanced for this node's pods.
+    pub node_ports: &'a NodePorts,
 }
 
-/// Plans a Service on `network`, the primary network of its namespace.
-#[must_use]
-pub fn plan_in(inputs: &Inputs<'_>, network: &NodeNetwork, cluster: &Cluster) -> Plan {
-    plan_with_node_ports(inputs, network, cluster, &NodePorts::default())
+impl<'a> Request<'a> {
+    /// Without a zone, and without knowledge of other machines.
+    #[must_use]
+    pub fn new(inputs: &'a Inputs<'a>, network: &'a NodeNetwork) -> Self {
+        static EMPTY: LazyLock<(Cluster, NodePorts)> = LazyLock::new(Default::default);
+        Self {
+            inputs,
+            network,
+            cluster: &EMPTY.0,
+            node_ports: &EMPTY.1,
+        }
+    }
 }
 
-/// Like [`plan_in`], and also balances the node ports of other nodes for this node's pods.
+/// Plans a Service. If an endpoint is not a pod of its network, it also plans the other networks' switches, and the result
+/// depends on all other frontends.
 #[must_use]
-pub fn plan_with_node_ports(
-    inputs: &Inputs<'_>,
-    network: &NodeNetwork,
-    cluster: &Cluster,
-    node_ports: &NodePorts,
-) -> Plan {
-    plan_for_all_networks(inputs, network, cluster, node_ports).0
-}
-
-/// Like [`plan_with_node_ports`]. If an endpoint is not a pod of `network`, it also plans the other networks' switches, and the
-/// result depends on all other frontends.
-#[must_use]
-pub fn plan_for_all_networks(
-    inputs: &Inputs<'_>,
-    network: &NodeNetwork,
-    cluster: &Cluster,
-    node_ports: &NodePorts,
-) -> (Plan, Option<OtherNetworks>) {
+pub fn plan_service(request: Request<'_>) -> (Plan, Option<OtherNetworks>) {
+    let Request {
+        inputs,
+        network,
+        cluster,
+        node_ports,
+    } = request;
     let Inputs {
         service, networks, ..
     } = *inputs;

@@ -1,11 +1,12 @@
 //! The keys of `[pod-network]` that concern other software on the hosts.
 
 use crate::SettingsError;
+use crate::read::BOOL;
 use crate::reader::Reader;
 
 const SECTION: &str = "pod-network";
 
-/// How the pod network shares its hosts. It is not part of [`crate::Settings`], which cannot get new fields.
+/// How the pod network shares its hosts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Hosts {
@@ -19,9 +20,9 @@ pub struct Hosts {
 
 impl Hosts {
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, SettingsError> {
-        let fast_path = reader.word("gateway", "fast-path", &[("true", true), ("false", false)])?;
+        let fast_path = reader.word("gateway", "fast-path", BOOL)?;
         let mut is_on = |section, key| -> Result<bool, SettingsError> {
-            Ok(reader.word(section, key, &[("true", true), ("false", false)])? == Some(true))
+            Ok(reader.word(section, key, BOOL)? == Some(true))
         };
         let hosts = Self {
             accept_forwarding: is_on(SECTION, "accept-forwarding")?,

@@ -128,7 +128,7 @@ impl Settings {
     /// When it is no such text; `what` names it.
     pub fn of_network_in_force(what: &str, text: &str) -> Result<Self, SettingsError> {
         let file = format!("{what}.toml");
-        crate::parse(&file, text, Daemon::ClusterManager.metrics_default())
+        Ok(crate::Config::parse(crate::Source::new(&file, text, None))?.settings)
     }
 
     /// What of the daemon's settings is another than the other's: sections, or keys where a section has some that may change.

@@ -1,8 +1,11 @@
 //! One configuration file into one immutable struct of model types.
-//! In: a file in TOML (name ends in `.toml`) or in the gcfg form of ovnkube.conf (any other name). Out: [`Settings`] and warnings.
+//! In: a file in TOML (name ends in `.toml`) or in the gcfg form of ovnkube.conf (any other name). Out: [`Config`] and warnings.
 //! Invariant: a wrong value is an error that names file, section, key, value and what is allowed; an unknown key is a warning that names it.
 //! Not here: following the file (`daemon`), flags (the binaries' own).
+#![cfg_attr(test, allow(deprecated))]
 
+mod compat;
+mod config;
 mod gcfg;
 mod hosts;
 mod in_force;
@@ -26,10 +29,11 @@ use model::network::{self, Transport};
 use model::path::PathPreference;
 use model::{Asn, LabelSelector, Network, NetworkName, ObjectKey, Prefix};
 
+pub use compat::*;
+pub use config::{Config, Source};
 pub use hosts::Hosts;
 pub use in_force::{Kept, UNTIL_READY};
 pub use operator::{File, InForce};
-pub use read::{load, parse, parse_for, parse_hosts, parse_log_rate, parse_over, parse_resolvers};
 pub use reduce::known_keys_only;
 pub use resolvers::Resolvers;
 
@@ -340,7 +344,7 @@ pub struct Logging {
     pub text: bool,
 }
 
-/// Everything that a daemon reads from its file.
+/// The part of [`Config`] that cannot get new fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
     /// `[default]`, and `[no-overlay]` where the transport is that.

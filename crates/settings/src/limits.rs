@@ -52,6 +52,13 @@ where
     Err(r.wrong(section, key, &value.to_string(), &why))
 }
 
+pub(crate) const LOG_RATE: u32 = 20;
+
 pub(crate) fn log_rate(r: &mut Reader<'_>) -> Result<u32, SettingsError> {
-    number(r, ("logging", "acl-logging-rate-limit"), 20, 1..=u32::MAX)
+    number(
+        r,
+        ("logging", "acl-logging-rate-limit"),
+        LOG_RATE,
+        1..=u32::MAX,
+    )
 }

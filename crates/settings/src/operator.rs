@@ -101,8 +101,9 @@ impl File<'_> {
         let Some(file) = self.text else {
             return Ok(self.settings.clone());
         };
-        let parsed = crate::parse_over(file.0, file.1, (what, over), Daemon::ClusterManager);
-        let parsed = parsed.map_err(|error| error.to_string())?;
+        let mut source = crate::Source::new(file.0, file.1, Some(Daemon::ClusterManager));
+        source.overrides = Some((what, over));
+        let parsed = crate::Config::parse(source).map_err(|error| error.to_string())?;
         Ok(self.settings.clone().with_operator_of(&parsed))
     }
 

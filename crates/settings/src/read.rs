@@ -11,7 +11,7 @@ mod pod_network;
 mod services;
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use model::ObjectKey;
@@ -26,45 +26,14 @@ use crate::{
 };
 
 const SWITCH: &[(&str, bool)] = &[("enabled", true), ("disabled", false)];
-const BOOL: &[(&str, bool)] = &[("true", true), ("false", false)];
+pub(crate) const BOOL: &[(&str, bool)] = &[("true", true), ("false", false)];
 
-/// Reads a file for one of the daemons.
-///
-/// # Errors
-/// When the file cannot be read, its form is wrong, or a value is wrong.
-pub fn load(path: &Path, daemon: Daemon) -> Result<Settings, SettingsError> {
-    let file = path.display().to_string();
-    let text = read(path)?;
-    let settings = parse_for(&file, &text, daemon)?;
-    match settings.operator_file(daemon) {
-        Some(other) => {
-            let (name, over) = (other.display().to_string(), read(other)?);
-            parse_over(&file, &text, (&name, &over), daemon)
-        }
-        None => Ok(settings),
-    }
-}
-
-fn read(path: &Path) -> Result<String, SettingsError> {
-    let text = input::read_path(path, input::limits::CONFIGURATION_FILE);
-    text.map_err(|source| SettingsError::Read {
-        file: path.display().to_string(),
-        source,
-    })
-}
-
-/// Reads text of which another one, in TOML, replaces keys: that which OpenShift's operator object says. `over` is its name and
-/// text. An error names both where it cannot be told which of them it comes from.
-///
-/// # Errors
-/// When the form of one is wrong or a value is wrong.
-pub fn parse_over(
-    file: &str,
-    text: &str,
-    (name, over): (&str, &str),
-    daemon: Daemon,
-) -> Result<Settings, SettingsError> {
-    let mut table = table(file, text)?;
+/// Replaces keys of `table` with those of a TOML text.
+pub(crate) fn override_keys(
+    table: &mut toml::Table,
+    name: &str,
+    over: &str,
+) -> Result<(), SettingsError> {
     let over: toml::Table = over
         .parse()
         .map_err(|err: toml::de::Error| syntax(name, &toml_error(over, &err)))?;
@@ -79,80 +48,7 @@ pub fn parse_over(
             section.extend(keys);
         }
     }
-    let both = format!("{file} and {name}");
-    Keys(Reader::new(&both, Syntax::of(file), &table))
-        .settings(Some(daemon), daemon.metrics_default())
-}
-
-/// Reads text for one of the daemons; the grammar is chosen by the file's name (`.toml`: TOML, otherwise ovnkube.conf (gcfg) syntax).
-///
-/// # Errors
-/// When its form is wrong or a value is wrong.
-pub fn parse_for(file: &str, text: &str, daemon: Daemon) -> Result<Settings, SettingsError> {
-    settings(file, text, Some(daemon), daemon.metrics_default())
-}
-
-/// As [`parse_for`], for none of the daemons: `metrics` is where `[metrics] bind-address` says nothing.
-///
-/// # Errors
-/// When its form is wrong or a value is wrong.
-pub fn parse(file: &str, text: &str, metrics: SocketAddr) -> Result<Settings, SettingsError> {
-    settings(file, text, None, metrics)
-}
-
-/// Reads only the keys of [`crate::Hosts`].
-///
-/// # Errors
-/// If the syntax or one of these values is invalid.
-pub fn parse_hosts(file: &str, text: &str) -> Result<crate::Hosts, SettingsError> {
-    crate::Hosts::read(&mut Reader::new(
-        file,
-        Syntax::of(file),
-        &table(file, text)?,
-    ))
-}
-
-/// Reads only `[logging] acl-logging-rate-limit`.
-///
-/// # Errors
-/// If the syntax or that value is invalid.
-pub fn parse_log_rate(file: &str, text: &str) -> Result<u32, SettingsError> {
-    crate::limits::log_rate(&mut Reader::new(
-        file,
-        Syntax::of(file),
-        &table(file, text)?,
-    ))
-}
-
-/// Reads only `[pod-network] dns-resolvers`.
-///
-/// # Errors
-/// If the syntax or that value is invalid.
-pub fn parse_resolvers(file: &str, text: &str) -> Result<crate::Resolvers, SettingsError> {
-    crate::Resolvers::read(
-        &mut Reader::new(file, Syntax::of(file), &table(file, text)?),
-        is_dns_label,
-    )
-}
-
-fn settings(
-    file: &str,
-    text: &str,
-    daemon: Option<Daemon>,
-    metrics: SocketAddr,
-) -> Result<Settings, SettingsError> {
-    let table = table(file, text)?;
-    Keys(Reader::new(file, Syntax::of(file), &table)).settings(daemon, metrics)
-}
-
-/// The sections and keys that reading a valid file looks up, in alphabetical order.
-pub(crate) fn known_keys(
-    file: &str,
-    table: &toml::Table,
-) -> Result<Vec<(&'static str, &'static str)>, SettingsError> {
-    let mut keys = Keys(Reader::new(file, Syntax::of(file), table));
-    keys.settings(None, Daemon::ClusterManager.metrics_default())?;
-    Ok(keys.0.seen().collect())
+    Ok(())
 }
 
 pub(crate) fn table(file: &str, text: &str) -> Result<toml::Table, SettingsError> {
@@ -187,10 +83,10 @@ fn syntax(file: &str, message: &str) -> SettingsError {
     }
 }
 
-struct Keys<'a>(Reader<'a>);
+pub(crate) struct Keys<'a>(pub(crate) Reader<'a>);
 
 impl Keys<'_> {
-    fn settings(
+    pub(crate) fn settings(
         &mut self,
         daemon: Option<Daemon>,
         metrics: SocketAddr,
@@ -508,7 +404,6 @@ fn logging(r: &mut Reader<'_>) -> Result<Logging, SettingsError> {
     let levels = ["error", "warn", "info", "debug", "trace"].map(|level| (level, level));
     let level = r.word(SECTION, "level", &levels)?;
     let text = r.word(SECTION, "format", &[("json", false), ("text", true)])?;
-    crate::limits::log_rate(r)?;
     Ok(Logging {
         level: level.unwrap_or("info").to_owned(),
         text: text.unwrap_or(false),
@@ -562,7 +457,7 @@ fn is_dns_subdomain(text: &str) -> bool {
     text.len() <= 253 && text.split('.').all(is_dns_label)
 }
 
-fn is_dns_label(text: &str) -> bool {
+pub(crate) fn is_dns_label(text: &str) -> bool {
     let inner = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit();
     (1..=63).contains(&text.len())
         && text.bytes().all(|c| inner(c) || c == b'-')

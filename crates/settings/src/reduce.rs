@@ -5,7 +5,7 @@
 use toml::Value;
 
 use crate::reader::Syntax;
-use crate::{SettingsError, read};
+use crate::{SettingsError, config, read};
 
 /// The file without comments and unknown keys, with `edit` applied to each string value.
 ///
@@ -27,7 +27,7 @@ pub(crate) fn render(
 ) -> Result<String, SettingsError> {
     let mut out = String::new();
     let mut current = None;
-    for (section, key) in read::known_keys(file, table)? {
+    for (section, key) in config::known_keys(file, table)? {
         let Some(value) = table.get(section).and_then(|keys| keys.get(key)) else {
             continue;
         };

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use model::ObjectKey;
 
 use crate::SettingsError;
+use crate::read::is_dns_label;
 use crate::reader::Reader;
 
 const SECTION: &str = "pod-network";
@@ -22,20 +23,22 @@ pub struct Resolvers {
 }
 
 impl Resolvers {
-    pub(crate) fn read(
-        reader: &mut Reader<'_>,
-        is_label: fn(&str) -> bool,
-    ) -> Result<Self, SettingsError> {
-        let (text, mut all) = (reader.list_text(SECTION, KEY)?, Self::default());
-        for item in text
-            .as_deref()
-            .unwrap_or("kube-system/kube-dns")
-            .split(',')
-            .map(str::trim)
-        {
+    pub(crate) fn cluster_dns() -> Self {
+        Self {
+            services: [ObjectKey::new("kube-system", "kube-dns")].into(),
+            addresses: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, SettingsError> {
+        let Some(text) = reader.list_text(SECTION, KEY)? else {
+            return Ok(Self::cluster_dns());
+        };
+        let mut all = Self::default();
+        for item in text.split(',').map(str::trim) {
             match (item.parse(), item.split_once('/')) {
                 (Ok(address), _) => all.addresses.insert(address),
-                (_, Some((namespace, name))) if is_label(namespace) && is_label(name) => {
+                (_, Some((namespace, name))) if is_dns_label(namespace) && is_dns_label(name) => {
                     all.services.insert(ObjectKey::new(namespace, name))
                 }
                 _ => {

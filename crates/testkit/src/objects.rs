@@ -8,6 +8,7 @@
 //!  apply                                whole objects, YAML in the body
 //!  delete KIND [NAMESPACE/]NAME
 //! ```
+#![allow(deprecated, reason = "tests may call the released functions")]
 
 use model::node::HOSTNAME_LABEL;
 use offline::kind::{CUDN, NAMESPACE, NODE};

@@ -1,18 +1,14 @@
 //! Import cycles: groups of product files that import each other, ignoring imports from a parent module.
-//! In: the module tree, and `cycles.txt`. Out: an error for each new or grown cycle.
-//! Invariant: the recorded list only shrinks. Not here: dependencies between packages (`tidy`).
+//! In: the module tree. Out: a description of each cycle.
+//! Not here: dependencies between packages (`tidy`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use anyhow::{Context, ensure};
 use proc_macro2::{TokenStream, TokenTree};
 use syn::visit::{self, Visit};
 
 use crate::modules::{Modules, Target, imports, segments};
-
-const LIST: &str = "hack/xtask/cycles.txt";
-const HEADER: &str = "# Groups of files that import each other. Never add to this list; `cargo run -p xtask -- cycles` shrinks it.\n";
 
 type Files<'a> = BTreeSet<&'a Path>;
 type Graph<'a> = BTreeMap<&'a Path, Files<'a>>;
@@ -92,7 +88,9 @@ fn graph(modules: &Modules) -> Graph<'_> {
             .iter()
             .filter_map(|path| imported(modules, name, path));
         let others = others.filter(|other| other.split("::").next() == name.split("::").next());
-        let files: Files<'_> = others.filter_map(|other| file(&other)).collect();
+        // A module re-exports its released items from compat.rs, and the lint `deprecated` forbids calls.
+        let files = others.filter_map(|other| file(&other));
+        let files: Files<'_> = files.filter(|file| !file.ends_with("compat.rs")).collect();
         graph
             .entry(&module.file)
             .or_default()
@@ -121,37 +119,15 @@ fn cycles<'a>(graph: &Graph<'a>) -> BTreeSet<Files<'a>> {
     groups.filter(|group| !group.is_empty()).collect()
 }
 
-/// The list of the current cycles. Fails unless each is part of one in `recorded`.
-fn shrunk(modules: &Modules, recorded: &str) -> anyhow::Result<String> {
-    let groups = recorded.split("\n\n");
-    let recorded: Vec<Files<'_>> = groups
-        .map(|group| group.lines().map(Path::new).collect())
-        .collect();
-    let graph = graph(modules);
-    let (mut list, mut new) = (HEADER.to_owned(), String::new());
+/// The imports of each file that is part of a cycle.
+fn describe(modules: &Modules) -> String {
+    let (graph, mut text) = (graph(modules), String::new());
     for cycle in cycles(&graph) {
-        list.push('\n');
-        list.extend(cycle.iter().map(|file| format!("{}\n", file.display())));
-        if !recorded.iter().any(|known| cycle.is_subset(known)) {
-            new.push('\n');
-            for (file, imports) in graph.iter().filter(|(file, _)| cycle.contains(*file)) {
-                new += &format!("{} imports {:?}\n", file.display(), imports & &cycle);
-            }
+        for (file, imports) in graph.iter().filter(|(file, _)| cycle.contains(*file)) {
+            text += &format!("{} imports {:?}\n", file.display(), imports & &cycle);
         }
     }
-    ensure!(
-        new.is_empty(),
-        "new or grown import cycles; move what the files share into its own file:\n{new}"
-    );
-    Ok(list)
-}
-
-/// Removes the files that have left their cycle from the list.
-pub(crate) fn shrink(top: &Path) -> anyhow::Result<()> {
-    let recorded =
-        std::fs::read_to_string(top.join(LIST)).with_context(|| format!("cannot read {LIST}"))?;
-    let list = shrunk(&Modules::read(top)?, &recorded)?;
-    std::fs::write(top.join(LIST), list).with_context(|| format!("cannot write {LIST}"))
+    text
 }
 
 #[cfg(test)]
@@ -160,12 +136,11 @@ mod tests {
     use crate::top;
 
     #[test]
-    fn the_product_has_only_the_recorded_import_cycles() {
-        let recorded = std::fs::read_to_string(top().join(LIST)).unwrap();
-        let current = shrunk(&Modules::read(&top()).unwrap(), &recorded).unwrap();
+    fn the_product_has_no_import_cycle() {
+        let found = describe(&Modules::read(&top()).unwrap());
         assert!(
-            current == recorded,
-            "a cycle has shrunk: run `cargo run -p xtask -- cycles`"
+            found.is_empty(),
+            "move what these files share into its own file:\n{found}"
         );
     }
 
@@ -193,7 +168,7 @@ mod tests {
             "mod inline { use super::super::a::A; }",
             "use crate::c::C;",
         ] {
-            let error = shrunk(&with(b), "").expect_err(b).to_string();
+            let error = describe(&with(b));
             assert!(error.contains("crates/x/src/b.rs imports"), "{error}");
         }
     }
@@ -201,15 +176,6 @@ mod tests {
     #[test]
     fn parents_tests_comments_and_other_crates_close_no_cycle() {
         let b = "use crate::Root; use other::{a::A};\n/// [`crate::a::A`]\nfn f() {} #[cfg(test)] use crate::a::A;";
-        assert_eq!(shrunk(&with(b), "").unwrap(), HEADER);
-    }
-
-    #[test]
-    fn a_recorded_cycle_can_shrink_but_not_grow() {
-        let two = format!("{HEADER}\ncrates/x/src/a.rs\ncrates/x/src/b.rs\n");
-        let three = format!("{two}crates/x/src/c.rs\n");
-        assert_eq!(shrunk(&with("use crate::a::A;"), &three).unwrap(), two);
-        assert_eq!(shrunk(&with("use crate::c::C;"), &three).unwrap(), three);
-        assert!(shrunk(&with("use crate::c::C;"), &two).is_err());
+        assert_eq!(describe(&with(b)), "");
     }
 }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, bail};
 
 mod api_reference;
+#[cfg(test)]
 mod cycles;
 #[cfg(test)]
 mod documented;
@@ -36,12 +37,11 @@ fn main() -> anyhow::Result<()> {
             image::make(&top(), Path::new(programs), Path::new(to), commit)
         }
         ["roots", programs, to] => image::roots(Path::new(programs), Path::new(to)),
-        ["cycles"] => cycles::shrink(&top()),
         ["public-api", release, sources] => public_api::record(&top(), release, Path::new(sources)),
         other => bail!(
             "unknown task {other:?}; allowed: crds (writes manifests/crds and the API reference from the Rust types), images PROGRAMS FOLDER COMMIT (makes images of \
-             built programs in a folder), roots PROGRAMS FOLDER (their root file systems alone), cycles (shrinks the list of \
-             import cycles), public-api RELEASE CHECKOUT (records the public Rust items of a release)"
+             built programs in a folder), roots PROGRAMS FOLDER (their root file systems alone), public-api RELEASE CHECKOUT \
+             (records the public Rust items of a release)"
         ),
     }
 }

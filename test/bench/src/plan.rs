@@ -28,6 +28,7 @@ use plan_node::{Declared, Facts, Memory, NodeConfig, Undeclared, check, declare}
 use testkit::{BRIDGE_LINK, mk_link, mk_network, mk_node, mk_port, mk_user_network};
 
 use crate::report::{Report, percentile};
+use plan_cluster::Cluster;
 
 /// What is measured.
 #[derive(Debug, clap::Args)]
@@ -211,9 +212,9 @@ fn node(report: &mut Report, case: &str, nodes: u32, count: u16) {
         let facts = facts.clone();
         let begun = now();
         let snapshot = memory.snapshot(facts);
-        let plan = plan_node::plan(&snapshot);
+        let planned = plan_node::plan_node(plan_node::Request::new(&snapshot));
         // Networks of one subnet behind one uplink are warned of.
-        let violations = check::plan(&snapshot, &plan);
+        let (plan, violations) = (planned.plan, planned.violations);
         let is_error = |(_, v): &(_, check::Violation)| v.severity() == check::Severity::Error;
         assert!(plan.is_complete() && !violations.iter().any(is_error));
         black_box(plan);
@@ -273,7 +274,8 @@ fn cluster_of(
             ..World::default()
         };
         world = fabric::complete(world);
-        let plan = advertise::plan(&world, &fabric::base_name());
+        let mut plans = Cluster::new(world.clone()).plan_advertisements();
+        let plan = plans.remove(&fabric::base_name()).unwrap();
         let existing = plan
             .desired
             .into_iter()
@@ -290,9 +292,8 @@ fn cluster_of(
     let all = |world: &World| {
         let world = world.clone();
         let begun = now();
-        black_box(networks::plan(&world));
-        black_box(world.excluded_by_network());
-        let plans = advertise::plan_all(&fabric::complete(world));
+        black_box(networks::plan_allocations(networks::Inputs::new(&world)));
+        let plans = Cluster::new(fabric::complete(world)).plan_advertisements();
         assert!(plans.values().all(advertise::Plan::accepted));
         black_box(plans);
         begun.elapsed()

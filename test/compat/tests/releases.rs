@@ -3,6 +3,7 @@
 //! Invariant: a list never changes after its release; if an entry fails, add an alias to the code.
 //! Not here: what the commands and settings do, and public Rust items (`xtask`).
 #![expect(clippy::unwrap_used, reason = "a test stops at the first surprise")]
+#![expect(deprecated, reason = "the released items are the subject")]
 
 mod output;
 
@@ -46,7 +47,6 @@ fn entries(kind: &str) -> Vec<(String, Vec<String>)> {
 }
 
 #[test]
-#[expect(deprecated, reason = "the released types must keep working")]
 fn released_command_lines_are_accepted() {
     for (release, words) in entries("command") {
         let parsed = match words[0].as_str() {

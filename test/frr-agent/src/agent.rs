@@ -1,6 +1,7 @@
 //! A running frr-agent on a runtime of its own.
 //! In: the text of its configuration file. Out: the agent; its metrics. Invariant: dropping it is a kill -9.
 //! Not here: what it works with.
+#![allow(deprecated, reason = "tests may call the released functions")]
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

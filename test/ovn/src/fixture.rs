@@ -3,6 +3,7 @@
 //! In: plans, and edits by hand. Out: passes as the node agent makes them.
 //! Invariant: what was sent is in both replicas when a function returns.
 //! Not here: which edits there are.
+#![allow(deprecated, reason = "tests may call the released functions")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

@@ -16,6 +16,7 @@ use plan_cluster::{MANAGED_BY, routes_ready};
 use serde_json::Value;
 
 use super::{Advertisement, ExistingCondition, NodeEntry, SessionReport, UserNetwork};
+use model::transport::NetworkTransport;
 
 /// A session of the default VRF; frr-k8s writes IPv6 addresses whole, with dashes for colons.
 pub(crate) fn session(object: &DynamicObject) -> Option<SessionReport> {
@@ -110,22 +111,22 @@ fn existing(condition: Condition) -> ExistingCondition {
 /// `beside`: OVN-Kubernetes builds the networks.
 pub(super) fn cudn(object: &DynamicObject, beside: bool) -> UserNetwork {
     let status = serde_json::from_value::<NetworkStatus>(status_of(object)).unwrap_or_default();
+    let (spec, transport) = api::read_network(object, beside);
     UserNetwork {
         generation: object.metadata.generation.unwrap_or(0),
-        spec: if beside {
-            api::read_cudn(object).beside()
-        } else {
-            api::with_transport_override(api::read_cudn_with_evpn(object))
-        },
+        spec,
+        transport,
         conditions: planned_conditions(status.conditions),
     }
 }
 
 pub(super) fn udn(object: &DynamicObject) -> UserNetwork {
     let status = serde_json::from_value::<NetworkStatus>(status_of(object)).unwrap_or_default();
+    let spec = api::read_cudn(&api::as_cluster_network(object));
     UserNetwork {
         generation: object.metadata.generation.unwrap_or(0),
-        spec: api::read_cudn(&api::as_cluster_network(object)),
+        transport: NetworkTransport::of(&spec),
+        spec,
         conditions: planned_conditions(status.conditions),
     }
 }

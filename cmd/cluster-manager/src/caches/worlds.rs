@@ -9,12 +9,12 @@ use std::sync::Arc;
 use kube_edge::{Cache, Entry};
 use model::ObjectKey;
 use model::user_network::{Namespace, Reach};
-use plan_cluster::vteps::Vteps;
 use plan_cluster::world::Evidence;
-use plan_cluster::{World, fabric, in_force, user_networks};
+use plan_cluster::{Cluster, World, fabric, in_force, user_networks};
 use settings::Settings;
 
 use super::Caches;
+use plan_cluster::advertise::Plans;
 
 /// Which object a plan was made from, and which generation of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,9 +62,9 @@ impl Caches {
         settings: &Settings,
         known_ids: &BTreeMap<String, u16>,
         transports: &in_force::Memory,
-    ) -> (World, Generations, Vteps) {
+    ) -> (Cluster, Generations) {
         let mut generations = Generations::default();
-        let mut world = offline::empty_world(settings);
+        let mut world = Cluster::new(offline::empty_world(settings));
         world.known_ids.clone_from(known_ids);
         world.nodes = self.nodes.with(|map| {
             map.values()
@@ -89,10 +89,9 @@ impl Caches {
         for cache in self.udns.iter().chain([&self.cudns]) {
             cache.with(|map| {
                 generations.networks.extend(planned(map, |n| n.generation));
-                let named = map
-                    .iter()
-                    .map(|(k, e)| (k.to_string(), e.value.spec.clone()));
-                world.cudns.extend(named);
+                for (key, Entry { value, .. }) in map {
+                    world.add_network(key.to_string(), value.spec.clone(), value.transport.clone());
+                }
             });
         }
         for (feature, cache) in &self.features {
@@ -111,14 +110,9 @@ impl Caches {
         world.remove_nodes_without_ovn();
         offline::discover(&mut world, settings);
         world.namespaces = self.namespaces_of(&world);
-        let vteps = self.plan_vteps(&world);
-        plan_cluster::evpn::admit(&mut world, &vteps, settings.pod_network.cni);
-        offline::admit_tenants(&mut world, settings);
-        user_networks::keep_led(&mut world);
-        in_force::apply(&mut world, &settings.network.nad, transports);
-        let networks = user_networks::networks(&world);
-        world.networks.extend(networks);
-        (world, generations, vteps)
+        world.vteps = self.plan_vteps(&world);
+        offline::admit_networks(&mut world, settings, transports);
+        (world, generations)
     }
 
     fn add_egress_ips(&self, world: &mut World, settings: &Settings) {
@@ -218,13 +212,12 @@ pub(crate) struct Worlds {
 #[derive(Debug, Clone)]
 pub(crate) struct Snapshots {
     /// As the API server has it.
-    pub(crate) world: Arc<World>,
+    pub(crate) world: Arc<Cluster>,
     /// With the fabric's own objects as they should be (`fabric::complete`).
-    pub(crate) complete: Arc<World>,
+    pub(crate) complete: Arc<Cluster>,
     /// Those objects, and what else is planned of the fabric.
     pub(crate) fabric: Arc<fabric::Plan>,
     pub(crate) generations: Arc<Generations>,
-    pub(crate) vteps: Arc<Vteps>,
 }
 
 impl Worlds {
@@ -236,8 +229,7 @@ impl Worlds {
         if let Some((_, snapshots)) = known {
             return snapshots.clone();
         }
-        let (mut world, generations, vteps) =
-            caches.world(settings, &self.known_ids, &self.transports);
+        let (mut world, generations) = caches.world(settings, &self.known_ids, &self.transports);
         self.transports = in_force::remember(&world);
         self.known_ids = user_networks::known_ids(&world);
         world.known_ids.clone_from(&self.known_ids);
@@ -248,15 +240,13 @@ impl Worlds {
         if let Some((of, snapshots)) = same {
             *of = revisions;
             snapshots.generations = generations;
-            snapshots.vteps = Arc::new(vteps);
             return snapshots.clone();
         }
         let fabric = fabric::plan(&world);
         let snapshots = Snapshots {
-            complete: Arc::new(fabric::completed(world.clone(), &fabric)),
+            complete: Arc::new(world.clone().map(|world| fabric::completed(world, &fabric))),
             fabric: Arc::new(fabric),
             world: Arc::new(world),
-            vteps: Arc::new(vteps),
             generations,
         };
         self.last = Some((revisions, snapshots.clone()));
@@ -290,5 +280,17 @@ impl Worlds {
             self.last = None;
         }
         new
+    }
+}
+
+/// Keeps the plans of the RouteAdvertisements while the cluster is the same, so that passes share them.
+#[derive(Debug, Default)]
+pub(crate) struct Planner(Option<(Arc<Cluster>, Arc<Plans>)>);
+
+impl Planner {
+    pub(crate) fn plan_all(&mut self, cluster: &Arc<Cluster>) -> Arc<Plans> {
+        self.0.take_if(|(of, _)| !Arc::ptr_eq(of, cluster));
+        let plan = || (Arc::clone(cluster), Arc::new(cluster.plan_advertisements()));
+        Arc::clone(&self.0.get_or_insert_with(plan).1)
     }
 }

@@ -12,9 +12,9 @@ use kube_edge::WriteError;
 use model::intent::{Condition, Event};
 use model::{NodeName, ObjectKey};
 use plan_cluster::advertise::{self, Plan};
+use plan_cluster::fabric;
 use plan_cluster::fabric::awaited;
 use plan_cluster::refused::{self, Refusal};
-use plan_cluster::{World, fabric};
 use reconcile::Action;
 use serde_json::{Value, json};
 use telemetry::Chain;
@@ -23,6 +23,7 @@ use super::writes::{Job, What};
 use super::{ClusterReconciler, planned};
 use crate::caches::{Advertisement, ExistingCondition, Planned};
 use crate::key::Key;
+use plan_cluster::Cluster;
 
 /// At most this many events for one change: the condition has the rest.
 const EVENTS: usize = 20;
@@ -43,7 +44,7 @@ impl ClusterReconciler {
     /// `of`: the object that the plan is made from.
     pub(super) async fn advertisement(
         &mut self,
-        world: &Arc<World>,
+        world: &Arc<Cluster>,
         name: &str,
         of: Option<&Planned>,
     ) -> Action {
@@ -103,7 +104,7 @@ impl ClusterReconciler {
     }
 
     /// The nodes that the stored status of a RouteAdvertisements already reports as left out.
-    pub(super) fn reported_nodes(&mut self, world: &Arc<World>) -> BTreeSet<NodeName> {
+    pub(super) fn reported_nodes(&mut self, world: &Arc<Cluster>) -> BTreeSet<NodeName> {
         let planner = &mut self.planner;
         let plans = planned(|| planner.plan_all(world));
         let mut nodes = BTreeSet::new();
@@ -144,7 +145,7 @@ impl ClusterReconciler {
     /// The plan's conditions with what was refused, those of sessions and topology, and what of all that is news.
     fn report(
         &self,
-        world: &World,
+        world: &Cluster,
         name: &str,
         plan: &Plan,
         refusals: &BTreeSet<Refusal>,

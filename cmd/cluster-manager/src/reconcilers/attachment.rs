@@ -6,16 +6,17 @@ use std::sync::Arc;
 
 use api::nad::NetworkAttachmentDefinition;
 use model::ObjectKey;
-use plan_cluster::{MANAGED_BY, World, attachments, transport};
+use plan_cluster::{MANAGED_BY, attachments, transport};
 use reconcile::Action;
 use serde_json::{Value, json};
 
 use super::writes::{Job, What};
 use super::{ClusterReconciler, planned};
 use crate::key::Key;
+use plan_cluster::Cluster;
 
 impl ClusterReconciler {
-    pub(super) async fn attachment(&mut self, world: &Arc<World>) -> Action {
+    pub(super) async fn attachment(&mut self, world: &Arc<Cluster>) -> Action {
         let key = self.settings.network.nad.clone();
         let planner = &mut self.planner;
         let advertised = planned(|| attachments::advertised(world, &planner.plan_all(world)));
@@ -75,7 +76,7 @@ impl ClusterReconciler {
             .publish::<NetworkAttachmentDefinition>(key, &uid, &event);
     }
 
-    fn report_transport(&mut self, world: &Arc<World>, key: &ObjectKey) {
+    fn report_transport(&mut self, world: &Arc<Cluster>, key: &ObjectKey) {
         let planner = &mut self.planner;
         let now = planned(|| transport::default_network(world, &planner.plan_all(world)));
         if let Some(event) = transport::event(self.state.as_ref(), &now) {

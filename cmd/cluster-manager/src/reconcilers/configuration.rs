@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use daemon::{Configuration, Followed};
+use daemon::{Configuration, Loaded};
 use kube_edge::Entry;
 use model::intent::Event;
 
@@ -26,7 +26,7 @@ use crate::caches::operator::{Asked, CONFIG_MAP, Operator};
 pub(super) struct InForce {
     configuration: Configuration,
     /// The file as it was looked at the last time, and the operator object over it.
-    seen: Option<(Arc<Followed>, Option<Asked>)>,
+    seen: Option<(Arc<Loaded>, Option<Asked>)>,
     /// What goes into the default network's object.
     pub(super) configured: Configured,
     /// The default network's requested transport.
@@ -45,7 +45,7 @@ pub(super) struct InForce {
 impl InForce {
     pub(super) fn new(configuration: Configuration) -> Self {
         Self {
-            requested: configuration.now().settings.network.transport,
+            requested: configuration.config().network.transport,
             replacement: None,
             configuration,
             seen: None,
@@ -100,10 +100,10 @@ fn past_the_tunnels(file: &Settings) -> Settings {
 }
 
 /// The file as planners of settings take it.
-fn file_of(followed: &Followed) -> File<'_> {
+fn file_of(followed: &Loaded) -> File<'_> {
     let text = followed.file.as_ref();
     File {
-        settings: &followed.settings,
+        settings: &followed.config,
         text: text.map(|(name, text)| (name.as_str(), text.as_str())),
     }
 }
@@ -111,7 +111,7 @@ fn file_of(followed: &Followed) -> File<'_> {
 impl ClusterReconciler {
     /// Takes over what the file and OpenShift's operator object say since the last pass. The caches have to be filled.
     pub(super) fn configure(&mut self) {
-        let file = self.in_force.configuration.now();
+        let file = self.in_force.configuration.loaded();
         let object = self.caches.operator.as_ref().and_then(Operator::asked);
         let seen = self
             .in_force
@@ -129,7 +129,7 @@ impl ClusterReconciler {
             Some(_) => self.in_force.of_object.then(|| self.settings.clone()),
             None => self.rendered_before(&file),
         };
-        let adopts = file.settings.ovn.topology == OvnTopology::Adopt;
+        let adopts = file.config.ovn.topology == OvnTopology::Adopt;
         let running = match seen {
             Some(_) => self
                 .in_force
@@ -137,8 +137,8 @@ impl ClusterReconciler {
                 .take()
                 .or_else(|| Some(self.settings.clone())),
             // Nobody keeps there what is in force: nodes tell what they do.
-            None if adopts => Some(past_the_tunnels(&file.settings)),
-            None => self.stored(&file.settings.network.nad),
+            None if adopts => Some(past_the_tunnels(&file.config)),
+            None => self.stored(&file.config.network.nad),
         };
         let past = match &running {
             Some(running) if adopts => self.still_past(running, &file),
@@ -210,9 +210,9 @@ impl ClusterReconciler {
 
     /// The nodes that are past the tunnels still, where the default network is to go back to them. One that is known not to be
     /// ready sends nothing.
-    fn still_past(&self, running: &Settings, file: &Followed) -> Vec<String> {
+    fn still_past(&self, running: &Settings, file: &Loaded) -> Vec<String> {
         let no_overlay = |settings: &Settings| settings.network.transport.no_overlay().is_some();
-        if !no_overlay(running) || no_overlay(&file.settings) {
+        if !no_overlay(running) || no_overlay(&file.config) {
             return Vec::new();
         }
         let default = NetworkName::default_network();
@@ -229,7 +229,7 @@ impl ClusterReconciler {
     }
 
     /// What OpenShift's operator object said before this start, as other daemons were told.
-    fn rendered_before(&self, file: &Followed) -> Option<Settings> {
+    fn rendered_before(&self, file: &Loaded) -> Option<Settings> {
         let text = self.caches.operator.as_ref()?.rendered()??;
         let last = file_of(file).last(&format!("ConfigMap {}", CONFIG_MAP.0), &text);
         last.inspect_err(|error| {

@@ -31,7 +31,7 @@ fn outcome(results: impl IntoIterator<Item = Result<(), WriteError>>) -> Action 
 }
 
 impl ClusterReconciler {
-    pub(super) async fn assign_egress_ips(&mut self, world: &World) -> Action {
+    pub(super) async fn assign_egress_ips(&mut self, world: &plan_cluster::Cluster) -> Action {
         if !self.settings.pod_network.cni {
             return self.release_egress_ips().await;
         }
@@ -58,16 +58,11 @@ impl ClusterReconciler {
         let Some(observed) = watch.observe(world) else {
             return Action::Requeue;
         };
-        let plans =
-            egress::assign_observed(world, &self.settings.transit_subnets, &liveness, &observed);
+        let mut inputs = egress::Inputs::new(world, &self.settings.transit_subnets, &liveness);
+        inputs.observed = Some(&observed);
+        let plans = egress::plan(inputs);
         self.export_problems(world, &plans);
-        let hosts = egress::services::assign(
-            world,
-            &self.settings.transit_subnets,
-            (&liveness, &observed),
-            &services,
-            &plans,
-        );
+        let hosts = egress::services::plan(inputs, &services, &plans);
         let mut writes = Vec::new();
         for (name, plan) in plans {
             writes.push(self.record_assignment(world, name, plan));

@@ -13,7 +13,7 @@ use kube::Resource;
 use model::frr::FrrConfiguration;
 use model::intent::Event;
 use model::{Asn, ObjectKey, intent};
-use plan_cluster::{MANAGED_BY, World, fabric};
+use plan_cluster::{MANAGED_BY, fabric};
 use reconcile::Action;
 use serde_json::json;
 
@@ -21,6 +21,7 @@ use super::ClusterReconciler;
 use super::writes::{Done, Job, What};
 use crate::caches::Advertisement;
 use crate::key::Key;
+use plan_cluster::Cluster;
 
 /// Another AS number of the base object with this uid.
 #[derive(Debug, PartialEq, Eq)]
@@ -31,7 +32,7 @@ pub(super) struct Renumbered {
 }
 
 impl ClusterReconciler {
-    pub(super) async fn fabric(&mut self, plan: &fabric::Plan, world: &Arc<World>) -> Action {
+    pub(super) async fn fabric(&mut self, plan: &fabric::Plan, world: &Arc<Cluster>) -> Action {
         let problems = plan.problems.iter();
         let left_out = problems.filter(|p| p.reason == fabric::NODE_LEFT_OUT);
         let left_out = i64::try_from(left_out.count()).unwrap_or(i64::MAX);

@@ -18,7 +18,7 @@ use plan_cluster::fabric::{
     roles::{ROLE_LABEL, Role},
 };
 use plan_cluster::refused::Refusal;
-use plan_cluster::{World, advertise, networks};
+use plan_cluster::{World, networks};
 use reconcile::Action;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -31,6 +31,7 @@ mod occupants;
 mod written;
 
 pub(super) use occupants::Occupants;
+use plan_cluster::Cluster;
 use written::Wish;
 pub(super) use written::Written;
 
@@ -50,7 +51,7 @@ struct Writes {
 }
 
 impl ClusterReconciler {
-    pub(super) async fn networks(&mut self, world: &World, complete: &Arc<World>) -> Action {
+    pub(super) async fn networks(&mut self, world: &World, complete: &Arc<Cluster>) -> Action {
         // Beside OVN-Kubernetes only roles in the fabric are ours to give.
         let observes = self.observes();
         let allocate = |world: &World| allocations(world, observes);
@@ -114,7 +115,11 @@ impl ClusterReconciler {
         let pods = self.occupants.list(&self.clients.client, world).await;
         match &pods {
             Ok(pods) if pods.is_empty() => {}
-            Ok(pods) => *plan = planned(|| networks::plan_around(world, pods)),
+            Ok(pods) => {
+                let mut inputs = networks::Inputs::new(world);
+                inputs.pods = pods;
+                *plan = planned(|| networks::plan_allocations(inputs));
+            }
             Err(error) => {
                 tracing::warn!(error = %telemetry::Chain(error), "cannot list pods to allocate subnets")
             }
@@ -123,15 +128,15 @@ impl ClusterReconciler {
     }
 
     /// Roles in the fabric. A node that gets subnets gets its role with them: one write, and one plan less.
-    fn roles(&mut self, plan: &networks::Plan, complete: &Arc<World>) -> Roles {
+    fn roles(&mut self, plan: &networks::Plan, complete: &Arc<Cluster>) -> Roles {
         let plans = if plan.allocations.is_empty() {
             let planner = &mut self.planner;
             planned(|| planner.plan_all(complete))
         } else {
             // The allocations outdate the cached plans; drop them instead of holding two sets of objects.
-            self.planner = advertise::Planner::default();
-            let allocated = || plan.applied(complete.as_ref().clone());
-            planned(|| Arc::new(advertise::plan_all(&allocated())))
+            self.planner = Default::default();
+            let allocated = || Cluster::clone(complete).map(|world| plan.applied(world));
+            planned(|| Arc::new(allocated().plan_advertisements()))
         };
         let of_fabric = plans.get(&fabric::base_name());
         of_fabric.map(|plan| plan.roles.clone()).unwrap_or_default()
@@ -226,7 +231,7 @@ impl ClusterReconciler {
 }
 
 fn allocations(world: &World, observes: bool) -> networks::Plan {
-    let plan = networks::plan(world);
+    let plan = networks::plan_allocations(networks::Inputs::new(world));
     if observes {
         return networks::Plan {
             usage: plan.usage,

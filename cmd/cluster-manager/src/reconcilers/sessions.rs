@@ -13,12 +13,12 @@ use kube_edge::client::CALL_DEADLINE;
 use kube_edge::untyped;
 use model::NodeName;
 use model::intent::Condition;
+use plan_cluster::fabric;
 use plan_cluster::fabric::awaited::{self, Reported, Waiting};
 use plan_cluster::fabric::inferred;
 use plan_cluster::fabric::roles::Awaited;
 use plan_cluster::sessions::{self, End, Trying};
 use plan_cluster::world::Evidence;
-use plan_cluster::{World, fabric};
 use reconcile::Action;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -26,6 +26,7 @@ use tokio::time::Instant;
 use super::{ClusterReconciler, planned};
 use crate::caches::Advertisement;
 use crate::key::Key;
+use plan_cluster::Cluster;
 
 /// What is remembered from look to look.
 #[derive(Debug)]
@@ -104,7 +105,7 @@ impl Watched {
 }
 
 impl ClusterReconciler {
-    pub(super) async fn sessions(&mut self, world: &Arc<World>, fabric: &fabric::Plan) -> Action {
+    pub(super) async fn sessions(&mut self, world: &Arc<Cluster>, fabric: &fabric::Plan) -> Action {
         let planner = &mut self.planner;
         let plans = planned(|| planner.plan_all(world));
         // Without members nothing is known of a topology.
@@ -159,7 +160,7 @@ impl ClusterReconciler {
     /// Takes down what is waited for, and what it is told with.
     fn waits_for(
         &mut self,
-        (world, ends): (&World, &[End]),
+        (world, ends): (&Cluster, &[End]),
         awaited: Option<Option<&Awaited>>,
         fabric: &fabric::Plan,
     ) {
@@ -194,7 +195,7 @@ impl ClusterReconciler {
     /// What is reported of what the fabric waits for.
     async fn evidence(
         &mut self,
-        world: &World,
+        world: &Cluster,
         awaited: Option<&Awaited>,
         ends: &[End],
         polled: &BTreeSet<NodeName>,
@@ -223,7 +224,7 @@ impl ClusterReconciler {
                     if looked.get(name).is_some_and(|(at, _)| at.elapsed() < pause) {
                         continue;
                     }
-                    let suffice = polled.contains(name) && inferred::sessions_suffice(world, name);
+                    let suffice = polled.contains(name) && world.sessions_suffice(name);
                     let says = match self.watched.has_settled(name, suffice) {
                         true => Reported::Reflects,
                         false => self.reported(world, name).await,
@@ -247,7 +248,7 @@ impl ClusterReconciler {
     }
 
     /// What a node's FRRNodeState says of passing on what others announce.
-    async fn reported(&self, world: &World, node: &NodeName) -> Reported {
+    async fn reported(&self, world: &Cluster, node: &NodeName) -> Reported {
         let api = untyped::<FRRNodeState>(self.clients.client.clone(), None);
         let answer = tokio::time::timeout(CALL_DEADLINE, api.get_opt(node.as_str())).await;
         let object = match answer {
@@ -262,7 +263,7 @@ impl ClusterReconciler {
         let running = state.and_then(|s| s.status?.running_config);
         match running.filter(|running| !running.is_empty()) {
             None => Reported::Empty,
-            Some(running) if fabric::passes_on(world, &running) => Reported::Reflects,
+            Some(running) if world.reflects(&running) => Reported::Reflects,
             Some(_) => Reported::ReflectsNot,
         }
     }
@@ -270,7 +271,7 @@ impl ClusterReconciler {
     /// The existing and the wanted condition of the topology on a RouteAdvertisements.
     pub(super) fn topology_conditions(
         &self,
-        world: &World,
+        world: &Cluster,
         name: &str,
         existing: &Advertisement,
     ) -> (Option<Condition>, Option<Condition>) {
@@ -286,7 +287,7 @@ impl ClusterReconciler {
     /// The existing and the wanted condition of the sessions on a RouteAdvertisements.
     pub(super) fn session_conditions(
         &self,
-        world: &World,
+        world: &Cluster,
         name: &str,
         existing: &Advertisement,
     ) -> (Option<Condition>, Option<Condition>) {

@@ -16,7 +16,7 @@ use model::ObjectKey;
 use model::intent::Condition;
 use model::user_network::{Attachment, tenant};
 use plan_cluster::attachments::{self, FINALIZER, NAME_LABEL, Plan, Wanted};
-use plan_cluster::{World, network_support, tenants, transport};
+use plan_cluster::{network_support, tenants};
 use reconcile::Action;
 use serde_json::json;
 use telemetry::Chain;
@@ -31,6 +31,7 @@ mod observed;
 mod release;
 mod status;
 
+use plan_cluster::Cluster;
 pub(super) use release::Holding;
 
 /// The kind whose refusals are kept together.
@@ -39,7 +40,7 @@ const KIND: &str = "NetworkAttachmentDefinition";
 impl ClusterReconciler {
     pub(super) async fn user_networks(
         &mut self,
-        world: &Arc<World>,
+        world: &Arc<Cluster>,
         labelled: &BTreeSet<String>,
         generations: &Generations,
     ) -> Action {
@@ -53,11 +54,7 @@ impl ClusterReconciler {
                 return Action::Requeue;
             }
         };
-        let cluster_wide = world
-            .cudns
-            .values()
-            .filter(|cudn| cudn.namespace().is_none());
-        self.clients.metrics.networks.tell_networks(cluster_wide);
+        self.clients.metrics.networks.tell_networks(world);
         let accepted = self.transports(world);
         let subject = Key::UserNetworks;
         // Before the first object, and after the last.
@@ -84,7 +81,8 @@ impl ClusterReconciler {
             if let Some(cudn) = world.cudns.get(&name) {
                 wanted.extend(tenants::conditions(world, cudn));
                 wanted.extend(
-                    network_support::condition(cudn).filter(|_| self.settings.pod_network.cni),
+                    network_support::unsupported(cudn, &world.transport(cudn))
+                        .filter(|_| self.settings.pod_network.cni),
                 );
             }
             problems.extend(status::problems(&name, &wanted));
@@ -104,7 +102,7 @@ impl ClusterReconciler {
     /// be let go, they are read afresh: what a watch has not reported yet may bear the id or the name already, or be an object.
     async fn plan_of_networks(
         &mut self,
-        world: &Arc<World>,
+        world: &Arc<Cluster>,
     ) -> Result<(Plan, Attachments), String> {
         let plan = self.plan_beside(world, &world.attachments);
         let is_new = |job: &Job| {
@@ -130,16 +128,16 @@ impl ClusterReconciler {
         Ok((self.plan_beside(world, &listed), listed))
     }
 
-    fn plan_beside(&mut self, world: &Arc<World>, attachments: &Attachments) -> Plan {
+    fn plan_beside(&mut self, world: &Arc<Cluster>, attachments: &Attachments) -> Plan {
         let planner = &mut self.planner;
         planned(|| {
             let plans = planner.plan_all(world);
             if *attachments == world.attachments {
-                return attachments::plan(world, &attachments::advertised(world, &plans));
+                return world.plan_attachments(&attachments::advertised(world, &plans));
             }
-            let mut now = World::clone(world);
+            let mut now = Cluster::clone(world);
             now.attachments.clone_from(attachments);
-            attachments::plan(&now, &attachments::advertised(&now, &plans))
+            now.plan_attachments(&attachments::advertised(&now, &plans))
         })
     }
 
@@ -167,16 +165,14 @@ impl ClusterReconciler {
     }
 
     /// `TransportAccepted` of each network that has it.
-    fn transports(&mut self, world: &Arc<World>) -> BTreeMap<String, Condition> {
+    fn transports(&mut self, world: &Arc<Cluster>) -> BTreeMap<String, Condition> {
         let planner = &mut self.planner;
         planned(|| {
             let plans = planner.plan_all(world);
             let cudns = world.cudns.values();
             cudns
                 .filter_map(|cudn| {
-                    let condition = transport::condition(world, cudn, &plans)?;
-                    let condition = plan_cluster::evpn::transport(condition, cudn, planner.vteps());
-                    Some((cudn.name.clone(), condition))
+                    Some((cudn.name.clone(), world.transport_accepted(cudn, &plans)?))
                 })
                 .collect()
         })

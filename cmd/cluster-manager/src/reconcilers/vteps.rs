@@ -7,8 +7,7 @@ use kube_edge::write::{Only, WriteError};
 use model::ObjectKey;
 use model::evpn::FINALIZER;
 use model::intent::Condition;
-use plan_cluster::World;
-use plan_cluster::vteps::Vteps;
+use plan_cluster::Cluster;
 use reconcile::Action;
 use serde_json::json;
 use telemetry::Chain;
@@ -18,8 +17,9 @@ use super::advertisement::conditions;
 use crate::caches::vteps::Object;
 
 impl ClusterReconciler {
-    pub(super) async fn write_vteps(&self, world: &World, plan: &Vteps) -> Action {
-        let (mut result, networks) = (Ok(()), plan_cluster::evpn::networks(world));
+    pub(super) async fn write_vteps(&self, cluster: &Cluster) -> Action {
+        let plan = &cluster.vteps;
+        let (mut result, networks) = (Ok(()), cluster.evpn_networks());
         for (node, addresses) in &plan.changes {
             let key = ObjectKey::new("", node.as_str());
             result = result.and(

@@ -242,7 +242,7 @@ impl ApiReconciler {
 
     /// `[limits]` as it is in force now.
     fn limits_in_force(&self) -> Limits {
-        self.inputs.configuration.now().settings.limits
+        self.inputs.configuration.config().limits
     }
 
     /// The condition on limits, and an event where it changes; nothing where there never was a need.

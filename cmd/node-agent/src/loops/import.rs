@@ -131,7 +131,7 @@ impl ImportReconciler {
                 return Action::AwaitChange;
             }
         };
-        let limits = shared.configuration.now().settings.limits;
+        let limits = shared.configuration.config().limits;
         import.import.set_limits(&limits);
         let inputs = import.inputs(planned, inputs);
         shared.events.set_table(name, inputs.table);
@@ -188,7 +188,7 @@ impl Shared {
     }
 
     fn start(&self, network: &NetworkName) -> Result<NetworkImport, prometheus::Error> {
-        let settings = &self.configuration.now().settings;
+        let settings = &self.configuration.config().settings;
         let config = ImportConfig {
             target: ImportTarget::of(network, &self.node),
             limits: settings.limits,

@@ -39,13 +39,14 @@ pub(super) fn start(
             .map_or_else(|| Some(BTreeSet::new()), Policies::namespaces)
     };
     let (sender, underlay) = watch::channel(None);
-    let is_migrating = crate::host_checks::settings(sources)?.migrate;
+    let is_migrating = sources.settings.hosts.migrate;
     daemon.spawn_source(
         "underlay",
         publish(planned.clone(), sender, restricted, is_migrating),
     );
-    let (load_balancers, host) =
-        agent_services::start_with_underlay(context, options, node, underlay)?;
+    let mut inputs = agent_services::Inputs::new(options);
+    (inputs.node, inputs.underlay) = (node, underlay);
+    let (load_balancers, host) = agent_services::run(context, inputs)?;
     daemon.spawn_source("load balancers", load_balancers);
     daemon.spawn_source("node ports", host);
     daemon.spawn_source(

@@ -51,7 +51,7 @@ impl Task {
         let (mut session, mut warned) = (None, WarnOnce::default());
         loop {
             let planned = self.planned.borrow_and_update().clone();
-            let interval = self.configuration.now().settings.paths.probe_interval;
+            let interval = self.configuration.config().paths.probe_interval;
             let plan = planned.as_ref().and_then(|p| p.tunnel_probes.clone());
             let is_known = planned.is_some_and(|planned| !planned.awaits_lists);
             let Some((plan, interval)) = plan.zip(interval) else {

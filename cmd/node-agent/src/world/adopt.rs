@@ -63,7 +63,7 @@ impl World {
         overlays: Overlays,
     ) -> Option<Outcome> {
         let controller = self.adopt.as_mut()?;
-        let configuration = self.configuration.now();
+        let configuration = self.configuration.config();
         let objects = Objects {
             nodes: &self.nodes,
             asked: self.networks.asked().unwrap_or_default(),
@@ -72,6 +72,7 @@ impl World {
         };
         let output = controller.advance(snapshot, objects);
         Some(Outcome {
+            evpn: None,
             plan: output.plan,
             violations: output.violations,
             unbuilt: output.unbuilt,
@@ -89,7 +90,7 @@ impl World {
     ) -> (Vec<Network>, Undeclared, bool) {
         let default = Network {
             advertised: declared.default_network.unwrap_or_default(),
-            ..self.configuration.now().settings.default_network()
+            ..self.configuration.config().default_network()
         };
         let asked = self.networks.asked();
         let owners = self.north.with_replica(ovn::north::owners);

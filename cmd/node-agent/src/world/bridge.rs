@@ -15,15 +15,21 @@ const BRIDGE_NOT_SUPPORTED: &str = "BridgeNotSupported";
 
 impl World {
     /// The plan in build mode, its violations, and the networks that the external bridge keeps from being built.
-    pub(super) fn plan_built(&self, snapshot: &Snapshot) -> Outcome {
-        let (mut plan, violations) = plan_node::sound_plan(snapshot.clone());
-        if !self.networks.evpn.is_empty() {
-            plan_node::evpn::guard(snapshot, &mut plan);
-        }
-        let unbuilt = self.check_bridge(snapshot, &mut plan);
+    pub(super) fn plan_built(
+        &self,
+        snapshot: &Snapshot,
+        declared: &plan_node::Declared,
+    ) -> Outcome {
+        let (own, mut request) = (self.own(), plan_node::Request::new(snapshot));
+        request.declared = Some(declared);
+        request.transports = &self.networks.transports;
+        request.vteps = own.as_ref().map(|own| &own.vteps);
+        let mut planned = plan_node::plan_node(request);
+        let unbuilt = self.check_bridge(snapshot, &mut planned.plan);
         Outcome {
-            plan,
-            violations,
+            plan: planned.plan,
+            evpn: planned.evpn,
+            violations: planned.violations,
             unbuilt,
             again: None,
         }

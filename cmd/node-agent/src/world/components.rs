@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::NetworkName;
 use plan_node::probing::TunnelProbes;
-use plan_node::{Declared, Snapshot, Unbuilt};
+use plan_node::{Snapshot, Unbuilt};
 
 use super::World;
 
@@ -16,15 +16,6 @@ impl World {
             all.values()
                 .any(|entry| entry.value.reuses_addresses() && Some(&entry.value.node.name) != own)
         })
-    }
-
-    pub(super) fn evpn_site(
-        &self,
-        snapshot: &Snapshot,
-        declared: &Declared,
-    ) -> Option<Arc<plan_node::evpn::Site>> {
-        plan_node::evpn::Site::of(snapshot, declared, &self.networks.evpn, &self.own()?.vteps)
-            .map(Arc::new)
     }
 
     pub(super) fn tunnel_probes(

@@ -43,7 +43,7 @@ pub(super) fn review(
     objects: &Objects,
     unchanged: Option<&Objects>,
 ) -> Review {
-    let (mut out, mut world) = (Review::default(), offline::world(settings, objects));
+    let (mut out, mut world) = (Review::default(), offline::cluster(settings, objects));
     let mut has_policies = false;
     for ((kind, name), object) in objects.iter() {
         let is_new = unchanged.is_none_or(|old| old.get(kind, name) != Some(object));

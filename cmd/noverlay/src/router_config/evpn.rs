@@ -3,8 +3,7 @@
 use frr::{NeighborConfig, NodeConfig, RouterConfig};
 use model::address::ClusterSubnet;
 use model::evpn::OVERHEAD;
-use plan_cluster::World;
-use plan_cluster::evpn::networks;
+use plan_cluster::Cluster;
 
 /// Whether the node offers the EVPN family to this neighbor.
 pub(super) fn is_active(
@@ -24,17 +23,18 @@ pub(super) fn is_active(
 }
 
 /// One filter entry covers the VTEP addresses of all present and future nodes.
-pub(super) fn vtep_ranges(world: &World) -> impl Iterator<Item = ClusterSubnet> {
-    networks(world)
+pub(super) fn vtep_ranges(world: &Cluster) -> impl Iterator<Item = ClusterSubnet> {
+    world
+        .evpn_networks()
         .into_values()
         .flat_map(|evpn| evpn.cidrs)
         .map(|cidr| ClusterSubnet { cidr, host_len: 32 })
 }
 
 /// The settings of the VTEPs outside the cluster, with `start` before each line.
-pub(super) fn describe(world: &World, start: &str) -> String {
+pub(super) fn describe(world: &Cluster, start: &str) -> String {
     let mut out = String::new();
-    for (name, evpn) in networks(world) {
+    for (name, evpn) in world.evpn_networks() {
         out += &format!("\n{start}EVPN network {name}, for its other VTEPs\n");
         for (kind, vrf) in [("IP-VRF", &evpn.ip_vrf), ("MAC-VRF", &evpn.mac_vrf)] {
             out.extend(vrf.iter().map(|vrf| {

@@ -13,7 +13,7 @@ use model::address::ClusterSubnet;
 use model::frr::{PrefixRange, RemoteAs};
 use model::node::Node;
 use model::{Family, Prefix};
-use plan_cluster::World;
+use plan_cluster::Cluster;
 use plan_cluster::ranges::Ranges;
 
 use crate::conf::documents::Documents;
@@ -190,7 +190,7 @@ impl Filters {
 /// All sessions with neighbors that are not nodes, by router. A node without a valid configuration is a problem.
 pub(super) fn all(
     documents: &Documents,
-    world: &World,
+    world: &Cluster,
     problems: &mut Vec<String>,
 ) -> Vec<Peering> {
     let pods = Vec::from_iter(

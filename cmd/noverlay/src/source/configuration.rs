@@ -10,7 +10,7 @@ use kube::ResourceExt;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use settings::{Daemon, Settings, kubeadm};
+use settings::{Settings, kubeadm};
 
 use super::answer::{Answer, failure};
 use super::cluster::Cluster;
@@ -86,8 +86,8 @@ None => warnings.push(format!("{} sets use-kubeadm-subnets, but the input has no
     }
 
     pub(crate) fn settings(&self) -> anyhow::Result<Settings> {
-        let metrics = Daemon::ClusterManager.metrics_default();
-        let mut settings = settings::parse(&self.name, &self.text, metrics)?;
+        let source = settings::Source::new(&self.name, &self.text, None);
+        let mut settings = settings::Config::parse(source)?.settings;
         if let Some(warnings) = &self.warnings {
             settings.warnings.clone_from(warnings);
         }

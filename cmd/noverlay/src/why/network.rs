@@ -63,25 +63,20 @@ impl<'a> Network<'a> {
             default_transport(snapshot)
         } else if let Some(object) = objects.find(|o| o.metadata.name == short) {
             let changed = crate::facts::networks::changed_transport(object, &snapshot.attachments);
-            let object = if is_adopt_mode(snapshot) {
-                api::read_cudn(object)
-            } else {
-                api::read_cudn_with_evpn(object)
-            };
-            network.evpn = model::evpn::Evpn::of(&object.annotations);
+            // The annotation that moves an adopted network leaves it its tunnel.
+            let has_tunnel = api::read_cudn(object).no_overlay_spec().is_none();
+            let (object, own) = api::read_network(object, is_adopt_mode(snapshot));
+            network.evpn = own.evpn().cloned();
             let granted = granted_advertisements(snapshot, &object.name);
             network.select(snapshot, |ra| {
                 object.is_selected_by(ra) || granted.contains(&ra.name)
             });
-            network.lacks_tunnel = object.no_overlay_spec().is_some();
-            let requested = object.requested().and_then(Result::ok);
+            network.lacks_tunnel = !has_tunnel || own.evpn().is_some();
             let spec = object.network.ok();
             network.is_layer3 = spec
                 .as_ref()
                 .is_some_and(|s| s.topology == Topology::Layer3);
-            let requested = requested.filter(|_| is_adopt_mode(snapshot));
-            let transport = requested.or(spec.map(|spec| spec.transport));
-            changed.or(Some(transport.map_or(Transport::Geneve, |t| t.transport())))
+            changed.or(Some(own.in_ovn().transport()))
         } else {
             // noverlay does not serve this network. Its pods show that it exists.
             network.is_layer3 = false;
@@ -144,17 +139,12 @@ pub(super) struct Segment {
 
 /// The Layer 2 networks. EVPN networks count only in build mode.
 pub(super) fn segments(snapshot: &Snapshot) -> BTreeMap<NetworkName, Segment> {
-    let has_evpn = !is_adopt_mode(snapshot);
     let all = snapshot.networks.iter().filter_map(|object| {
-        let object = if has_evpn {
-            api::read_cudn_with_evpn(object)
-        } else {
-            api::read_cudn(object)
-        };
+        let (object, transport) = api::read_network(object, is_adopt_mode(snapshot));
         let network = object.network.as_ref().ok()?;
         let segment = Segment {
             pods: PodAddresses::declared(network),
-            is_bridged: model::evpn::Evpn::of(&object.annotations).is_some(),
+            is_bridged: transport.is_bridged(),
         };
         (network.topology == Topology::Layer2).then(|| (object.network_name(), segment))
     });

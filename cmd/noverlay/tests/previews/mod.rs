@@ -1,4 +1,5 @@
 //! What `plan -f --diff` prints equals what `kubectl apply` and a real cluster-manager then write.
+#![allow(deprecated, reason = "tests may call the released functions")]
 #![expect(
     clippy::indexing_slicing,
     reason = "a test stops at the first surprise"

@@ -7,6 +7,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+pub use crate::compat::pod::*;
 use agent_core::attached;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{ContainerPort, Pod, PodCondition, PodIP};
@@ -129,14 +130,7 @@ pub(crate) fn admitted(pod: &Pod) -> Option<Arc<plan_policy::Pod>> {
     for_planner(pod)
 }
 
-/// Decodes a complete Pod. `None` if it uses the host's network, has completed or exceeds a size limit.
-#[must_use]
-pub fn from_object(pod: &Pod) -> Option<Arc<plan_policy::Pod>> {
-    let pod = serde_json::from_slice(&serde_json::to_vec(pod).ok()?).ok()?;
-    decode(&pod, None).ok()?
-}
-
-/// Like [`from_object`], but a pod that exceeds a size limit has unknown labels.
+/// Decodes a complete Pod. `None` if it uses the host's network or has completed. A pod that exceeds a size limit has unknown labels.
 #[must_use]
 pub fn for_planner(pod: &Pod) -> Option<Arc<plan_policy::Pod>> {
     let pod = serde_json::from_slice(&serde_json::to_vec(pod).ok()?).ok()?;
@@ -160,7 +154,7 @@ fn shared<T: Clone + PartialEq>(value: T, previous: Option<&T>) -> T {
         .unwrap_or(value)
 }
 
-fn decode(pod: &SlimPod, previous: Option<&plan_policy::Pod>) -> Decoded {
+pub(crate) fn decode(pod: &SlimPod, previous: Option<&plan_policy::Pod>) -> Decoded {
     if pod.spec.host_network || matches!(pod.status.phase.as_str(), "Succeeded" | "Failed") {
         return Ok(None);
     }

@@ -1,37 +1,48 @@
 //! Decodes `transport: EVPN`, which only build mode implements.
 
-use model::evpn::{ANNOTATION, Evpn, TRANSPORT, Vrf};
+use model::evpn::{Evpn, Vrf};
 use model::network::Topology;
-use model::user_network::{self, UserNetwork};
+use model::transport::NetworkTransport;
+use model::user_network::{ClusterUserDefinedNetwork as Cudn, UserNetwork};
 use serde::Serialize;
 
 use crate::cluster_user_defined_network::{
     ClusterUserDefinedNetwork, ClusterUserDefinedNetworkSpec, EvpnVrf, Transport,
 };
 
-/// Like [`super::read_cudn`], but also accepts an EVPN network, and gives it [`ANNOTATION`].
+/// A ClusterUserDefinedNetwork and its transport, as a mode reads them. Adopt mode leaves EVPN to OVN-Kubernetes.
 #[must_use]
-pub fn read_cudn_with_evpn(object: &impl Serialize) -> user_network::ClusterUserDefinedNetwork {
+pub fn read_network(object: &impl Serialize, is_adopt_mode: bool) -> (Cudn, NetworkTransport) {
+    if is_adopt_mode {
+        let cudn = super::read_cudn(object).beside();
+        let transport = NetworkTransport::of(&cudn);
+        return (cudn, transport);
+    }
+    let (cudn, transport) = with_evpn(object);
+    (super::with_transport_override(cudn), transport)
+}
+
+pub(crate) fn with_evpn(object: &impl Serialize) -> (Cudn, NetworkTransport) {
     let mut cudn = super::read_cudn(object);
+    let mut transport = NetworkTransport::of(&cudn);
     if cudn.network.is_err()
         && cudn.namespace().is_none()
         && let Ok(typed) = serde_json::to_value(object)
             .and_then(serde_json::from_value::<ClusterUserDefinedNetwork>)
         && typed.spec.network.transport == Some(Transport::Evpn)
     {
-        cudn.network = decode(typed.spec).map(|(network, evpn)| {
-            cudn.annotations
-                .insert(ANNOTATION.to_owned(), evpn.to_string());
+        cudn.network = decode(typed.spec).map(|(mut network, evpn)| {
+            transport = NetworkTransport::Evpn(evpn);
+            network.transport = transport.in_ovn();
             network
         });
     }
-    cudn
+    (cudn, transport)
 }
 
 fn decode(mut spec: ClusterUserDefinedNetworkSpec) -> Result<(UserNetwork, Evpn), String> {
     spec.network.transport = None;
-    let mut network = super::network(&spec)?;
-    network.transport = TRANSPORT;
+    let network = super::network(&spec)?;
     let fields = spec
         .network
         .evpn

@@ -118,3 +118,6 @@ pub fn routing_of(word: &str) -> Option<Routing> {
     all.into_iter()
         .find(|routing| routing_word(*routing) == word)
 }
+
+/// Label of a managed network, by which its RouteAdvertisements selects it; its value is the object's name.
+pub const NAME_LABEL: &str = "k8s.ovn.org/metadata.name";

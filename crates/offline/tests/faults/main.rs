@@ -2,6 +2,7 @@
 //! to which neighbor.
 //! In: settled worlds. Out: failed tests that name the fault. Invariant: nothing that is expected is made by the planners.
 //! Not here: what one planner decides (`plan-cluster`), worlds recorded of OVN-Kubernetes (`ra_conformance`).
+#![allow(deprecated, reason = "tests may call the released functions")]
 #![expect(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -2,6 +2,7 @@
 //! In: worlds of a generator. Out: failed tests, with the smallest world that fails and how to make it again.
 //! Invariant: what is compared is all that is planned and all that is written.
 //! Not here: what a plan is in one world (scripts, recorded worlds).
+#![allow(deprecated, reason = "tests may call the released functions")]
 #![expect(
     clippy::unwrap_used,
     clippy::indexing_slicing,

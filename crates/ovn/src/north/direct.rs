@@ -113,7 +113,7 @@ fn lacks_cluster_snat(
     Ok(!router.get::<Vec<Uuid>>("nat")?.is_empty())
 }
 
-fn named<'a>(
+pub(super) fn named<'a>(
     replica: &'a Replica,
     table: Table,
     name: &str,

@@ -5,10 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use super::direct::named;
 use model::discovery::Northbound;
 use model::nb::{self, Table};
 use model::{InterfaceAddr, NetworkName, NodeName};
-use ovsdb::{AccessError, Record, Replica, Uuid};
+use ovsdb::{AccessError, Replica, Uuid};
 
 /// The cluster router's port on the join switch.
 pub(super) fn join_port() -> String {
@@ -54,17 +55,4 @@ pub fn discover(replica: &Replica, node: &NodeName) -> Result<Northbound, Access
     found.routed.sort();
     found.routed.dedup();
     Ok(found)
-}
-
-fn named<'a>(
-    replica: &'a Replica,
-    table: Table,
-    name: &str,
-) -> Result<Option<&'a Record>, AccessError> {
-    for record in replica.table(table.name())?.values() {
-        if record.get::<&str>("name")? == name {
-            return Ok(Some(record));
-        }
-    }
-    Ok(None)
 }

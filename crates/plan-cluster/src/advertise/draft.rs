@@ -11,12 +11,12 @@ use model::{NetworkName, NodeName, ObjectKey, Prefix};
 
 use super::egress::EgressIps;
 use super::isolation::Isolation;
-use super::maker::Announced;
-use super::members::Shared;
+use super::shared::Shared;
 use super::{LeftOut, Refusal};
+use crate::cluster::Cluster;
+use crate::exclusions::Exclusions;
 use crate::generated::{self, Generated, Originated};
 use crate::ranges::Ranges;
-use crate::world::{Exclusions, World};
 
 /// What is the same for every RA.
 #[derive(Debug)]
@@ -32,14 +32,14 @@ pub(crate) struct Facts<'a> {
     /// What VRFs must not take over from one another.
     pub(super) isolation: Isolation,
     pub(super) evpn: BTreeMap<NetworkName, model::evpn::Evpn>,
-    pub(super) vteps: Option<&'a crate::vteps::Vteps>,
+    pub(super) cluster: &'a Cluster,
     owned: BTreeMap<&'a str, Vec<Generated<'a>>>,
     /// What those originate, by their label.
     originated: BTreeMap<&'a str, Originated<'a>>,
 }
 
 impl<'a> Facts<'a> {
-    pub(crate) fn of(world: &'a World) -> Self {
+    pub(crate) fn of(world: &'a Cluster) -> Self {
         let mut owned: BTreeMap<&str, Vec<Generated<'a>>> = BTreeMap::new();
         for object in generated::all(world).filter(Generated::is_ours) {
             if let Some(label) = object.label() {
@@ -56,8 +56,8 @@ impl<'a> Facts<'a> {
         Self {
             unfit,
             excluded: by_network,
-            evpn: crate::evpn::networks(world),
-            vteps: None,
+            evpn: world.evpn_networks(),
+            cluster: world,
             ranges,
             originated,
             egress: EgressIps::of(world, owned.values().flatten().copied()),
@@ -163,3 +163,6 @@ impl<'a> Draft<'a> {
         own.chain(shared)
     }
 }
+
+/// The prefixes that a node announces, by network.
+pub(super) type Announced<'a> = BTreeMap<&'a NetworkName, Vec<Prefix>>;

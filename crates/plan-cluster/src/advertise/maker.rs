@@ -16,7 +16,7 @@ use model::node::{Fact, Node};
 use model::user_network::{CUDN_PREFIX, NO_OVERLAY};
 use model::{Network, NetworkName, ObjectKey, Prefix, Problem};
 
-use super::draft::{Draft, Facts};
+use super::draft::{Announced, Draft, Facts};
 use super::select::{Selection, Served};
 use super::{Refusal, node_address, pending, wrong};
 use crate::GENERATED_PREFIX;
@@ -46,9 +46,6 @@ pub(super) struct Maker<'a, 'f> {
     unrouted: BTreeMap<&'a NetworkName, Vec<&'a Node>>,
     pub(super) draft: Draft<'a>,
 }
-
-/// The prefixes that a node announces, by network.
-pub(super) type Announced<'a> = BTreeMap<&'a NetworkName, Vec<Prefix>>;
 
 impl<'a, 'f> Maker<'a, 'f> {
     pub(super) fn new(

@@ -13,49 +13,15 @@ use model::node::Node;
 use model::{Family, Network, NodeName, ObjectKey, Prefix};
 
 use super::Draft;
-use super::draft::Facts;
+use super::draft::{Announced, Facts};
 use super::isolation::Isolation;
-use super::maker::{Announced, leaking, sorted};
+use super::maker::{leaking, sorted};
 use super::select::Served;
-use crate::fabric::roles::{self, Awaited, Role, Roles};
+use super::shared::Shared;
+use crate::fabric::roles::{self, Role, Roles};
 use crate::fabric::{self, layer2, members};
 use crate::generated::{DEFAULT_VRF, Generated, label_value, vrf_of};
 use crate::world::{FabricSettings, World};
-
-/// What members load of one another, as it will be when all labels are set.
-#[derive(Debug, Default)]
-pub(crate) struct Shared {
-    /// The members.
-    pub(super) roles: BTreeMap<NodeName, Role>,
-    /// What a change of topology that is under way waits for.
-    pub(super) awaited: Option<Awaited>,
-    /// Peer objects that every member loads, and those that only reflectors load, each with the members that do not.
-    of_all: BTreeMap<ObjectKey, BTreeSet<NodeName>>,
-    of_reflectors: BTreeMap<ObjectKey, BTreeSet<NodeName>>,
-}
-
-impl Shared {
-    /// The label that a node is to have.
-    pub(crate) fn label_of(&self, node: &NodeName) -> Option<(String, String)> {
-        let role = self.roles.get(node)?;
-        Some((roles::ROLE_LABEL.to_owned(), role.word().to_owned()))
-    }
-
-    /// The role that a node is to have.
-    pub(crate) fn role_of(&self, node: &NodeName) -> Option<Role> {
-        self.roles.get(node).copied()
-    }
-
-    /// Keys of the peer objects that a node loads.
-    pub(super) fn keys_of<'s>(&'s self, node: &'s NodeName) -> impl Iterator<Item = &'s ObjectKey> {
-        let role = self.roles.get(node).copied();
-        let of_all = self.of_all.iter().filter(move |_| role.is_some());
-        let of_reflectors = self.of_reflectors.iter();
-        let of_reflectors = of_reflectors.filter(move |_| role == Some(Role::Reflector));
-        let all = of_all.chain(of_reflectors);
-        all.filter_map(move |(key, without)| (!without.contains(node)).then_some(key))
-    }
-}
 
 /// What is announced by nodes that get new objects, and which nodes keep those that they have.
 #[derive(Debug, Default)]

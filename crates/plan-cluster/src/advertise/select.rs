@@ -14,9 +14,11 @@ use model::user_network::tenant::is_namespaced;
 use model::{Network, NetworkName, Prefix};
 
 use super::{Facts, LeftOut, Refusal, pending, wrong};
+use crate::cluster::Cluster;
 use crate::generated::{DEFAULT_VRF, label_value, own_vrf};
 use crate::world::World;
-use crate::{GENERATED_PREFIX, attachments, fabric};
+use crate::{GENERATED_PREFIX, fabric, user_networks};
+use model::transport::NetworkTransport;
 
 /// A network that an RA serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,7 +79,7 @@ impl<'a> Selection<'a> {
                 );
                 self.left_out.field(&who, &text);
             }
-            (Ok(_), None) if attachments::selects_any(world, cudn) => {
+            (Ok(_), None) if user_networks::selects_any(world, cudn) => {
                 self.coming = true;
                 let text = "waiting for its first NetworkAttachmentDefinition";
                 self.left_out.field(&who, text);
@@ -118,7 +120,7 @@ pub(crate) fn all<'a>(world: &'a World, facts: &Facts<'a>) -> Selections<'a> {
     let readable = world.ras.values().filter_map(|ra| ra.as_ref().ok());
     let mut by_age: Vec<&RouteAdvertisements> = readable.collect();
     by_age.sort_by_key(|ra| (ra.created, &ra.name));
-    let selected = by_age.into_iter().map(|ra| (ra, one(world, ra)));
+    let selected = by_age.into_iter().map(|ra| (ra, one(facts.cluster, ra)));
     let mut selected: Vec<_> = selected.collect();
     let mut claims = Claims::default();
     // What is announced already stays, whoever wants the range now. Beside OVN-Kubernetes the agents have chosen between networks
@@ -204,7 +206,7 @@ fn is_announced(
 }
 
 /// What an RA selects, without a look at others.
-fn one<'a>(world: &'a World, ra: &RouteAdvertisements) -> Result<Selection<'a>, Refusal> {
+fn one<'a>(world: &'a Cluster, ra: &RouteAdvertisements) -> Result<Selection<'a>, Refusal> {
     if !world.features.route_advertisements {
         return Err(wrong(
             "RouteAdvertisements are not enabled (enable-route-advertisements)",
@@ -231,7 +233,7 @@ fn one<'a>(world: &'a World, ra: &RouteAdvertisements) -> Result<Selection<'a>, 
         // A label that somebody copied makes no other network part of the fabric.
         let is_meant = !of_fabric || is_its_network(ra, cudn);
         if is_meant && cudn.is_selected_by(ra) {
-            match evpn_obstacle(ra, cudn) {
+            match evpn_obstacle(ra, cudn, &world.transport(cudn)) {
                 Some(why) => selection
                     .left_out
                     .field(&format!("network {}", cudn.network_name()), &why),
@@ -242,8 +244,12 @@ fn one<'a>(world: &'a World, ra: &RouteAdvertisements) -> Result<Selection<'a>, 
     consistent(world, ra, selection)
 }
 
-fn evpn_obstacle(ra: &RouteAdvertisements, cudn: &ClusterUserDefinedNetwork) -> Option<String> {
-    let evpn = model::evpn::Evpn::of(&cudn.annotations)?;
+fn evpn_obstacle(
+    ra: &RouteAdvertisements,
+    cudn: &ClusterUserDefinedNetwork,
+    transport: &NetworkTransport,
+) -> Option<String> {
+    let evpn = transport.evpn()?;
     if let Err(why) = &cudn.network {
         return Some(why.clone());
     }

@@ -12,6 +12,7 @@ use model::node::Node;
 use model::{Family, Network, NodeName, Prefix};
 
 use super::Draft;
+use crate::cluster::Cluster;
 use crate::fabric::{self, members};
 use crate::generated::{Generated, Vrfs};
 use crate::world::World;
@@ -20,7 +21,7 @@ type Drafts<'a> = BTreeMap<String, Draft<'a>>;
 /// The name of a RouteAdvertisements, a node, and what to report.
 type Entry<'a> = (String, &'a Node, String);
 
-pub(super) fn report(world: &World, drafts: &mut Drafts<'_>) {
+pub(super) fn report(world: &Cluster, drafts: &mut Drafts<'_>) {
     let mut entries = managed(world, drafts);
     entries.extend(unmanaged(world, drafts));
     for (ra, node, text) in entries {
@@ -64,9 +65,9 @@ fn managed<'a>(world: &'a World, drafts: &Drafts<'_>) -> Vec<Entry<'a>> {
     out
 }
 
-fn unmanaged<'a>(world: &'a World, drafts: &Drafts<'_>) -> Vec<Entry<'a>> {
+fn unmanaged<'a>(world: &'a Cluster, drafts: &Drafts<'_>) -> Vec<Entry<'a>> {
     let vrfs = Vrfs::of(world);
-    let evpn = crate::evpn::networks(world);
+    let evpn = world.evpn_networks();
     let is_unmanaged = |network: &&Network| {
         let options = network
             .transport

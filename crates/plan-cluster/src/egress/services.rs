@@ -9,10 +9,11 @@ use model::egress::{Assignment, Faults, Service, is_service};
 use model::egress_service::{EgressService, LABEL_PREFIX, Status, label};
 use model::node::Node;
 use model::selector::Labels;
-use model::{Family, NetworkName, NodeName, ObjectKey, Prefix, hash};
+use model::{Family, NetworkName, NodeName, ObjectKey, hash};
 
 use super::health::{Candidate, Health};
-use super::{Allocator, LONGEST_PROBLEM, Liveness, Observed};
+use super::{Allocator, Inputs, LONGEST_PROBLEM};
+pub use crate::compat::egress_services::*;
 use crate::world::World;
 
 /// The nodes per object whose health is checked.
@@ -78,14 +79,12 @@ pub fn probe_targets(world: &World, services: &Services) -> BTreeSet<IpAddr> {
 
 /// What each object is to record. `egress_ips` is the plan for the EgressIPs, whose slots are taken.
 #[must_use]
-pub fn assign(
-    world: &World,
-    transit: &[Prefix],
-    (liveness, observed): (&Liveness, &Observed),
+pub fn plan(
+    inputs: Inputs<'_>,
     services: &Services,
     egress_ips: &BTreeMap<String, (Assignment, Faults)>,
 ) -> BTreeMap<ObjectKey, Status> {
-    let mut allocator = Allocator::new(world, transit, liveness, Some(observed));
+    let (world, mut allocator) = (inputs.cluster, Allocator::new(inputs));
     allocator.given.extend(
         egress_ips
             .values()
@@ -93,7 +92,7 @@ pub fn assign(
             .flat_map(BTreeMap::values),
     );
     let (health, mut labels) = (
-        Health::new(world, &liveness.answers, Some(observed)),
+        Health::new(world, &inputs.liveness.answers, inputs.observed),
         BTreeMap::new(),
     );
     let mut objects = Vec::from_iter(services);

@@ -9,7 +9,8 @@ use model::NodeName;
 
 use super::members::{own_key, peer_key};
 use super::roles::ROLE_LABEL;
-use crate::World;
+use crate::cluster::Cluster;
+pub use crate::compat::inferred::*;
 
 /// With fewer clients, the running configuration fits, and is better evidence.
 const MIN_CLIENTS: usize = 100;
@@ -18,18 +19,31 @@ const MIN_CLIENTS: usize = 100;
 /// up to 100 s.
 pub const SETTLING: Duration = Duration::from_secs(300);
 
-/// Whether sessions with all live members, after [`SETTLING`], show that `node` reflects.
-#[must_use]
-pub fn sessions_suffice(world: &World, node: &NodeName) -> bool {
-    let Some(settings) = &world.fabric else {
-        return false;
-    };
-    let stored = |key| world.frr.get(&key)?.as_ref().ok();
-    let peers = world
-        .nodes
-        .keys()
-        .filter_map(|name| stored(peer_key(settings, name)));
-    let clients = peers.filter(|peer| peer.node_selector.match_labels.contains_key(ROLE_LABEL));
-    let own = stored(own_key(settings, node)).and_then(|own| own.raw.as_ref());
-    clients.count() >= MIN_CLIENTS && own.is_some_and(|raw| super::passes_on(world, &raw.config))
+impl Cluster {
+    /// Whether FRR's running configuration is that of a node that reflects.
+    #[must_use]
+    pub fn reflects(&self, running: &str) -> bool {
+        let cluster = self.clone().map(super::complete);
+        let received = super::received(
+            crate::advertise::taken_in(&cluster),
+            &crate::ranges::Ranges::all(&cluster),
+        );
+        super::members::passes_on(running, &received)
+    }
+
+    /// Whether sessions with all live members, after [`SETTLING`], show that `node` reflects.
+    #[must_use]
+    pub fn sessions_suffice(&self, node: &NodeName) -> bool {
+        let Some(settings) = &self.fabric else {
+            return false;
+        };
+        let stored = |key| self.frr.get(&key)?.as_ref().ok();
+        let peers = self
+            .nodes
+            .keys()
+            .filter_map(|name| stored(peer_key(settings, name)));
+        let clients = peers.filter(|peer| peer.node_selector.match_labels.contains_key(ROLE_LABEL));
+        let own = stored(own_key(settings, node)).and_then(|own| own.raw.as_ref());
+        clients.count() >= MIN_CLIENTS && own.is_some_and(|raw| self.reflects(&raw.config))
+    }
 }

@@ -16,15 +16,16 @@ use std::fmt::Write as _;
 use std::net::IpAddr;
 
 use model::address::Family;
-use model::asn::Asn;
 use model::frr::{FrrConfiguration, Peer, PrefixRange, Raw, Router};
 use model::node::{HOSTNAME_LABEL, Node};
 use model::selector::{LabelSelector, Labels, Operator, Requirement};
 use model::{NodeName, ObjectKey, Prefix};
 
+use super::keys::key;
+pub use super::keys::peer_key;
 use super::roles::{ROLE_LABEL, Role};
-use super::{base_key, base_name, bfd_profiles, neighbor};
-use crate::generated::{self, label_value};
+use super::{base_name, bfd_profiles, neighbor};
+use crate::generated::label_value;
 use crate::world::FabricSettings;
 use crate::{MANAGED_BY, RA_KEY};
 
@@ -38,24 +39,6 @@ const PRIORITY: i64 = 20;
 #[must_use]
 pub fn own_key(settings: &FabricSettings, node: &NodeName) -> ObjectKey {
     key(settings, node.as_str())
-}
-
-/// Key of the object by which others have the node as a neighbor.
-#[must_use]
-pub fn peer_key(settings: &FabricSettings, node: &NodeName) -> ObjectKey {
-    key(settings, &format!("peer/{node}"))
-}
-
-/// A webhook that converts all objects of a node refuses two AS numbers for one router: objects of another number are other
-/// objects, so that those of the old one can go first.
-fn key(settings: &FabricSettings, what: &str) -> ObjectKey {
-    let number = match settings.asn {
-        asn if asn == Asn::DEFAULT => String::new(),
-        asn => format!("/{asn}"),
-    };
-    let what = format!("{what}{number}");
-    let name = generated::name(&base_name(), &base_key(settings), &what);
-    ObjectKey::new(&settings.namespace, name)
 }
 
 /// What takes the routes of the managed networks in, by family.

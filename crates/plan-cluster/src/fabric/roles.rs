@@ -161,7 +161,7 @@ fn scopes(world: &World, settings: &FabricSettings, nodes: &[&Node]) -> BTreeMap
     let stands = nodes.iter().filter_map(|node| {
         let object = world
             .frr
-            .get(&super::members::peer_key(settings, &node.name))?;
+            .get(&super::keys::peer_key(settings, &node.name))?;
         let object = object.as_ref().ok()?;
         Some((node.name.clone(), is_of_all(&object.node_selector)))
     });

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use model::nb::{self, Owner, RowKey, Rows, Table, Value, priority};
 
-use crate::adopt::{Observed, Routed, Steps, Translations, host, north, plan_observed};
+use crate::adopt::{Observed, Routed, Steps, Translations, host, north, plan_steps};
 use crate::check::Violation;
 use crate::{NetworkView, Plan, Snapshot};
 
@@ -18,7 +18,7 @@ pub(super) fn sound_plan(
     translations: &Translations,
     observed: &Observed,
 ) -> (Plan, Vec<(Owner, Violation)>) {
-    let full = plan_observed(snapshot, &steps, routed, translations, observed);
+    let full = plan_steps(snapshot, &steps, routed, translations, observed);
     let violations = plan(snapshot, &full);
     if violations.is_empty() {
         return (full, violations);
@@ -28,7 +28,7 @@ pub(super) fn sound_plan(
             steps.remove(name);
         }
     }
-    let rest = plan_observed(snapshot, &steps, routed, translations, observed);
+    let rest = plan_steps(snapshot, &steps, routed, translations, observed);
     (rest, violations)
 }
 

@@ -10,9 +10,9 @@ use model::address::{Family, Prefix};
 use model::names::NetworkName;
 use model::nb::{self, BESIDE, Owner, RowKey, Rows, Table, Value, priority};
 use model::path::{PodPath, probe_target};
-use model::steering::{Entries, Rule, TABLE, preference};
 
 use super::steps::Step;
+pub use crate::compat::migrated::*;
 use crate::north::rows_builder::{RowsBuilder, text, texts};
 use crate::prefixes::complement;
 use crate::snapshot::NetworkView;
@@ -69,29 +69,8 @@ pub fn rows(view: NetworkView<'_>, routes: &PodRoutes) -> Rows {
     builder.into_rows()
 }
 
-/// The rules that send the host's own packets for these destinations into OVN, instead of to the subnet's node. The host has no
-/// route to the pods of a user-defined network. The plan does not need them, because it sends all of the host's packets into OVN.
-#[must_use]
-pub fn entries(view: NetworkView<'_>, routes: &PodRoutes) -> Entries {
-    if !view.name().is_default() {
-        return Entries::default();
-    }
-    let rules = destinations(view, routes).into_iter().map(|to| Rule {
-        preference: preference::MIGRATED,
-        from: None,
-        to,
-        device: Some("lo".to_owned()),
-        table: TABLE,
-        suppress: None,
-    });
-    Entries {
-        rules: rules.collect(),
-        ..Entries::default()
-    }
-}
-
 /// The parts of other nodes' subnets that have their own route, without the addresses that probes use.
-fn destinations(view: NetworkView<'_>, routes: &PodRoutes) -> BTreeSet<Prefix> {
+pub(crate) fn destinations(view: NetworkView<'_>, routes: &PodRoutes) -> BTreeSet<Prefix> {
     let routes = routes.get(view.cluster_router().as_str());
     let mut all = BTreeSet::new();
     for to in routes.into_iter().flatten() {

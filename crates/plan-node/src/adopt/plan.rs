@@ -52,19 +52,7 @@ pub type Translations = BTreeMap<NetworkName, Vec<Columns>>;
 
 /// The plan. Networks that have no step count as not known. A network that the node has no share of any more and that is at the first
 /// step has nothing.
-#[must_use]
-pub fn plan(
-    snapshot: &Snapshot,
-    steps: &Steps,
-    routed: &Routed,
-    translations: &Translations,
-) -> Plan {
-    plan_observed(snapshot, steps, routed, translations, &Observed::default())
-}
-
-/// [`plan`], with the parts that depend on observations.
-#[must_use]
-pub fn plan_observed(
+pub(crate) fn plan_steps(
     snapshot: &Snapshot,
     steps: &Steps,
     routed: &Routed,

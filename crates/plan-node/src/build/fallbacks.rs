@@ -10,6 +10,7 @@ use model::gateway::BgpDefault;
 use model::names::RouterName;
 use model::nb::{self, Columns, Rows, Table, Value};
 
+pub use crate::compat::fallbacks::*;
 use crate::snapshot::NetworkView;
 
 /// Rows of the topology that give way to an imported route of the same prefix, by prefix: those that drop what has no
@@ -54,15 +55,8 @@ pub fn without_fallbacks(
     rows
 }
 
-/// Prefixes that a plan's own rows take on a router: local pods, default, discard routes.
-#[must_use]
-pub fn topology_prefixes(rows: &Rows, router: &RouterName) -> BTreeSet<Prefix> {
-    let routes = gateway_routes(rows, router);
-    routes.map(|(prefix, _)| prefix).collect()
-}
-
 /// A plan's routes of a router, by destination.
-fn gateway_routes<'a>(
+pub(crate) fn gateway_routes<'a>(
     rows: &'a Rows,
     router: &RouterName,
 ) -> impl Iterator<Item = (Prefix, &'a Columns)> {

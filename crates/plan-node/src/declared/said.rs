@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use model::evpn::Evpn;
 use model::names::{NetworkName, ObjectKey};
 use model::network::{IN_FORCE, Network, Topology};
 use model::problem::Problem;
+use model::transport::NetworkTransport;
 use model::tunneling::Tunneling;
 use model::user_network::attachment::{
     IDS, NETWORK_ID, NETWORK_NAME, ROUTING, routing_of, routing_word,
@@ -145,9 +145,9 @@ fn of_users(key: &ObjectKey, name: &NetworkName, attachment: &Attachment) -> Opt
         }
         (None, None) => return Some(Said::Waits(problem(MALFORMED, "no spec.config".to_owned()))),
     };
-    if let Some((reason, why)) =
-        unsupported(&described, Evpn::of(&attachment.annotations).is_some())
-    {
+    let transport = NetworkTransport::from_annotations(&attachment.annotations)
+        .unwrap_or_else(|| described.transport.transport().into());
+    if let Some((reason, why)) = unsupported(&described, &transport) {
         return Some(Said::Refused(problem(reason, why)));
     }
     Some(match with_annotations(attachment, name, described) {
@@ -205,14 +205,17 @@ fn with_annotations(
 }
 
 /// Why a network is not built, with the reason of the problem.
-fn unsupported(network: &UserNetwork, is_evpn: bool) -> Option<(&'static str, String)> {
-    match (network.transport, network.topology) {
-        (_, Topology::Layer3) => None,
-        (UserTransport::NoOverlay { .. }, Topology::Layer2) if !is_evpn => {
+fn unsupported(
+    network: &UserNetwork,
+    transport: &NetworkTransport,
+) -> Option<(&'static str, String)> {
+    match network.topology {
+        Topology::Layer3 => None,
+        Topology::Layer2 if !transport.supports_layer2() => {
             let why = "spec.config: topology is layer2, but transport noOverlay requires layer3";
             Some((UNSUPPORTED, why.to_owned()))
         }
-        (_, Topology::Layer2) => model::user_network::layer2::unsupported(network)
+        Topology::Layer2 => model::user_network::layer2::unsupported(network)
             .map(|why| (LAYOUT, format!("spec.config: {why}"))),
     }
 }

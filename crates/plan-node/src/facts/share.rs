@@ -167,7 +167,7 @@ impl Memory {
                 self.above_tunnels(network, own_mtu)
             }
             Transport::NoOverlay(_) if self.is_encapsulated(network) => {
-                super::evpn::above_vxlan(network, own_mtu)
+                self.above_host_tunnel(network, own_mtu)
             }
             Transport::Geneve | Transport::NoOverlay(_) => above_link(network, machine, own_mtu),
         };
@@ -193,7 +193,7 @@ impl Memory {
     }
 
     fn is_encapsulated(&self, network: &Network) -> bool {
-        network.transport == Transport::Geneve || self.evpn.contains(&network.name)
+        network.transport == Transport::Geneve || self.host_encapsulation(network).is_some()
     }
 
     /// An overlay that leaves less than its IPv6 needs.
@@ -216,8 +216,9 @@ impl Memory {
     /// The bytes by which the default pod MTU is below the hosts'.
     fn overhead(&self, network: &Network) -> u32 {
         match network.original_transport() {
-            Original::NoOverlay if self.evpn.contains(&network.name) => model::evpn::OVERHEAD,
-            Original::NoOverlay => 0,
+            Original::NoOverlay => self
+                .host_encapsulation(network)
+                .map_or(0, |headers| headers.overhead),
             Original::Geneve => self.tunnel_overhead(),
         }
     }

@@ -1,6 +1,7 @@
 //! Plans of the builders' views: tables of rules, and whole plans as text.
 //! In: views of `testkit`. Out: failed tests. Invariant: every plan that is looked at is also checked.
 //! Not here: the import of routes (`import`).
+#![allow(deprecated, reason = "tests may call the released functions")]
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::address::ClusterSubnet;
 use model::node::addresses::NodeAddresses;
 use model::pod_addresses::PodAddresses;
 use model::{NetworkName, ObjectKey, Prefix};
@@ -108,14 +107,6 @@ impl Planner {
             self.invalidate_hairpins("");
             self.stale.extend(self.ranking.policies.keys().cloned());
         }
-    }
-
-    /// Calls [`Self::set_pod_addresses`] for networks without external hosts.
-    pub fn set_pod_ranges(&mut self, ranges: &BTreeMap<NetworkName, Vec<ClusterSubnet>>) {
-        let whole = ranges
-            .iter()
-            .map(|(name, own)| (name.clone(), PodAddresses::new(own.clone(), &[])));
-        self.set_pod_addresses(whole.collect());
     }
 
     /// Sets each network's pod addresses. Firewalls do not filter them, and ingress Deny rules match those that no known pod has.

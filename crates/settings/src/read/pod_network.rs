@@ -13,7 +13,6 @@ impl Keys<'_> {
             let why = "allowed: an absolute path";
             return Err(self.0.wrong(SECTION, "cni-socket", &socket, why));
         }
-        crate::Hosts::read(&mut self.0)?;
         Ok(PodNetwork {
             cni: self.component("cni", mode)?,
             services: self.component("services", mode)?,

@@ -15,7 +15,6 @@ const DEFAULT: &str = "default/kubernetes,kube-system/kube-dns";
 impl Keys<'_> {
     /// Ranges of Services, and those of the default network that networks of users may use.
     pub(super) fn services(&mut self) -> Result<(Vec<Prefix>, BTreeSet<ObjectKey>), SettingsError> {
-        crate::Resolvers::read(&mut self.0, is_dns_label)?;
         let form = "prefixes such as 10.96.0.0/16, separated by commas";
         let ranges = self.0.list("kubernetes", "service-cidrs", form)?;
         Ok((ranges.unwrap_or_default(), self.allowed_services()?))

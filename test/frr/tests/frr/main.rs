@@ -1,4 +1,5 @@
 //! Tests against a real FRR, linked as one program.
+#![allow(deprecated, reason = "tests may call the released functions")]
 
 mod compare;
 mod conformance;

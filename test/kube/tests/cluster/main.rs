@@ -1,4 +1,5 @@
 //! The cluster-manager and the CRDs on a real API server. One program: each more costs its linking.
+#![allow(deprecated, reason = "tests may call the released functions")]
 mod admission;
 mod configuration;
 mod conflicts;

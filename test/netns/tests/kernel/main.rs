@@ -1,4 +1,5 @@
 //! Tests against the kernel and Open vSwitch, in network namespaces, linked as one program.
+#![allow(deprecated, reason = "tests may call the released functions")]
 
 mod beside;
 mod dump;

@@ -1,4 +1,5 @@
 //! Tests against real OVN databases and ovn-northd, linked as one program.
+#![allow(deprecated, reason = "tests may call the released functions")]
 
 mod beside;
 mod beside_users;

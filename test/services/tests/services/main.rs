@@ -1,4 +1,5 @@
 //! Tests the Services component between a real API server and a real ovn-northd. The lab tests what it writes on the host.
+#![allow(deprecated, reason = "tests may call the released functions")]
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 mod fixture;

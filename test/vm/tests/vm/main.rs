@@ -1,4 +1,5 @@
 //! Tests against a kernel with VRFs, Open vSwitch, or IPv6 disabled, linked as one program.
+#![allow(deprecated, reason = "tests may call the released functions")]
 
 mod beside;
 mod beside_vrf;

@@ -9,7 +9,7 @@ use api::cluster_user_defined_network::ClusterUserDefinedNetwork;
 use model::ObjectKey;
 use model::intent::Condition;
 use plan_cluster::attachments::NAME_LABEL;
-use plan_cluster::{World, transport};
+use plan_cluster::transport;
 use reconcile::Action;
 use serde_json::json;
 use telemetry::Chain;
@@ -19,11 +19,12 @@ use crate::caches::Generations;
 use crate::key::Key;
 use crate::reconcilers::writes::{Job, What};
 use crate::reconcilers::{ClusterReconciler, planned};
+use plan_cluster::Cluster;
 
 impl ClusterReconciler {
     pub(super) async fn observed_networks(
         &mut self,
-        world: &Arc<World>,
+        world: &Arc<Cluster>,
         labelled: &BTreeSet<String>,
         generations: &Generations,
     ) -> Action {
@@ -56,7 +57,7 @@ impl ClusterReconciler {
     }
 
     /// The condition of each network whose annotation asks for something.
-    fn annotated(&mut self, world: &Arc<World>) -> BTreeMap<String, Condition> {
+    fn annotated(&mut self, world: &Arc<Cluster>) -> BTreeMap<String, Condition> {
         let advertised = self.others.as_ref().map(|hold| hold.problem.clone());
         let planner = &mut self.planner;
         planned(|| {

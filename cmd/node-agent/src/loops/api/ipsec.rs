@@ -16,7 +16,7 @@ impl ApiReconciler {
     pub(super) fn report_ipsec(&self, routes: &mut NetworkRoutes, plan: &Plan) -> Option<Event> {
         let name = NetworkName::from(routes.name.as_str());
         routes.conditions.retain(|c| c.type_ != ENCRYPTED);
-        let configuration = self.inputs.configuration.now();
+        let configuration = self.inputs.configuration.config();
         let is_bypassed = self.inputs.health.borrow().has_ipsec
             && configuration.settings.ovn.topology == OvnTopology::Build
             && plan.probing.contains_key(&name);

@@ -73,7 +73,7 @@ impl ApiReconciler {
         }
         let before = self.reported.as_ref().map(|report| &report.status);
         let existing = before.map_or(&[][..], |status| &status.conditions);
-        let mode = match self.inputs.configuration.now().settings.ovn.topology {
+        let mode = match self.inputs.configuration.config().ovn.topology {
             OvnTopology::Adopt => MODE_ADOPT,
             OvnTopology::Build => MODE_BUILD,
         };

@@ -67,7 +67,7 @@ impl ApiReconciler {
             .as_ref()
             .and_then(|planned| planned.plan.probing.get(network));
         probes.is_some_and(|probes| probes.fallback.is_some())
-            || !lacks && self.inputs.configuration.now().settings.ovn.topology == OvnTopology::Adopt
+            || !lacks && self.inputs.configuration.config().ovn.topology == OvnTopology::Adopt
     }
 
     /// Sets a network's `paths` and condition. Returns an event if a failure begins or ends.
@@ -75,7 +75,7 @@ impl ApiReconciler {
         let name = NetworkName::from(routes.name.as_str());
         routes.paths = None;
         routes.conditions.retain(|c| c.type_ != PATHS_VERIFIED);
-        let settings = self.inputs.configuration.now().settings.paths;
+        let settings = self.inputs.configuration.config().paths;
         let is_probed = plan.probing.contains_key(&name);
         if settings.probe_interval.is_none() || !(is_probed || plan.unknown.contains(&name)) {
             return None;

@@ -28,8 +28,9 @@ impl<'a> Maker<'a, '_> {
     pub(super) fn check_vtep(&mut self, node: &Node, network: &NetworkName) -> bool {
         let lacks = |evpn: &&Evpn| {
             self.facts
+                .cluster
                 .vteps
-                .and_then(|all| all.address(&evpn.vtep, &node.name))
+                .address(&evpn.vtep, &node.name)
                 .is_none()
         };
         let Some(evpn) = self.facts.evpn.get(network).filter(lacks) else {
@@ -53,7 +54,7 @@ impl<'a> Maker<'a, '_> {
             .iter()
             .filter_map(|(name, subnets)| {
                 let evpn = facts.evpn.get(*name)?;
-                let vtep = facts.vteps?.address(&evpn.vtep, &node.name)?;
+                let vtep = facts.cluster.vteps.address(&evpn.vtep, &node.name)?;
                 let vrf = self.selection.networks.get(name)?.own_vrf();
                 Some((
                     *name,

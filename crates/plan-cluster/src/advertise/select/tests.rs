@@ -188,7 +188,7 @@ fn a_copied_label_makes_no_other_network_part_of_the_fabric() {
     network(&mut world, "red", 6, "10.70.0.0/16/24", "x");
     settle(&mut world);
     let red = world.cudns.get_mut("red").unwrap();
-    red.labels = LabelSelector::label(attachments::NAME_LABEL, "blue").match_labels;
+    red.labels = LabelSelector::label(crate::attachments::NAME_LABEL, "blue").match_labels;
     red.network.as_mut().unwrap().transport = UserTransport::Geneve;
     let networks = user_networks::networks(&world);
     world.networks.extend(networks);
