@@ -214,6 +214,9 @@ def dns_names(check: Checker) -> None:
     for pod, addresses in kept.items():
         host.until("the TTL", partial(_connect, check, pod, addresses, IS_DENIED), check.patience)
     site.restart(dict.fromkeys(NODES, ("noverlay",)))
+    # status may still show the old agent's report. No lookup counts until the new agent runs.
+    observed = partial(_expect, check, WALLED, _lookups(service, ALLOWED)[:1], PASSES)
+    host.until("the new node-agent", observed, check.patience)
     check.status("Healthy")
     _connect(check, WALLED, kept[WALLED], IS_DENIED)
     _expect(check, WALLED, _lookups(service, ALIASES[b"alias"])[:1], PASSES)
