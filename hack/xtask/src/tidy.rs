@@ -22,6 +22,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("ovsdb", &["reconcile"]),
     ("ovn", &["model", "ovsdb"]),
     ("netlink", &["model"]),
+    ("connection-cache", &[]),
     ("host", &["model", "reconcile"]),
     ("kube-edge", &["model", "api", "reconcile"]),
     ("frr-edge", &["model"]),
