@@ -13,6 +13,7 @@
 //! ```
 //! Names: OVN-Kubernetes `go-controller/pkg/node/gateway_nftables.go`, `udn_isolation.go`.
 
+mod invalid;
 mod tunnel_mtu;
 mod vrf_input;
 
@@ -22,6 +23,7 @@ use std::net::IpAddr;
 use model::address::{Family, Prefix};
 use model::nft::{AddressSet, Chain, Hook, Ruleset};
 
+use self::invalid::exempt_set;
 pub(crate) use super::nft_syntax::nft_family;
 use crate::datapath::Exit;
 use crate::snapshot::{NetworkView, NodeView, Reserved, Snapshot, of_family};
@@ -49,6 +51,7 @@ pub fn plan(snapshot: &Snapshot) -> Ruleset {
             ruleset.extend(pod_subnets(*view));
             ruleset.extend(super::untracked::ruleset(*view));
         }
+        ruleset.extend(invalid::plan(node, &views));
     }
     if views.iter().any(|view| !view.name().is_default()) {
         ruleset.extend(host_drop(node, &views));
@@ -186,10 +189,7 @@ fn pod_subnets(view: NetworkView<'_>) -> Ruleset {
             let subnets = view.share.network.prefixes();
             let mut elements: BTreeSet<Prefix> = subnets.filter(|s| s.family() == family).collect();
             elements.extend(of_family(&node.host_addresses));
-            (
-                format!("no-overlay-snat-exempt-{}", family.version()),
-                elements,
-            )
+            (exempt_set(family), elements)
         } else {
             let others = &node.always_translated() - &node.host_addresses;
             (
