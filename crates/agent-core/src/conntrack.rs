@@ -90,6 +90,7 @@ pub async fn flush(socket: &Path, filters: &[Filter]) -> Result<(), FlushError> 
     request.extend(message(BARRIER_REQUEST, &[]));
     let _permit = CONNECTIONS.acquire().await;
     let accepted = tokio::time::timeout(TIMEOUT, exchange(socket, &request)).await;
+    netlink::conntrack::note_flush();
     match accepted.map_err(|_| FlushError::Slow)? {
         Ok(true) => Ok(()),
         Ok(false) => Err(FlushError::Rejected),

@@ -11,7 +11,7 @@ use kube::Api;
 use kube_edge::cache::watch_labelled;
 use kube_edge::{Cache, watch};
 use model::{NodeName, ObjectKey};
-use plan_services::{Claims, Cluster, Inputs, NodePorts, OtherNetworks, Plan, Service, Slice};
+use plan_services::{Claims, Cluster, Inputs, NodePorts, Service, ServicePlan, Slice};
 use pod_network::{Networks, NodeNetwork};
 use tokio::sync::Notify;
 
@@ -185,7 +185,8 @@ impl Caches {
         (key, service): (&ObjectKey, &Service),
         (networks, network): (&Networks, &NodeNetwork),
         (claims, cluster, node_ports): (&Claims, &Cluster, &NodePorts),
-    ) -> (Plan, Option<OtherNetworks>) {
+        host_chooses: bool,
+    ) -> ServicePlan {
         let pods = self.pods.get(&key.namespace);
         let used = RefCell::new(BTreeSet::new());
         let pod_addresses = |name: &str| {
@@ -208,6 +209,7 @@ impl Caches {
             };
             let mut request = plan_services::Request::new(&inputs, network);
             (request.cluster, request.node_ports) = (cluster, node_ports);
+            request.host_chooses = host_chooses;
             plan_services::plan_service(request)
         });
         for pod in used.into_inner() {

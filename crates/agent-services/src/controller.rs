@@ -15,7 +15,7 @@ use agent_core::reuse::Reuse;
 use agent_core::transact::{TransactionFailed, transact};
 use model::ObjectKey;
 use ovsdb::{AccessError, Changes, Client, MonitorTable, Replica, Transaction, Uuid};
-use plan_services::{Claims, Cluster, HostPlan, Plan, host_ports};
+use plan_services::{Claims, Cluster, HostPlan, OnHost, Plan, host_ports};
 use pod_network::Networks;
 use reconcile::Backoff;
 use telemetry::{Chain, WarnOnce};
@@ -26,6 +26,7 @@ use crate::caches::Caches;
 use crate::filter::Routing;
 use crate::health::{HealthChecks, Proxy};
 use crate::ingress::Ingress;
+use crate::management_port::{self, Untracked};
 use crate::metrics::Metrics;
 use crate::node::{NodeReceiver, NodeState, Underlay, UnderlayReceiver};
 use crate::north::{Batch, LOAD_BALANCER, ServiceId};
@@ -44,6 +45,7 @@ pub(crate) fn monitor() -> Vec<MonitorTable> {
         .into_iter()
         .chain(meters::monitor())
         .chain(unrestricted::monitor())
+        .chain([management_port::monitor()])
         .collect()
 }
 
@@ -84,6 +86,10 @@ pub(crate) struct Controller {
     held: BTreeSet<ObjectKey>,
     /// The plans that depend on all frontends: the host ports, and Services with endpoints that are not pods.
     dependents: BTreeSet<ObjectKey>,
+    /// The Services that need the management port to track pods' client ports.
+    on_client_ports: BTreeSet<ObjectKey>,
+    /// Whether the Services were planned for a host that chooses endpoints.
+    host_chooses: bool,
     is_attached: bool,
     /// The rows whose session affinity must end.
     expired: BTreeSet<Uuid>,
@@ -117,6 +123,8 @@ impl Controller {
             written: BTreeSet::new(),
             held: BTreeSet::new(),
             dependents: BTreeSet::new(),
+            on_client_ports: BTreeSet::new(),
+            host_chooses: false,
             is_attached: false,
             expired: BTreeSet::new(),
         }
@@ -192,10 +200,13 @@ impl Controller {
         let synced = self.synced.take();
         let is_current = synced.is_some_and(|synced| Arc::ptr_eq(&synced, networks));
         let changed = self.caches.take_changed();
-        let is_same_zone = state.cluster.zone == self.cluster.zone;
-        let mut changed = changed.filter(|_| is_current && is_same_zone && !rows_edited);
+        let is_alike =
+            state.cluster.zone == self.cluster.zone && underlay.host_chooses == self.host_chooses;
+        self.host_chooses = underlay.host_chooses;
+        let mut changed = changed.filter(|_| is_current && is_alike && !rows_edited);
+        let has_bypass = underlay.has_bypass;
         self.ingress
-            .set_routing(Routing::new(networks, &state.through_host).with_underlay(&underlay));
+            .set_routing(Routing::new(networks, &state.through_host, &underlay));
         let affected = self
             .node_ports
             .update(underlay, &self.caches.services, &self.dependents);
@@ -224,6 +235,7 @@ impl Controller {
                 self.metrics.synced("all", started.elapsed());
             }
         }
+        self.write_management_port(networks, has_bypass).await?;
         self.end_affinity().await?;
         self.synced = Some(Arc::clone(networks));
         let rows = self.read(|replica| Ok(replica.table(LOAD_BALANCER)?.len()))?;
@@ -256,6 +268,24 @@ impl Controller {
         if !transaction.is_empty() {
             self.transact(&transaction.comment("noverlay: pods without policies"))
                 .await?;
+        }
+        Ok(())
+    }
+
+    async fn write_management_port(
+        &mut self,
+        networks: &Networks,
+        has_bypass: bool,
+    ) -> Result<(), Error> {
+        let untracked = match (has_bypass, self.on_client_ports.is_empty()) {
+            (false, _) => Untracked::Nothing,
+            (true, false) => Untracked::Chosen,
+            (true, true) => Untracked::Clients,
+        };
+        let transaction =
+            self.read(|replica| management_port::update(replica, networks, untracked))?;
+        if !transaction.is_empty() {
+            self.transact(&transaction).await?;
         }
         Ok(())
     }
@@ -322,7 +352,8 @@ impl Controller {
         let mut keys = self.caches.take_all();
         keys.insert(host_ports::key());
         self.dependents = [host_ports::key()].into();
-        let known = keys.iter().map(ServiceId::new).collect();
+        let known = keys.iter().map(ServiceId::new);
+        let known = known.chain([management_port::owner()]).collect();
         let mut batch = Batch::default();
         self.read(|replica| batch.delete_others(replica, &known))?;
         self.commit(batch).await?;
@@ -375,10 +406,13 @@ impl Controller {
         }
         let mut hosts = Vec::new();
         for key in keys {
-            if let Some(host) = self.plan(&key, networks, &mut batch)? {
+            if let Some((host, on_host)) = self.plan(&key, networks, &mut batch)? {
+                self.on_client_ports.remove(&key);
+                self.on_client_ports
+                    .extend(on_host.needs_client_ports.then(|| key.clone()));
                 self.health.update(&key, host.health_check);
                 self.held.remove(&key);
-                hosts.push((key, host));
+                hosts.push((key, host, on_host));
             } else {
                 self.held.insert(key);
             }
@@ -397,31 +431,32 @@ impl Controller {
         key: &ObjectKey,
         networks: &Networks,
         batch: &mut Batch,
-    ) -> Result<Option<HostPlan>, Error> {
+    ) -> Result<Option<(HostPlan, OnHost)>, Error> {
         self.dependents.remove(key);
         let Some(entry) = self.caches.services.get(key) else {
             self.read(|replica| batch.remove(replica, key))?;
             self.problems.update(key, "", BTreeSet::new());
-            return Ok(Some(HostPlan::default()));
+            return Ok(Some(Default::default()));
         };
         let network = networks.built.get(&networks.primary_of(&key.namespace));
         let Some(network) = network.filter(|_| self.caches.knows_pods(&key.namespace)) else {
             return Ok(None);
         };
-        let (plan, others) = self.caches.plan(
+        let planned = self.caches.plan(
             (key, &entry.value),
             (networks, network),
             (&self.claims, &self.cluster, &self.node_ports.ports),
+            self.host_chooses,
         );
         let Plan {
             load_balancers,
             host,
             pod_filter,
             problems,
-        } = plan;
+        } = planned.plan;
         let mut filters = vec![(network, &pod_filter)];
         let mut rows = vec![(vec![&network.network], &*load_balancers)];
-        if let Some(others) = &others {
+        if let Some(others) = &planned.other_networks {
             self.dependents.insert(key.clone());
             for (name, filter) in &others.pod_filters {
                 filters.extend(networks.built.get(name).map(|built| (built, filter)));
@@ -434,7 +469,7 @@ impl Controller {
         self.read(|replica| batch.set_acls(replica, (key, networks), &filters))?;
         self.read(|replica| batch.set(replica, (key, networks), &rows))?;
         self.problems.update(key, &entry.uid, problems);
-        Ok(Some(host))
+        Ok(Some((host, planned.on_host)))
     }
 
     async fn commit(&mut self, mut batch: Batch) -> Result<(), Error> {
@@ -443,7 +478,7 @@ impl Controller {
         };
         self.transact(&transaction).await?;
         self.written.append(&mut batch.touched);
-        if !batch.new_udp.is_empty() {
+        if batch.changes_udp || !batch.new_udp.is_empty() {
             drop(self.new_vips.send(batch.new_udp));
         }
         Ok(())

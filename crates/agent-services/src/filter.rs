@@ -13,7 +13,7 @@ use model::numbers::mark::NETWORKS;
 use plan_services::{Exposure, Frontend};
 use pod_network::Networks;
 
-use crate::host_port_guard;
+use crate::{choices, host_port_guard};
 
 /// What the rules depend on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -28,10 +28,15 @@ pub(crate) struct Routing {
     is_migrating: bool,
     /// This node's subnets of the default network.
     subnets: Vec<Prefix>,
+    pub(crate) sources: choices::Sources,
 }
 
 impl Routing {
-    pub(crate) fn new(networks: &Networks, through_host: &[(Prefix, bool)]) -> Self {
+    pub(crate) fn new(
+        networks: &Networks,
+        through_host: &[(Prefix, bool)],
+        underlay: &crate::Underlay,
+    ) -> Self {
         let mut clients = match networks.gateway_mode {
             GatewayMode::Local => Family::ALL.map(|family| (Prefix::all(family), true)).into(),
             GatewayMode::Shared => through_host.to_vec(),
@@ -42,18 +47,13 @@ impl Routing {
             masquerade_subnets: networks.masquerade_subnets.clone(),
             service_cidrs: networks.service_cidrs.clone(),
             mtu: networks.default_network().map_or(0, |built| built.mtu),
-            uplinks: Vec::new(),
-            is_migrating: false,
+            uplinks: underlay.links.clone(),
+            is_migrating: underlay.is_migrating,
+            sources: choices::Sources::new(networks, &underlay.links),
             subnets: (networks.default_network().iter())
                 .flat_map(|built| built.subnets.clone())
                 .collect(),
         }
-    }
-
-    pub(crate) fn with_underlay(mut self, underlay: &crate::Underlay) -> Self {
-        self.uplinks.clone_from(&underlay.links);
-        self.is_migrating = underlay.is_migrating;
-        self
     }
 }
 
@@ -118,6 +118,7 @@ impl Rules {
                 "iifname != \"ovn-k8s-mp*\" {}",
                 dnat(&key, "tenant-targets")
             ),
+            choices::dispatch(family),
             dnat(&random, "spread"),
             dnat(&by_client, "sticky"),
             dnat(&key, "targets"),
@@ -158,11 +159,15 @@ fn slot_address(family: Family, slot: u8) -> IpAddr {
 }
 
 pub(crate) fn table(routing: &Routing) -> ElementTable {
-    // Pod-to-pod traffic skips the lookups.
-    let untracked = || vec!["ct state untracked accept".to_owned()];
+    // The packets that these chains cannot change skip the lookups.
+    let skip = |established: &str| {
+        ["ct state untracked accept", established]
+            .map(str::to_owned)
+            .into()
+    };
     let mut rules = Rules {
-        filter: untracked(),
-        untranslated: untracked(),
+        filter: skip("ct state established ct status & dnat == 0 accept"),
+        untranslated: skip("ct state established accept"),
         ..Rules::default()
     };
     for family in Family::ALL {
@@ -195,9 +200,12 @@ pub(crate) fn table(routing: &Routing) -> ElementTable {
     ]);
     // The host itself reports a reply that is too large for its route to the client.
     rules.mark_own.extend([to_local, to_network]);
-    rules.sets.extend(host_port_guard::sets());
+    rules
+        .sets
+        .extend(host_port_guard::sets().chain(choices::sets()));
     let mut table = chains(rules, routing.is_migrating);
     table.chains.push(host_port_guard::chain(&routing.subnets));
+    table.chains.extend(choices::chains(&routing.sources));
     table
 }
 

@@ -17,18 +17,27 @@ use host::{BridgeControl, FlowError};
 use model::ObjectKey;
 use model::ovs::Flow;
 use plan_node::bridge::FRONTEND_TABLE;
-use plan_services::{Exposure, HostPlan, Protocol};
+use plan_services::{Exposure, HostPlan, OnHost, Protocol};
 use reconcile::Backoff;
 use telemetry::{Chain, WarnOnce};
 use tokio::sync::Notify;
 
+use crate::choices::{self, Sources};
 use crate::filter::{self, Routing};
 use crate::metrics::Metrics;
 
 /// The interval between comparisons with the bridge. While flows are missing, the host forwards their traffic.
 const RESYNC: Duration = Duration::from_secs(30);
 
-type Exposures = BTreeMap<ObjectKey, Arc<[Exposure]>>;
+/// An external frontend.
+#[derive(Debug, PartialEq, Eq)]
+struct Entry {
+    exposure: Exposure,
+    /// The endpoints among which the host chooses, if it does.
+    choices: Arc<[SocketAddr]>,
+}
+
+type Exposures = BTreeMap<ObjectKey, Arc<[Entry]>>;
 
 #[derive(Debug, Default)]
 struct Pending {
@@ -46,7 +55,7 @@ struct Pending {
 /// The controller's side: the desired state.
 pub(crate) struct Ingress {
     /// `None` until the first update.
-    desired: Option<BTreeMap<ObjectKey, Arc<[Exposure]>>>,
+    desired: Option<BTreeMap<ObjectKey, Arc<[Entry]>>>,
     routing: Routing,
     pending: Arc<Pending>,
 }
@@ -60,6 +69,7 @@ impl Ingress {
             control,
             bridge,
             table: filter::table(&Routing::default()),
+            sources: Sources::default(),
             addresses: Elements::new(),
             guard: Arc::default(),
             metrics,
@@ -105,7 +115,7 @@ impl Ingress {
     }
 
     /// Sets the entries of some Services in one step, since a frontend may move between them.
-    pub(crate) fn update(&mut self, plans: Vec<(ObjectKey, HostPlan)>, is_complete: bool) {
+    pub(crate) fn update(&mut self, plans: Vec<(ObjectKey, HostPlan, OnHost)>, is_complete: bool) {
         let is_first = self.desired.is_none();
         let desired = self.desired.get_or_insert_default();
         let mut changes = self
@@ -113,9 +123,17 @@ impl Ingress {
             .changes
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        for (key, plan) in plans {
-            if desired.get(&key).map_or(&[][..], |old| old) != plan.exposures {
-                let exposures: Arc<[Exposure]> = plan.exposures.into();
+        for (key, plan, mut on_host) in plans {
+            let exposures = Arc::from_iter(plan.exposures.into_iter().map(|exposure| {
+                Entry {
+                    choices: on_host
+                        .choices
+                        .remove(&exposure.frontend)
+                        .unwrap_or_default(),
+                    exposure,
+                }
+            }));
+            if desired.get(&key).map_or(&[][..], |old| old) != &*exposures {
                 store(desired, key.clone(), Arc::clone(&exposures));
                 changes.insert(key, exposures);
             }
@@ -129,11 +147,7 @@ impl Ingress {
     }
 }
 
-fn store(
-    all: &mut Exposures,
-    key: ObjectKey,
-    exposures: Arc<[Exposure]>,
-) -> Option<Arc<[Exposure]>> {
+fn store(all: &mut Exposures, key: ObjectKey, exposures: Arc<[Entry]>) -> Option<Arc<[Entry]>> {
     if exposures.is_empty() {
         all.remove(&key)
     } else {
@@ -155,6 +169,7 @@ pub(crate) struct Writer {
     control: BridgeControl,
     bridge: String,
     table: ElementTable,
+    sources: Sources,
     /// The elements that Services share.
     addresses: Elements,
     guard: Arc<Elements>,
@@ -234,6 +249,7 @@ impl Writer {
             return false;
         };
         self.table = filter::table(&routing);
+        self.sources = routing.sources;
         true
     }
 
@@ -249,7 +265,7 @@ impl Writer {
     }
 
     fn all_elements(&self) -> Elements {
-        let mut elements = filter::elements(all(&self.current));
+        let mut elements = elements(&self.current);
         elements.extend(self.addresses.clone());
         elements.extend(Elements::clone(&self.guard));
         elements
@@ -261,8 +277,8 @@ impl Writer {
         [old, new]: [&Exposures; 2],
         [mut old_elements, mut new_elements]: [Elements; 2],
     ) -> Result<(), Error> {
-        old_elements.extend(filter::elements(all(old)));
-        new_elements.extend(filter::elements(all(new)));
+        old_elements.extend(elements(old));
+        new_elements.extend(elements(new));
         let filter = keeper
             .write(self.table.update(&old_elements, &new_elements))
             .await;
@@ -270,8 +286,7 @@ impl Writer {
             .update(&self.bridge, &flows(old), &flows(new))
             .await?;
         if filter? {
-            let [old, new] = [old, new].map(udp_targets);
-            forget_udp(old.symmetric_difference(&new)).await;
+            forget_udp(udp_changes(old, new), None).await;
         }
         Ok(())
     }
@@ -282,7 +297,8 @@ impl Writer {
             .await;
         self.sync_flows(prune).await?;
         if filter? {
-            forget_udp(udp_targets(&self.current).iter()).await;
+            let sources = prune.then(|| self.sources.clone());
+            forget_udp(udp_changes(&Exposures::new(), &self.current), sources).await;
             tracing::info!("synchronized the node ports and external IPs in nftables");
         }
         Ok(())
@@ -300,42 +316,71 @@ impl Writer {
     }
 }
 
-fn all(exposures: &Exposures) -> impl Iterator<Item = &Exposure> {
+fn entries(exposures: &Exposures) -> impl Iterator<Item = &Entry> {
     exposures.values().flat_map(|list| list.iter())
+}
+
+fn all(exposures: &Exposures) -> impl Iterator<Item = &Exposure> {
+    entries(exposures).map(|entry| &entry.exposure)
+}
+
+fn elements(exposures: &Exposures) -> Elements {
+    let mut elements = filter::elements(all(exposures));
+    for entry in entries(exposures) {
+        elements.extend(choices::elements(entry.exposure.frontend, &entry.choices));
+    }
+    elements
 }
 
 fn flows(exposures: &Exposures) -> BTreeSet<Flow> {
     all(exposures).flat_map(Exposure::flows).collect()
 }
 
-/// A UDP frontend and its DNAT targets.
-type UdpTarget = (
-    SocketAddr,
-    SocketAddr,
-    [Option<SocketAddr>; 2],
-    Box<[SocketAddr]>,
-);
+/// The UDP frontends whose DNAT targets differ, each with the targets whose flows may stay.
+type UdpChanges = BTreeMap<SocketAddr, Vec<SocketAddr>>;
 
-fn udp_targets(exposures: &Exposures) -> BTreeSet<UdpTarget> {
-    let udp = all(exposures).filter(|exposure| exposure.frontend.protocol == Protocol::Udp);
-    udp.map(|e| {
-        (
-            e.frontend.address(),
-            e.target,
-            [e.host_target, e.keeps_client],
-            e.spread.clone(),
-        )
-    })
-    .collect()
+fn udp_changes(old: &Exposures, new: &Exposures) -> UdpChanges {
+    let targets = |exposures| {
+        let udp =
+            entries(exposures).filter(|entry| entry.exposure.frontend.protocol == Protocol::Udp);
+        BTreeSet::from_iter(udp.map(
+            |Entry {
+                 exposure: e,
+                 choices,
+             }| {
+                let others = (e.host_target, e.keeps_client, &e.spread);
+                (e.frontend.address(), e.target, choices, others)
+            },
+        ))
+    };
+    let (old, new) = (targets(old), targets(new));
+    let mut changes =
+        UdpChanges::from_iter(old.difference(&new).map(|entry| (entry.0, Vec::new())));
+    for (frontend, target, choices, _) in new.difference(&old) {
+        // A flow keeps its endpoint for as long as that is one.
+        let kept = choices
+            .iter()
+            .chain((!choices.is_empty()).then_some(target));
+        changes.insert(*frontend, kept.copied().collect());
+    }
+    changes
 }
 
 /// The host translates only the first packet of a flow, so a UDP client that keeps sending would never get a new target.
-async fn forget_udp(changed: impl Iterator<Item = &UdpTarget>) {
-    let frontends: BTreeSet<SocketAddr> = changed.map(|(frontend, ..)| *frontend).collect();
-    if frontends.is_empty() {
+///
+/// With `sources`, `changes` has all frontends, and the chosen endpoints of former ones are forgotten too.
+async fn forget_udp(changes: UdpChanges, sources: Option<Sources>) {
+    if changes.is_empty() && sources.is_none() {
         return;
     }
-    let task = tokio::task::spawn_blocking(move || netlink::conntrack::delete_udp(&frontends));
+    let is_stale = move |entry: &netlink::conntrack::Entry| {
+        let kept = changes.get(&entry.original.1);
+        let is_orphan = || sources.as_ref().is_some_and(|sources| sources.made(entry));
+        entry.protocol == Protocol::Udp as u8
+            && !entry.has_zone
+            && kept.map_or_else(is_orphan, |kept| !kept.contains(&entry.reply.0))
+    };
+    let task = tokio::task::spawn_blocking(move || netlink::conntrack::delete(is_stale));
     if let Ok(Err(error)) = task.await {
         tracing::warn!(%error, "cannot delete the host's stale UDP conntrack entries");
     }

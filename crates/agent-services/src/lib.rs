@@ -14,6 +14,7 @@
 mod acls;
 mod affinity;
 mod caches;
+mod choices;
 mod compat;
 mod controller;
 pub mod decode;
@@ -23,6 +24,7 @@ mod health;
 mod host_port_guard;
 mod host_ports;
 mod ingress;
+mod management_port;
 mod meters;
 mod metrics;
 mod node;

@@ -33,6 +33,10 @@ pub struct Underlay {
     pub restricted: Option<std::collections::BTreeSet<String>>,
     /// The cluster is moving from another CNI plugin, so kube-proxy keeps the node ports while its rules exist.
     pub is_migrating: bool,
+    /// See [`plan_services::Request::host_chooses`].
+    pub host_chooses: bool,
+    /// Whether the default network has the conntrack bypass.
+    pub has_bypass: bool,
 }
 
 /// Like [`NodeReceiver`].

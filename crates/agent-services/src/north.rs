@@ -44,7 +44,11 @@ impl ServiceId {
         Self(u128::from_be_bytes(row.to_bytes()) & !u128::from(u32::MAX))
     }
 
-    fn uuid(self, suffix: u32) -> Uuid {
+    pub(crate) fn rows(self) -> std::ops::RangeInclusive<Uuid> {
+        self.uuid(0)..=self.uuid(u32::MAX)
+    }
+
+    pub(crate) fn uuid(self, suffix: u32) -> Uuid {
         Uuid::from_bytes((self.0 | u128::from(suffix)).to_be_bytes())
     }
 
@@ -67,6 +71,8 @@ pub(crate) struct Batch {
     pub(crate) backends: usize,
     /// The UDP VIPs that get their first backend.
     pub(crate) new_udp: BTreeSet<Frontend>,
+    /// Whether a UDP row changes, after which ovn-controller may flush conntrack entries.
+    pub(crate) changes_udp: bool,
     /// Whether `selection_fields` accepts `ipv6_src`.
     hashes_ipv6: bool,
 }
@@ -90,7 +96,7 @@ impl Batch {
         planned: &[(&NodeNetwork, &PodFilter)],
     ) -> Result<(), AccessError> {
         let id = ServiceId::new(key);
-        let existing = replica.table(ACL)?.range(id.uuid(0)..=id.uuid(u32::MAX));
+        let existing = replica.table(ACL)?.range(id.rows());
         let is_whole = (networks.primary.values()).all(|name| networks.built.contains_key(name));
         let existing = existing.filter(|(uuid, _)| {
             let [.., high, low, _, _] = uuid.to_bytes();
@@ -133,8 +139,7 @@ impl Batch {
     ) -> Result<(), AccessError> {
         let id = ServiceId::new(key);
         let rows = replica.table(LOAD_BALANCER)?;
-        let mut existing: BTreeMap<&Uuid, &Record> =
-            rows.range(id.uuid(0)..=id.uuid(u32::MAX)).collect();
+        let mut existing: BTreeMap<&Uuid, &Record> = rows.range(id.rows()).collect();
         let unbuilt = |row: Uuid| -> BTreeSet<Uuid> {
             let names = (node.primary.values()).filter(|name| !node.built.contains_key(*name));
             let groups = names.map(|name| groups::of_row(name, Placement::Switch, row));
@@ -174,7 +179,7 @@ impl Batch {
     /// Deletes the rows and ACLs of a Service on all networks.
     pub(crate) fn remove(&mut self, replica: &Replica, key: &ObjectKey) -> Result<(), AccessError> {
         let id = ServiceId::new(key);
-        let own = id.uuid(0)..=id.uuid(u32::MAX);
+        let own = id.rows();
         let existing = replica.table(ACL)?.range(own.clone());
         self.replace_acls(existing.map(acls::found).collect(), Vec::new());
         let mut rows = replica.table(LOAD_BALANCER)?.range(own);
@@ -231,6 +236,8 @@ impl Batch {
     /// The database removes a deleted row from its group.
     fn delete(&mut self, replica: &Replica, uuid: Uuid) -> Result<(), AccessError> {
         self.touched.insert(uuid);
+        let [.., protocol, _] = uuid.to_bytes();
+        self.changes_udp |= protocol == Protocol::Udp as u8;
         self.touched.extend(groups::containing(replica, uuid)?);
         self.operations.push(Operation::Delete {
             table: LOAD_BALANCER.into(),
@@ -267,6 +274,7 @@ impl Batch {
             return;
         }
         let table = LOAD_BALANCER.into();
+        self.changes_udp |= balancer.protocol == Protocol::Udp && record.is_some();
         self.backends += balancer.vips.values().map(BTreeSet::len).sum::<usize>();
         self.touched.insert(uuid);
         self.operations.push(if record.is_some() {

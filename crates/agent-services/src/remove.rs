@@ -12,7 +12,7 @@ use reconcile::Backoff;
 use telemetry::{Chain, WarnOnce};
 
 use crate::filter::{self, Routing};
-use crate::{acls, groups, meters, north, unrestricted};
+use crate::{acls, groups, management_port, meters, north, unrestricted};
 
 #[derive(Debug, thiserror::Error)]
 enum Error {
@@ -79,5 +79,6 @@ fn deletions(replica: &Replica) -> Result<Transaction, AccessError> {
         }
     }
     let acls = replica.table(acls::ACL)?.iter().map(acls::found);
-    Ok(agent_core::rows::diff(acls.collect(), []).fold(transaction, Transaction::push))
+    let children = acls.chain(management_port::routes(replica)?);
+    Ok(agent_core::rows::diff(children.collect(), []).fold(transaction, Transaction::push))
 }

@@ -1,7 +1,7 @@
 //! Flushes the conntrack entries of UDP clients that sent to a VIP before it had a backend.
 //!
 //! Such an entry has no DNAT, and never expires while the client keeps sending. ovn-controller itself flushes the entries of
-//! removed backends (`options:ct_flush`).
+//! removed backends (`options:ct_flush`), and the connection cache is told when it has done so.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 /// cache so that this takes less than two seconds.
 const REVALIDATION: Duration = Duration::from_secs(2);
 
-/// Receives VIPs once their transaction is committed.
+/// Receives VIPs once their transaction is committed. An empty set stands for other changes of UDP rows.
 pub(crate) type NewVips = mpsc::UnboundedSender<BTreeSet<Frontend>>;
 
 /// Also returns the task that flushes. `socket` is the management socket of a bridge.
@@ -35,6 +35,10 @@ pub(crate) fn flusher(north: Client, socket: PathBuf) -> (NewVips, impl Future<O
                 }
                 // Before the flows are installed, the next packet would recreate the entry.
                 sequence::confirm(&north).await;
+                netlink::conntrack::note_flush();
+                if vips.is_empty() {
+                    continue;
+                }
                 flush(socket, &Vec::from_iter(vips.iter().map(filter))).await;
                 let filters = vips.iter().map(untranslated).collect();
                 drop(repeat.send((Instant::now() + REVALIDATION, filters)));

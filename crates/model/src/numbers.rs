@@ -56,6 +56,8 @@ pub mod policy {
 
 /// Priorities of ACLs that are not a policy's.
 pub mod acl {
+    /// Exempts external traffic from conntrack on the management port.
+    pub const MANAGEMENT_STATELESS: i64 = 0;
     /// Drops traffic for a load-balancer IP that has source ranges.
     pub const SOURCE_RANGE_DROP: u8 = 1;
     /// Admits those ranges.

@@ -1,10 +1,11 @@
-//! Lists and deletes entries of the host's connection tracker. The calls block, and need `CAP_NET_ADMIN`.
+//! Lists, changes and deletes entries of the host's connection tracker. The calls block, and need `CAP_NET_ADMIN`.
 //!
 //! Decision 0027 explains why it does not use `netlink-packet-netfilter`.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::LazyLock;
 
 use model::egress::Slot;
 use netlink_packet_core::{
@@ -12,12 +13,15 @@ use netlink_packet_core::{
 };
 use netlink_sys::Socket;
 use netlink_sys::protocols::NETLINK_NETFILTER;
+use tokio::sync::watch;
 
 // From linux/netfilter/nfnetlink_conntrack.h.
+const UPDATE: u16 = 0x0100;
 const GET: u16 = 0x0101;
 const DELETE: u16 = 0x0102;
 const CTA_TUPLE_ORIG: u16 = 1;
 const CTA_TUPLE_REPLY: u16 = 2;
+const CTA_PROTOINFO: u16 = 4;
 const CTA_MARK: u16 = 8;
 const CTA_ZONE: u16 = 18;
 const CTA_MARK_MASK: u16 = 21;
@@ -33,7 +37,20 @@ const CTA_PROTO_SRC_PORT: u16 = 2;
 const CTA_PROTO_DST_PORT: u16 = 3;
 /// The length of `struct nfgenmsg`, which precedes the attributes.
 pub(crate) const HEADER: usize = 4;
+const TCP: u8 = 6;
 const UDP: u8 = 17;
+const NESTED: u16 = 0x8000;
+
+static FLUSHES: LazyLock<watch::Sender<()>> = LazyLock::new(watch::Sender::default);
+
+/// Tells this process's connection cache that entries have been deleted. The kernel's own events would slow every connection.
+pub fn note_flush() {
+    FLUSHES.send_replace(());
+}
+
+pub(crate) fn flushes() -> watch::Receiver<()> {
+    FLUSHES.subscribe()
+}
 
 /// A tracked connection. A protocol without ports has port 0.
 #[derive(Debug, Clone, Copy)]
@@ -116,7 +133,56 @@ fn delete_listed(filter: &[u8], mut is_selected: impl FnMut(&[u8]) -> bool) -> i
             result => result?,
         }
     }
+    if !entries.is_empty() {
+        note_flush();
+    }
     Ok(entries.len())
+}
+
+/// Exempts the existing TCP connections of all zones from the window check.
+///
+/// # Errors
+/// If the kernel refuses to list or change entries.
+pub fn make_tcp_liberal() -> io::Result<()> {
+    const CTA_PROTOINFO_TCP: u16 = 1;
+    /// The flags of the original and the reply direction.
+    const FLAGS: [u16; 2] = [4, 5];
+    const BE_LIBERAL: u8 = 8;
+    let flags = FLAGS.map(|kind| encode(kind, &[BE_LIBERAL; 2])).concat();
+    let change = encode(
+        CTA_PROTOINFO | NESTED,
+        &encode(CTA_PROTOINFO_TCP | NESTED, &flags),
+    );
+    let update = |entry: &[u8]| {
+        decode(entry).filter(|entry| entry.protocol == TCP)?;
+        let (header, attributes) = entry.split_at_checked(HEADER)?;
+        let tuple = encode(
+            CTA_TUPLE_ORIG | NESTED,
+            attribute(attributes, CTA_TUPLE_ORIG)?,
+        );
+        let zone = attribute(attributes, CTA_ZONE).map(|zone| encode(CTA_ZONE, zone));
+        Some([header, &tuple, &zone.unwrap_or_default(), &change].concat())
+    };
+    let (mut socket, mut updates) = (Socket::new(NETLINK_NETFILTER)?, Vec::new());
+    socket.bind_auto()?;
+    request(&socket, GET, NLM_F_DUMP, &[0; HEADER], |entry| {
+        updates.extend(update(entry));
+    })?;
+    for update in &updates {
+        match request(&socket, UPDATE, NLM_F_ACK, update, |_| ()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            result => result?,
+        }
+    }
+    Ok(())
+}
+
+/// An attribute with its padding.
+pub(crate) fn encode(kind: u16, value: &[u8]) -> Vec<u8> {
+    let length = u16::try_from(4 + value.len()).unwrap_or(u16::MAX);
+    let mut bytes = [&length.to_ne_bytes(), &kind.to_ne_bytes(), value].concat();
+    bytes.resize(bytes.len().next_multiple_of(4), 0);
+    bytes
 }
 
 /// The addresses that tracked connections of any zone lead to, after DNAT.

@@ -15,7 +15,7 @@ use crate::{
 #[must_use]
 #[deprecated(note = "use `plan_service`")]
 pub fn plan(inputs: &Inputs<'_>, network: &NodeNetwork) -> Plan {
-    plan_service(Request::new(inputs, network)).0
+    plan_service(Request::new(inputs, network)).plan
 }
 
 /// Also sets [`Request::cluster`].
@@ -26,7 +26,7 @@ pub fn plan_in(inputs: &Inputs<'_>, network: &NodeNetwork, cluster: &Cluster) ->
         cluster,
         ..Request::new(inputs, network)
     })
-    .0
+    .plan
 }
 
 /// Also sets [`Request::node_ports`].
@@ -53,7 +53,8 @@ pub fn plan_for_all_networks(
 ) -> (Plan, Option<OtherNetworks>) {
     let mut request = Request::new(inputs, network);
     (request.cluster, request.node_ports) = (cluster, node_ports);
-    plan_service(request)
+    let planned = plan_service(request);
+    (planned.plan, planned.other_networks)
 }
 
 /// The backends that a plan gives one port. `address` returns an endpoint's address on the Service's network.

@@ -7,6 +7,7 @@
 //!  pod                  -> node switch: load balancer
 //!  host, to a ClusterIP -> external bridge -> gateway router: load balancer
 //!  uplink, shared mode  -> external bridge: flow -> gateway router: load balancer
+//!  external, local mode -> nftables: DNAT to an endpoint, if the Service is simple enough
 //!  anything else        -> nftables: DNAT to the ClusterIP -> as from the host
 //! ```
 
@@ -42,5 +43,5 @@ pub use input::{
 };
 pub use node_ports::{NodePorts, UNRESTRICTED_PORTS, is_fabric_port};
 pub use other_networks::OtherNetworks;
-pub use plan::{Plan, Request, plan_service};
+pub use plan::{OnHost, Plan, Request, ServicePlan, plan_service};
 pub use sources::PodFilter;

@@ -1,6 +1,7 @@
 //! Combines a Service's frontends and backends into its plan.
 
 mod chained;
+mod on_host;
 mod other_nodes;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,6 +14,7 @@ use model::problem::Problem;
 use plan_node::Reserved;
 use pod_network::NodeNetwork;
 
+pub use self::on_host::OnHost;
 use crate::aliases::{self, Aliases};
 use crate::backends::{self, Backends, Selection, Targets};
 use crate::balancers::{LoadBalancer, Role, Vips};
@@ -43,6 +45,18 @@ pub struct Plan {
     pub problems: BTreeSet<Problem>,
 }
 
+/// The result of [`plan_service`].
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct ServicePlan {
+    /// The state on the Service's own network.
+    pub plan: Plan,
+    /// The other networks' switches, if an endpoint is not a pod of the Service's network. They depend on all other frontends.
+    pub other_networks: Option<OtherNetworks>,
+    /// The host's shortcuts.
+    pub on_host: OnHost,
+}
+
 /// What a Service is planned from.
 #[derive(Clone, Copy)]
 #[non_exhaustive]
@@ -55,6 +69,8 @@ pub struct Request<'a> {
     pub cluster: &'a Cluster,
     /// The node ports of other nodes, which are balanced for this node's pods.
     pub node_ports: &'a NodePorts,
+    /// Whether the host may choose endpoints itself. Its own firewall could drop the packets that take that path.
+    pub host_chooses: bool,
 }
 
 impl<'a> Request<'a> {
@@ -67,19 +83,20 @@ impl<'a> Request<'a> {
             network,
             cluster: &EMPTY.0,
             node_ports: &EMPTY.1,
+            host_chooses: false,
         }
     }
 }
 
-/// Plans a Service. If an endpoint is not a pod of its network, it also plans the other networks' switches, and the result
-/// depends on all other frontends.
+/// Plans a Service.
 #[must_use]
-pub fn plan_service(request: Request<'_>) -> (Plan, Option<OtherNetworks>) {
+pub fn plan_service(request: Request<'_>) -> ServicePlan {
     let Request {
         inputs,
         network,
         cluster,
         node_ports,
+        host_chooses,
     } = request;
     let Inputs {
         service, networks, ..
@@ -96,27 +113,25 @@ pub fn plan_service(request: Request<'_>) -> (Plan, Option<OtherNetworks>) {
         frontends: internal + external.len(),
         vips: Vips::new(service),
         plan: Plan::default(),
+        host_chooses,
+        on_host: OnHost::default(),
     };
     planner.check();
     planner.check_size();
     if internal > MAX_FRONTENDS {
-        return (planner.plan, None);
+        return ServicePlan {
+            plan: planner.plan,
+            ..ServicePlan::default()
+        };
     }
-    let mut by_port: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (frontend, (kind, port)) in external {
-        if planner.owns(&frontend, kind) {
-            let key = (port.protocol, port.port, Family::of(frontend.ip));
-            by_port.entry(key).or_default().push((frontend, kind));
-        }
-    }
-    for (port, aliases) in service.ports.iter().zip(aliases::allocate(service)) {
-        for cluster_ip in &service.cluster_ips {
-            let frontends = by_port.remove(&(port.protocol, port.port, Family::of(*cluster_ip)));
-            planner.port(port, (*cluster_ip, aliases), &frontends.unwrap_or_default());
-        }
-    }
+    planner.ports(external);
     let excess = planner.close_excess_node_ports();
-    let Planner { vips, mut plan, .. } = planner;
+    let Planner {
+        vips,
+        mut plan,
+        on_host,
+        ..
+    } = planner;
     plan.load_balancers = vips.into_rows(inputs.key, networks);
     let filter = |on: &NodeNetwork| sources::pod_filter(&plan.host.exposures, on).or(&excess);
     let others = other_networks::plan(inputs, network, &plan.load_balancers, filter);
@@ -125,7 +140,11 @@ pub fn plan_service(request: Request<'_>) -> (Plan, Option<OtherNetworks>) {
         port,
         local_endpoints: backends::local_ready(inputs, network),
     });
-    (plan, others)
+    ServicePlan {
+        plan,
+        other_networks: others,
+        on_host,
+    }
 }
 
 struct Planner<'a> {
@@ -139,6 +158,8 @@ struct Planner<'a> {
     frontends: usize,
     vips: Vips<'a>,
     plan: Plan,
+    host_chooses: bool,
+    on_host: OnHost,
 }
 
 impl Planner<'_> {
@@ -251,6 +272,25 @@ impl Planner<'_> {
         false
     }
 
+    /// Plans all ports, each with the external frontends that the Service owns.
+    fn ports<'p>(&mut self, external: impl IntoIterator<Item = (Frontend, (Kind, &'p Port))>) {
+        let service = self.inputs.service;
+        let mut by_port: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (frontend, (kind, port)) in external {
+            if self.owns(&frontend, kind) {
+                let key = (port.protocol, port.port, Family::of(frontend.ip));
+                by_port.entry(key).or_default().push((frontend, kind));
+            }
+        }
+        for (port, aliases) in service.ports.iter().zip(aliases::allocate(service)) {
+            for cluster_ip in &service.cluster_ips {
+                let frontends =
+                    by_port.remove(&(port.protocol, port.port, Family::of(*cluster_ip)));
+                self.port(port, (*cluster_ip, aliases), &frontends.unwrap_or_default());
+            }
+        }
+    }
+
     /// Plans one port in one family.
     fn port(
         &mut self,
@@ -270,6 +310,7 @@ impl Planner<'_> {
             return;
         }
         self.other_nodes(port, Family::of(cluster_ip), &selection);
+        self.plan_on_host(frontends, &selection);
         let keeps_client = external != internal && self.forwards_from_uplink(frontends, &selection);
         if external != internal {
             let mut backends = selection.of(service.external_policy).clone();

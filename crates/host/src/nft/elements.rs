@@ -60,7 +60,7 @@ pub struct ElementTable {
 pub struct BaseChain {
     /// The chain's name.
     pub name: &'static str,
-    /// Its type, hook and priority, such as `type nat hook output priority -100`.
+    /// Its type, hook and priority, such as `type nat hook output priority -100`. If it is empty, only other chains lead here.
     pub hook: &'static str,
     /// Its rules, without comments.
     pub rules: Vec<String>,

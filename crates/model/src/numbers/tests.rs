@@ -30,7 +30,7 @@ fn tables() -> [(&'static str, Vec<Use>); 6] {
         priority::PROBES, priority::MIGRATED,
     };
     let acls = uses! {
-        acl::SOURCE_RANGE_DROP, acl::SOURCE_RANGE_ALLOW, acl::NETWORK_ISOLATION, acl::DIRECT_DROP,
+        acl::MANAGEMENT_STATELESS, acl::SOURCE_RANGE_DROP, acl::SOURCE_RANGE_ALLOW, acl::NETWORK_ISOLATION, acl::DIRECT_DROP,
         acl::DIRECT_ALLOW, priority::ACL, acl::LOCKED_DROP, acl::LOCKED_ALLOW, acl::EVPN_GUARD, acl::FABRIC_GUARD,
     };
     let rules = uses! {

@@ -130,6 +130,10 @@ impl Case {
     }
 
     pub(crate) fn plan(&mut self) -> Plan {
+        self.whole_plan(false).plan
+    }
+
+    pub(crate) fn whole_plan(&mut self, host_chooses: bool) -> plan_services::ServicePlan {
         self.claims
             .update(&self.key, Some(&self.service), &self.networks);
         let inputs = Inputs {
@@ -141,12 +145,11 @@ impl Case {
             pod_addresses: &|name| self.pods.get(name).cloned().unwrap_or_default().into(),
         };
         let network = self.networks.primary_of(&self.key.namespace);
-        plan_services::plan_with_node_ports(
-            &inputs,
-            self.networks.built.get(&network).unwrap(),
-            &self.cluster,
-            &self.node_ports,
-        )
+        let built = self.networks.built.get(&network).unwrap();
+        let mut request = plan_services::Request::new(&inputs, built);
+        (request.cluster, request.node_ports) = (&self.cluster, &self.node_ports);
+        request.host_chooses = host_chooses;
+        plan_services::plan_service(request)
     }
 
     /// One line per VIP: protocol, role, VIP and backends.

@@ -9,6 +9,7 @@ mod claims;
 mod external;
 mod fixture;
 mod limits;
+mod on_host;
 mod other_nodes;
 mod rows;
 mod selection;
