@@ -1,8 +1,9 @@
 //! Forwards the default network's traffic at nftables' ingress hook, past the host's routing and netfilter hooks.
 //!
-//! Invariant: the host's normal path carries the same traffic, so the tables can go at any time. They go whenever they may be
+//! Invariant: the host's normal path carries the same traffic, so the table can go at any time. It goes whenever it may be
 //! out of date, and with this process.
 
+mod drivers;
 mod routes;
 mod rules;
 pub(crate) mod scope;
@@ -17,11 +18,10 @@ use api::reports::FAST_PATH;
 use daemon::Daemon;
 use host::firewall::{chain_for_forwarded, has_legacy_tables, is_own_table};
 use host::nft::owned::Owner;
-use model::Prefix;
 use model::route::Hints;
 use netlink::forwarding::{PolicyWatcher, survey};
 use netlink::{Change, Watcher};
-use telemetry::{Condition, Faults, WarnOnce};
+use telemetry::{Condition, Faults};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, sleep_until};
 
 use self::rules::Rules;
@@ -30,8 +30,7 @@ use crate::PlannedReceiver;
 use crate::sources::Sources;
 
 const PACKETS: &str = "netdev noverlay-fast-path";
-const CONNECTIONS: &str = "inet noverlay-fast-path";
-/// The shortest time between two surveys. An earlier change removes the tables until the next one.
+/// The shortest time between two surveys. An earlier change removes the table until the next one.
 const REST: Duration = Duration::from_secs(1);
 /// The interval for what has no event: iptables-legacy, sysctls, and the exit of nft.
 const POLL: Duration = Duration::from_secs(3);
@@ -54,7 +53,6 @@ pub(crate) fn start(
             planned: planned.clone(),
             faults: daemon.readiness.faults().clone(),
             installed: None,
-            warned: WarnOnce::default(),
         };
         daemon.spawn_source("fast path", task.run());
     }
@@ -65,7 +63,6 @@ struct FastPath {
     planned: PlannedReceiver,
     faults: Faults,
     installed: Option<(Rules, Owner)>,
-    warned: WarnOnce<()>,
 }
 
 impl FastPath {
@@ -108,7 +105,7 @@ impl FastPath {
         self.faults.set_conditions(FAST_PATH, vec![condition]);
     }
 
-    /// Updates the tables, and returns when that is due again. It subscribes before it reads, so it misses no change.
+    /// Updates the table, and returns when that is due again. It subscribes before it reads, so it misses no change.
     async fn follow(&mut self, scope: &Arc<Scope>) -> anyhow::Result<()> {
         let mut routing = Watcher::open_with(EVENT_BUFFER)?;
         let start = Instant::now();
@@ -128,10 +125,7 @@ impl FastPath {
         poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let has_changed = tokio::select! {
-                change = routing.changed() => {
-                    let subnets = self.installed.as_ref().map(|(rules, _)| &*rules.link_subnets);
-                    is_relevant(&change?, scope, subnets.unwrap_or_default())
-                }
+                change = routing.changed() => is_relevant(&change?, scope),
                 () = policies.changed(is_own_table) => true,
                 Ok(()) = self.planned.changed() => {
                     self.planned.borrow().as_ref().and_then(|all| all.fast_path.as_ref()) != Some(scope)
@@ -155,8 +149,9 @@ impl FastPath {
 
     async fn update(&mut self, scope: &Scope) -> anyhow::Result<()> {
         let ranges = scope.ranges.clone();
-        let host = tokio::task::spawn_blocking(move || survey(&ranges)).await??;
-        let wanted = match rules::plan(scope, &host) {
+        let read = move || anyhow::Ok((survey(&ranges)?, drivers::with_packet_sums()?));
+        let (host, summing) = tokio::task::spawn_blocking(read).await??;
+        let wanted = match rules::plan(scope, &host, &summing) {
             Ok(wanted) => wanted,
             Err((reason, message)) => {
                 self.refuse(reason, message).await;
@@ -191,19 +186,6 @@ impl FastPath {
         if rules.is_partial {
             message += ", except on routes that lack a single plain next hop or the full MTU";
         }
-        if !rules.connections.is_empty() {
-            if let Err(error) = owner.create(CONNECTIONS, &rules.connections).await {
-                // hack/bench reads the table from this message.
-                let items = rules.connections.join("; ");
-                self.warned.warn(
-                    (),
-                    format!("cannot create table {CONNECTIONS} {{ {items}; }}: {error}"),
-                );
-                message += "; external connections need the kernel option NFT_FLOW_OFFLOAD";
-            } else {
-                message += ", and for external TCP connections";
-            }
-        }
         self.installed = Some((rules, owner));
         self.report(true, FAST_PATH, message);
         Ok(())
@@ -220,15 +202,11 @@ fn disabled_forwarding(scope: &Scope) -> Vec<String> {
         .collect()
 }
 
-fn is_relevant(change: &Change, scope: &Scope, link_subnets: &[Prefix]) -> bool {
+fn is_relevant(change: &Change, scope: &Scope) -> bool {
     let Hints::Events(events) = &change.hints else {
         return true;
     };
     let others = change.other_destinations.iter().map(|(_, prefix)| prefix);
     let mut prefixes = events.iter().map(|event| &event.route.prefix).chain(others);
-    change.rules
-        || prefixes.any(|prefix| {
-            scope.ranges.iter().any(|range| range.overlaps(prefix))
-                || link_subnets.iter().any(|subnet| subnet.contains(prefix))
-        })
+    change.rules || prefixes.any(|prefix| scope.ranges.iter().any(|range| range.overlaps(prefix)))
 }

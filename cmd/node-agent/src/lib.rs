@@ -19,6 +19,7 @@
 mod adopt;
 mod appctl;
 mod compat;
+mod connection_cache;
 pub mod databases;
 mod evpn;
 mod fabric_guard;
@@ -29,6 +30,7 @@ mod health;
 mod host_checks;
 mod host_isolation;
 mod host_needs;
+mod host_rules;
 pub mod importing;
 pub mod kernel_events;
 mod keys;

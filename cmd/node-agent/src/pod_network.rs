@@ -33,6 +33,7 @@ pub(crate) fn start(
     if !sources.is_beside() {
         remove_disabled(sources)?;
     }
+    let devices = crate::connection_cache::start(daemon, &sources.settings)?;
     if !enabled.is_enabled() {
         return Ok(());
     }
@@ -65,8 +66,8 @@ pub(crate) fn start(
             daemon,
             &context,
             &sources.settings,
-            policies.clone(),
-            guarded,
+            (policies.clone(), guarded),
+            devices,
             (site, &watches.installed),
         )?)
     } else {
@@ -113,8 +114,8 @@ fn start_pods(
     daemon: &mut Daemon,
     context: &Context,
     settings: &settings::Settings,
-    policies: Option<agent_policy::Policies>,
-    guarded: Option<Guarded>,
+    (policies, guarded): (Option<agent_policy::Policies>, Option<Guarded>),
+    devices: Option<watch::Sender<Option<agent_pods::Devices>>>,
     (site, definitions): (
         watch::Receiver<Option<Arc<plan_egress::Site>>>,
         &kube_edge::Installed,
@@ -131,6 +132,7 @@ fn start_pods(
     };
     let mut inputs = agent_pods::Inputs::new(options);
     (inputs.egress, inputs.guarded) = (Some(egress.clone()), guarded);
+    inputs.devices = devices;
     daemon.spawn_source("pods", agent_pods::run(context, inputs)?);
     daemon.spawn_source(
         "host ports",

@@ -103,7 +103,11 @@ fn ranges(object: &ServiceCIDR) -> Vec<Prefix> {
     texts.filter_map(|text| text.parse().ok()).collect()
 }
 
-pub(crate) fn underlay(snapshot: &Snapshot, nodes: &Cache<NodeEntry>) -> Option<Underlay> {
+pub(crate) fn underlay(
+    snapshot: &Snapshot,
+    plan: &plan_node::Plan,
+    nodes: &Cache<NodeEntry>,
+) -> Option<Underlay> {
     let view = snapshot
         .node
         .as_ref()
@@ -117,6 +121,7 @@ pub(crate) fn underlay(snapshot: &Snapshot, nodes: &Cache<NodeEntry>) -> Option<
     underlay.links.clone_from(&view.gateway.routed_links);
     // Older versions of OVN would SNAT the replies.
     underlay.vrfs_use_host_routes = !view.gateway.has_uplink() && view.nat_has_match;
+    underlay.has_bypass = plan.has_pod_bypass();
     Some(underlay)
 }
 

@@ -327,6 +327,7 @@ impl World {
         Planned {
             has_address_reuse: self.has_address_reuse(snapshot),
             fast_path: crate::fast_path::scope::Scope::of(snapshot, &plan).map(Arc::new),
+            underlay: service_facts::underlay(snapshot, &plan, &self.nodes).map(Arc::new),
             tunnel_probes: self.tunnel_probes(snapshot, &unbuilt),
             awaits_lists: snapshot.node.is_none() || snapshot.unlisted || snapshot.awaits_lists(),
             plan,
@@ -340,7 +341,6 @@ impl World {
             networks: self.pod_networks(snapshot),
             unbuilt_subnets: crate::pod_network::unbuilt_subnets(snapshot).map(Arc::new),
             services: service_facts::node_state(snapshot, &self.nodes),
-            underlay: service_facts::underlay(snapshot, &self.nodes).map(Arc::new),
             egress: self.egress_site(snapshot),
             host: crate::host_needs::HostNeeds::of(snapshot, &self.settings)
                 .map(|needs| Arc::new(needs.with_evpn(snapshot, evpn.as_deref()))),

@@ -14,6 +14,7 @@ mod bandwidth;
 mod compat;
 mod database;
 mod detach;
+mod devices;
 mod failures;
 mod host_clients;
 mod isolation;
@@ -42,6 +43,7 @@ use agent_core::readiness::Check;
 use agent_policy::Policies;
 
 pub use crate::compat::*;
+pub use crate::devices::Devices;
 use crate::node::Node;
 
 /// The component's own settings.
@@ -82,6 +84,8 @@ pub struct Inputs {
     pub egress: Option<agent_egress::EgressIps>,
     /// If set, new pods wait for the fabric guard.
     pub guarded: Option<agent_policy::fabric::Guarded>,
+    /// If set, it receives the pods' devices.
+    pub devices: Option<tokio::sync::watch::Sender<Option<Devices>>>,
 }
 
 impl Inputs {
@@ -92,6 +96,7 @@ impl Inputs {
             options,
             egress: None,
             guarded: None,
+            devices: None,
         }
     }
 }
@@ -118,8 +123,18 @@ pub fn run(
     let layer2 = layer2_sync::run(Arc::clone(&node), context.readiness.clone());
     let host_clients = host_clients::run(Arc::clone(&node));
     let audit = audit::run(Arc::clone(&node), context);
+    let devices = devices::publish(Arc::clone(&node), inputs.devices);
     let sweep = sweep::run(node, links, check);
     Ok(async move {
-        tokio::join!(writers, serve, sweep, report, layer2, host_clients, audit);
+        tokio::join!(
+            writers,
+            serve,
+            sweep,
+            report,
+            layer2,
+            host_clients,
+            audit,
+            devices
+        );
     })
 }

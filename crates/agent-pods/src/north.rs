@@ -69,7 +69,7 @@ pub(crate) struct SwitchPort {
     pub(crate) is_enabled: bool,
     /// Whether ovn-northd has processed the row.
     pub(crate) is_processed: bool,
-    limits: Limits,
+    pub(crate) limits: Limits,
 }
 
 #[derive(Debug)]

@@ -25,6 +25,8 @@ pub const DNS_NAMES_RESOLVED: &str = "DnsNamesResolved";
 pub const POD_BYPASS: &str = "PodBypass";
 /// The NodeRoutes condition that says whether the host forwards pod traffic at its ingress hook. False is not a fault.
 pub const FAST_PATH: &str = "FastPath";
+/// The NodeRoutes condition that says whether the connection cache is in use. False is not a fault.
+pub const CONNECTION_CACHE: &str = "ConnectionCache";
 
 /// With a network's name appended, the type of the node condition of an EVPN network.
 pub const EVPN: &str = "EvpnReady.";

@@ -21,7 +21,7 @@ pub use self::flow::Flow;
 pub use self::iptables::has_legacy_tables;
 use self::iptables::{LEGACY, NFT, Saved, legacy_tables};
 use self::json::{list_table, objects, text};
-pub use self::transit::{chain_for_forwarded, is_own_table};
+pub use self::transit::{chain_for_forwarded, is_own_table, own_firewall};
 use self::walk::Table;
 use crate::nft::command::{NftError, protocol, run};
 

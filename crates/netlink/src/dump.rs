@@ -90,6 +90,17 @@ pub(crate) fn any(
     Ok(!found.is_empty())
 }
 
+/// What `decode` finds in the objects of an rtnetlink dump.
+pub(crate) fn collect<T>(
+    kind: u16,
+    header: &[u8],
+    what: &'static str,
+    decode: impl Fn(&[u8]) -> Option<T>,
+) -> Result<Vec<T>, DumpError> {
+    let request = framed(kind, NLM_F_REQUEST | NLM_F_DUMP, header);
+    Dumper::open(what)?.dump(&request, |_, object| Ok(decode(object)))
+}
+
 pub(crate) fn connect(protocol: isize) -> std::io::Result<Socket> {
     let mut socket = Socket::new(protocol)?;
     socket.bind_auto()?;

@@ -21,8 +21,8 @@ const DIRECTION: usize = 160;
 /// Larger directions belong to the policies of single sockets.
 const FORWARD: u8 = 2;
 /// `XFRMNLGRP_POLICY` and `NFNLGRP_NFTABLES`.
-const POLICY_GROUP: u32 = 4;
-const NFTABLES_GROUP: u32 = 7;
+pub(crate) const POLICY_GROUP: u32 = 4;
+pub(crate) const NFTABLES_GROUP: u32 = 7;
 
 /// The kernel's state at one moment.
 #[derive(Debug, Clone, Default)]
@@ -30,7 +30,7 @@ const NFTABLES_GROUP: u32 = 7;
 pub struct Survey {
     /// All links.
     pub links: Vec<LinkFact>,
-    /// The main and local routes that overlap the ranges, and all IPv4 routes with an IPv6 next hop.
+    /// The main and local routes that overlap the ranges.
     /// One with an MTU or another further option is not `Unicast`.
     pub routes: Vec<KernelRoute>,
     /// The preferences of other programs' rules that may divert forwarded traffic within the ranges.
@@ -46,14 +46,8 @@ pub struct Survey {
 pub fn survey(ranges: &[Prefix]) -> Result<Survey, DumpError> {
     let mut routes = Vec::new();
     for table in [LOCAL_TABLE, MAIN_TABLE] {
-        let is_wanted = |one: &message::Decoded| {
-            let KernelRoute { prefix, paths, .. } = &one.route;
-            let mut hops = paths.iter().filter_map(|path| path.gateway);
-            // The paths of a nexthop object may be known only later.
-            let is_unresolved = paths.is_empty() && one.nexthop_id.is_some();
-            ranges.iter().any(|range| range.overlaps(prefix))
-                || (prefix.network().is_ipv4() && (is_unresolved || hops.any(|hop| hop.is_ipv6())))
-        };
+        let is_wanted =
+            |one: &message::Decoded| ranges.iter().any(|range| range.overlaps(&one.route.prefix));
         let collect = |mut one: message::Decoded| {
             if one.has_options {
                 one.route.kind = RouteKind::Other;
@@ -121,11 +115,15 @@ fn may_divert(rule: &crate::facts::Rule, ranges: &[Prefix]) -> bool {
         && (!never_matches || u32::from_ne_bytes(flags) & INVERT != 0)
 }
 
-fn is_unsupported(error: &io::Error) -> bool {
+pub(crate) fn is_unsupported(error: &io::Error) -> bool {
     error.raw_os_error().map(Errno::from_raw) == Some(Errno::EPROTONOSUPPORT)
 }
 
-fn has_ipsec() -> Result<bool, DumpError> {
+/// Whether the host has an IPsec policy. It blocks.
+///
+/// # Errors
+/// If the policies cannot be read.
+pub fn has_ipsec() -> Result<bool, DumpError> {
     let is_global = |policy: &[u8]| policy.get(DIRECTION).is_none_or(|way| *way <= FORWARD);
     match dump::any(NETLINK_XFRM, GET_POLICY, "IPsec policies", is_global) {
         Err(DumpError::Socket { source, .. }) if is_unsupported(&source) => Ok(false),
@@ -163,7 +161,7 @@ impl std::fmt::Debug for PolicyWatcher {
     }
 }
 
-fn subscribe(protocol: isize, group: u32) -> io::Result<TokioSocket> {
+pub(crate) fn subscribe(protocol: isize, group: u32) -> io::Result<TokioSocket> {
     let mut socket = TokioSocket::new(protocol)?;
     socket.socket_mut().bind(&SocketAddr::new(0, 0))?;
     socket.socket_mut().add_membership(group)?;

@@ -5,6 +5,8 @@
 
 mod compat;
 pub mod conntrack;
+pub mod decisions;
+pub mod devices;
 pub mod dump;
 pub mod egress;
 pub mod evpn;

@@ -6,6 +6,19 @@ use crate::reader::Reader;
 
 const SECTION: &str = "pod-network";
 
+/// `connection-cache`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ConnectionCache {
+    /// Unless the host has its own firewall or IPsec policies.
+    #[default]
+    Auto,
+    /// On those hosts too.
+    Always,
+    /// Off.
+    Never,
+}
+
 /// How the pod network shares its hosts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -16,11 +29,20 @@ pub struct Hosts {
     pub migrate: bool,
     /// `[gateway] fast-path`. The default depends on the mode.
     pub fast_path: Option<bool>,
+    /// `connection-cache`. Its default is `never` if the fast path is turned off.
+    pub connection_cache: ConnectionCache,
 }
 
 impl Hosts {
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, SettingsError> {
         let fast_path = reader.word("gateway", "fast-path", BOOL)?;
+        let modes = [
+            ("auto", ConnectionCache::Auto),
+            ("always", ConnectionCache::Always),
+            ("never", ConnectionCache::Never),
+        ];
+        let connection_cache = reader.word(SECTION, "connection-cache", &modes)?;
+        let default = (fast_path == Some(false)).then_some(ConnectionCache::Never);
         let mut is_on = |section, key| -> Result<bool, SettingsError> {
             Ok(reader.word(section, key, BOOL)? == Some(true))
         };
@@ -28,6 +50,7 @@ impl Hosts {
             accept_forwarding: is_on(SECTION, "accept-forwarding")?,
             migrate: is_on(SECTION, "migrate")?,
             fast_path,
+            connection_cache: connection_cache.or(default).unwrap_or_default(),
         };
         if hosts.migrate && (is_on("kubernetes", "use-kubeadm-subnets")? || !is_on(SECTION, "cni")?)
         {
@@ -41,6 +64,21 @@ impl Hosts {
 #[cfg(test)]
 mod tests {
     use crate::parse_hosts;
+
+    #[test]
+    fn turning_the_fast_path_off_also_turns_the_cache_off_unless_it_is_set() {
+        use super::ConnectionCache::{Always, Never};
+        let mode = |text: &str| parse_hosts("f", text).map(|hosts| hosts.connection_cache);
+        let off = "[gateway]\nfast-path = false\n";
+        assert_eq!(mode(off).unwrap(), Never);
+        let set = |value| mode(&format!("{off}[pod-network]\nconnection-cache = {value}\n"));
+        assert_eq!(set("always").unwrap(), Always);
+        let error = set("true").unwrap_err().to_string();
+        assert!(
+            error.contains(r#""auto" or "always" or "never""#),
+            "{error}"
+        );
+    }
 
     #[test]
     fn a_migration_cannot_take_the_range_of_the_other_plugin() {

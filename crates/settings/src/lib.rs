@@ -31,7 +31,7 @@ use model::{Asn, LabelSelector, Network, NetworkName, ObjectKey, Prefix};
 
 pub use compat::*;
 pub use config::{Config, Source};
-pub use hosts::Hosts;
+pub use hosts::{ConnectionCache, Hosts};
 pub use in_force::{Kept, UNTIL_READY};
 pub use operator::{File, InForce};
 pub use reduce::known_keys_only;

@@ -31,7 +31,7 @@ spec:
       - name: node-agent
         # On a busy node, this is all the CPU time that attaches new pods.
         resources:
-          requests: {cpu: 40m, memory: 48Mi}
+          requests: {cpu: 40m, memory: 60Mi}
         volumeMounts:
         - {name: node-config, mountPath: /etc/noverlay, readOnly: true}
         - {name: cni-conf, mountPath: /host/etc/cni/net.d, readOnly: true}

@@ -451,6 +451,8 @@ fn host(lab: &Lab, node: &str) -> BTreeMap<&'static str, PathBuf> {
     let (ovs, frr) = (lab.ovs_dir(node), lab.frr_dir(node));
     BTreeMap::from([
         ("/run/noverlay", crate::pods::plugin::run_dir(lab, node)),
+        // Its files belong to the network namespace of the process that opens them.
+        ("/proc/sys/net/netfilter", "/proc/sys/net/netfilter".into()),
         ("/var/run/ovn", ovs.clone()),
         ("/var/run/openvswitch", ovs),
         ("/var/run/frr", frr.clone()),

@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use model::address::InterfaceAddr;
 use model::kernel::LinkFact;
 use model::route::RoutePath;
 use model::{Family, Prefix};
@@ -18,17 +17,11 @@ use super::scope::Scope;
 /// After other programs' ingress chains.
 const PRIORITY: i32 = i32::MAX - 2;
 const MAIN_RULE: u32 = 32766;
-/// A shorter connection does not repay its flowtable entry.
-const SHORT_CONNECTION: u32 = 20;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Rules {
     /// The table for pod-to-pod packets.
     pub(super) packets: Vec<String>,
-    /// The table for connections that the host tracks.
-    pub(super) connections: Vec<String>,
-    /// The uplinks' subnets. A new route within one can change `connections`.
-    pub(super) link_subnets: Vec<Prefix>,
     /// Some routed subnet keeps the normal path.
     pub(super) is_partial: bool,
 }
@@ -36,7 +29,12 @@ pub(super) struct Rules {
 /// A condition's reason and message.
 type Obstacle = (&'static str, String);
 
-pub(super) fn plan(scope: &Scope, host: &Survey) -> Result<Rules, Obstacle> {
+/// The links in `summing` get no rule for received packets.
+pub(super) fn plan(
+    scope: &Scope,
+    host: &Survey,
+    summing: &BTreeSet<u32>,
+) -> Result<Rules, Obstacle> {
     if host.has_ipsec {
         return Err(("HostIpsec", "the host has IPsec policies".to_owned()));
     }
@@ -64,20 +62,11 @@ pub(super) fn plan(scope: &Scope, host: &Survey) -> Result<Rules, Obstacle> {
         routes,
     };
     let mut rules = Rules::default();
-    let mut uplinks = planner.outbound(&mut rules);
-    let inbound = uplinks.values().map(|link| planner.inbound(link));
-    rules.packets.extend(inbound);
-    let defaults = scope
-        .own
-        .iter()
-        .flat_map(|own| planner.routes.paths(Prefix::all(own.family()), 0));
-    uplinks.extend(defaults.filter_map(|path| Some((path.oif, planner.uplink(path)?))));
-    rules.connections = planner.connections(&uplinks);
-    if !rules.connections.is_empty() {
-        let addresses = uplinks.values().flat_map(|link| &link.addresses);
-        let addresses = addresses.filter(|address| address.ip.is_ipv4());
-        rules.link_subnets = addresses.map(InterfaceAddr::subnet).collect();
-    }
+    let uplinks = planner.outbound(&mut rules).into_values();
+    let receiving = uplinks.filter(|link| !summing.contains(&link.index));
+    rules
+        .packets
+        .extend(receiving.map(|link| planner.inbound(link)));
     Ok(rules)
 }
 
@@ -211,71 +200,6 @@ impl<'a> Planner<'a> {
         vec![
             format!("{tcp} "),
             format!("{whole} meta length <= {} ", self.port.mtu),
-        ]
-    }
-
-    /// Alternative matches for the packets whose next hop a flowtable can find.
-    /// For an IPv4 route with an IPv6 next hop, the kernel takes the destination for the neighbor, and loses the packets.
-    fn next_hops(&self, link: &LinkFact, family: Family) -> Vec<String> {
-        if family == Family::V6 {
-            return vec![String::new()];
-        }
-        let routes = self.host.routes.iter();
-        let paths = routes
-            .filter(|route| route.prefix.family() == family)
-            .flat_map(|route| &route.paths);
-        let is_unnumbered = paths
-            .filter(|path| path.oif == link.index)
-            .any(|path| path.gateway.is_some_and(|hop| hop.is_ipv6()));
-        let subnets = link.addresses.iter().map(InterfaceAddr::subnet);
-        let subnets = BTreeSet::from_iter(subnets.filter(|_| !is_unnumbered));
-        let defaults = self.routes.paths(Prefix::all(family), 0).into_iter();
-        let gateways = defaults
-            .filter(|path| path.oif == link.index)
-            .filter_map(|path| path.gateway.map(Prefix::host))
-            .filter(|hop| !subnets.iter().any(|subnet| subnet.contains(hop)));
-        let hops = gateways.chain(subnets.iter().copied());
-        hops.filter(|hop| hop.family() == family)
-            .map(|hop| format!("rt ip nexthop {hop} "))
-            .collect()
-    }
-
-    /// Only a leaving packet adds a flow. The kernel assumes that replies return by the link on which that packet arrived.
-    fn connections(&self, uplinks: &Links<'_>) -> Vec<String> {
-        let Some((bridge, sources)) = &self.scope.services else {
-            return Vec::new();
-        };
-        let pods = self.scope.own.iter().map(|own| (&self.port.name, own, ""));
-        // The connections of user-defined networks have marks.
-        let services = sources
-            .iter()
-            .map(|source| (bridge, source, "ct mark 0 meta mark 0 "));
-        let mut lines = String::new();
-        for (from, source, unmarked) in pods.chain(services) {
-            let (ip, _) = words(source.family());
-            for to in uplinks.values() {
-                lines.extend(self.next_hops(to, source.family()).iter().map(|hop| {
-                    format!("iifname \"{from}\" oifname \"{}\" {ip} saddr {source} {unmarked}{hop}flow add @flows; ", to.name)
-                }));
-            }
-        }
-        if lines.is_empty() {
-            return Vec::new();
-        }
-        let lines = format!(
-            "ct state untracked accept; meta l4proto != tcp accept; ct packets <= {SHORT_CONNECTION} accept; {lines}"
-        );
-        let devices = uplinks
-            .values()
-            .map(|link| &link.name)
-            .chain([bridge, &self.port.name]);
-        let devices = Vec::from_iter(devices.map(|name| format!("\"{name}\""))).join(", ");
-        vec![
-            format!(
-                "flowtable flows {{ hook ingress priority {}; devices = {{ {devices} }}; }}",
-                PRIORITY + 1
-            ),
-            format!("chain forward {{ type filter hook forward priority {PRIORITY}; {lines}}}"),
         ]
     }
 }

@@ -4,7 +4,7 @@ use model::Prefix;
 use model::gateway::GatewayMode;
 use model::names::management_device;
 use plan_node::adopt::steps::Step;
-use plan_node::{Plan, Reserved, Snapshot};
+use plan_node::{Plan, Snapshot};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Scope {
@@ -16,8 +16,6 @@ pub(crate) struct Scope {
     pub(super) peers: Vec<Prefix>,
     pub(super) forwarding: Option<plan_node::adopt::signs::Forwarding>,
     pub(super) is_adopt_mode: bool,
-    /// The bridge and the sources of its Service traffic, if it has no uplink.
-    pub(super) services: Option<(String, Vec<Prefix>)>,
 }
 
 impl Scope {
@@ -30,23 +28,13 @@ impl Scope {
             None => node.mode == GatewayMode::Local && plan.has_pod_bypass(),
         };
         let probes = plan.probing.get(name).filter(|_| is_untracked)?;
-        let own = view.share.host_subnets.clone();
-        let router = own
-            .iter()
-            .filter_map(|own| node.reserved(Reserved::Ovn, own.family()));
-        let sources = router
-            .map(|address| Prefix::host(address.ip))
-            .chain(node.service_cidrs.iter().copied());
-        let services = (step.is_none() && node.gateway.host_interface.is_some())
-            .then(|| (node.gateway.bridge.clone(), sources.collect()));
         Some(Self {
             port: management_device(view.share.network.id),
             ranges: view.share.network.prefixes().collect(),
             forwarding: Some(probes.forwarding.clone()),
             peers: probes.owners.keys().copied().collect(),
             is_adopt_mode: step.is_some(),
-            own,
-            services,
+            own: view.share.host_subnets.clone(),
         })
     }
 }

@@ -37,10 +37,10 @@ fn route(prefix: &str, gateway: &str, oif: u32) -> KernelRoute {
 }
 
 fn planned(edit: impl FnOnce(&mut Scope, &mut Survey)) -> String {
-    tables(edit).packets.join("\n")
+    with_summing(&[], edit)
 }
 
-fn tables(edit: impl FnOnce(&mut Scope, &mut Survey)) -> rules::Rules {
+fn with_summing(links: &[u32], edit: impl FnOnce(&mut Scope, &mut Survey)) -> String {
     let one = |text: &str| vec![text.parse().unwrap()];
     let mut scope = Scope {
         port: "mp0".into(),
@@ -56,7 +56,11 @@ fn tables(edit: impl FnOnce(&mut Scope, &mut Survey)) -> rules::Rules {
         route("10.1.0.0/24", "", 3),
     ];
     edit(&mut scope, &mut host);
-    rules::plan(&scope, &host).unwrap()
+    let summing = links.iter().copied().collect();
+    rules::plan(&scope, &host, &summing)
+        .unwrap()
+        .packets
+        .join("\n")
 }
 
 #[test]
@@ -107,26 +111,7 @@ fn the_host_keeps_received_packets_that_it_diverts_or_that_may_not_fit() {
 }
 
 #[test]
-fn an_ipv4_connection_enters_the_flowtable_only_with_an_ipv4_next_hop() {
-    let hops = |peer: &str, default: &str| {
-        let rules = tables(|scope, host| {
-            scope.services = Some(("br-ex".into(), Vec::new()));
-            let ip = [192, 0, 2, 9].into();
-            host.links[0].addresses = vec![model::address::InterfaceAddr { ip, len: 24 }];
-            host.routes[0] = route("10.1.1.0/24", peer, 2);
-            host.routes.push(route("0.0.0.0/0", default, 2));
-        });
-        let text = rules.connections.concat();
-        assert_eq!(rules.link_subnets.is_empty(), text.is_empty());
-        let flows = text.split("; ").filter(|rule| rule.contains("flow add"));
-        let hop = |rule: &str| rule.split_once("rt ip nexthop ").unwrap().1.to_owned();
-        Vec::from_iter(flows.map(|rule| hop(rule).replace(" flow add @flows", "")))
-    };
-    assert_eq!(hops("192.0.2.2", "192.0.2.1"), ["192.0.2.0/24"]);
-    assert_eq!(
-        hops("192.0.2.2", "169.254.0.1"),
-        ["169.254.0.1/32", "192.0.2.0/24"]
-    );
-    assert_eq!(hops("fe80::1", "192.0.2.1"), ["192.0.2.1/32"]);
-    assert!(hops("fe80::1", "fe80::1").is_empty());
+fn a_nic_that_sums_whole_packets_only_sends_directly() {
+    let text = with_summing(&[2], |_, _| {});
+    assert!(text.contains(HOP) && !text.contains("eth0"), "{text}");
 }

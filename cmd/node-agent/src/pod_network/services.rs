@@ -9,9 +9,11 @@ use agent_egress::EgressIps;
 use agent_policy::Policies;
 use agent_services::Underlay;
 use daemon::Daemon;
+use model::gateway::GatewayMode;
 use tokio::sync::watch;
 
 use crate::PlannedReceiver;
+use crate::host_rules::publish_open_forwarding;
 use crate::sources::Sources;
 
 /// How often the caches are read. No callback reports that a CRD has turned out to be absent.
@@ -40,9 +42,14 @@ pub(super) fn start(
     };
     let (sender, underlay) = watch::channel(None);
     let is_migrating = sources.settings.hosts.migrate;
+    let is_local = sources.settings.gateway.mode == GatewayMode::Local;
+    let (rules, is_open) = watch::channel((!is_local).then_some(false));
+    if is_local {
+        daemon.spawn_source("forward rules", publish_open_forwarding(rules));
+    }
     daemon.spawn_source(
         "underlay",
-        publish(planned.clone(), sender, restricted, is_migrating),
+        publish(planned.clone(), sender, restricted, is_migrating, is_open),
     );
     let mut inputs = agent_services::Inputs::new(options);
     (inputs.node, inputs.underlay) = (node, underlay);
@@ -62,7 +69,9 @@ async fn publish(
     sender: watch::Sender<Option<Arc<Underlay>>>,
     restricted: impl Fn() -> Option<BTreeSet<String>>,
     is_migrating: bool,
+    mut is_open: watch::Receiver<Option<bool>>,
 ) {
+    drop(is_open.wait_for(Option::is_some).await);
     while !matches!(
         tokio::time::timeout(POLL, planned.changed()).await,
         Ok(Err(_))
@@ -75,6 +84,7 @@ async fn publish(
         if let Some(underlay) = &mut next {
             let underlay = Arc::make_mut(underlay);
             (underlay.restricted, underlay.is_migrating) = (restricted(), is_migrating);
+            underlay.host_chooses = *is_open.borrow() == Some(true);
         }
         if next != *sender.borrow() {
             sender.send_replace(next);

@@ -39,12 +39,19 @@ pub(super) fn render(view: &View<'_>, is_wide: bool, color: Color) -> String {
             };
             text.push_str(&format!("\nconntrack bypass: {state}\n"));
         }
-        for path in view.nodes.iter().filter_map(|node| node.fast_path.as_ref()) {
-            let state = if path.in_use { "" } else { "not in use: " };
-            text.push_str(&format!(
-                "\nfast path: {state}{}\n",
-                crate::output::printable(path.message)
-            ));
+        for node in &view.nodes {
+            for (name, path) in [
+                ("connection cache", &node.connection_cache),
+                ("fast path", &node.fast_path),
+            ] {
+                text.extend(path.iter().map(|path| {
+                    let state = if path.in_use { "" } else { "not in use: " };
+                    format!(
+                        "\n{name}: {state}{}\n",
+                        crate::output::printable(path.message)
+                    )
+                }));
+            }
         }
         text.push_str(&peers(&view.nodes));
     } else {

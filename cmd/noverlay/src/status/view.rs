@@ -54,6 +54,9 @@ pub(super) struct NodeView<'a> {
     /// If the fast path applies to the node and the report is current.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) fast_path: Option<FastPathView<'a>>,
+    /// The same for the connection cache.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) connection_cache: Option<FastPathView<'a>>,
     pub(super) networks: Vec<NetworkView<'a>>,
     /// Only if this node was asked for.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -154,9 +157,17 @@ impl<'a> NodeView<'a> {
             .routes
             .into_iter()
             .flat_map(|status| &status.conditions);
-        let fast_path = conditions
-            .clone()
-            .find(|condition| condition.type_ == api::reports::FAST_PATH);
+        let shortcut = |kind: &str| {
+            let condition = conditions.clone().find(|condition| condition.type_ == kind);
+            condition
+                .filter(|_| !is_silent)
+                .map(|condition| FastPathView {
+                    in_use: condition.status == "True",
+                    message: &condition.message,
+                })
+        };
+        let [fast_path, connection_cache] =
+            [api::reports::FAST_PATH, api::reports::CONNECTION_CACHE].map(shortcut);
         let bypass = conditions.find(|condition| condition.type_ == api::reports::POD_BYPASS);
         let sessions = node.sessions.iter();
         let bfd_down = sessions.clone().filter(|session| session.bfd_down).count();
@@ -172,12 +183,8 @@ impl<'a> NodeView<'a> {
             sessions_stale,
             is_silent,
             bfd_down: (!sessions_stale && line.knows_sessions()).then_some(bfd_down),
-            fast_path: fast_path
-                .filter(|_| !is_silent)
-                .map(|condition| FastPathView {
-                    in_use: condition.status == "True",
-                    message: &condition.message,
-                }),
+            fast_path,
+            connection_cache,
             pod_bypass: bypass
                 .filter(|_| !is_silent)
                 .map(|condition| condition.status == "True"),

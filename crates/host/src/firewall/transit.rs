@@ -13,11 +13,13 @@ use super::{Firewall, table_of, words};
 use crate::nft::command::NftError;
 
 const HOOKS: [&str; 3] = ["prerouting", "forward", "postrouting"];
+/// The kubelet's chain, which only protects the loopback addresses.
+const KUBELET: &str = "KUBE-FIREWALL";
 
 /// Whether an nftables table with this name belongs to the pod network.
 #[must_use]
 pub fn is_own_table(name: &str) -> bool {
-    const SUFFIXES: [&str; 9] = [
+    const SUFFIXES: [&str; 10] = [
         "",
         "-boot",
         "-dns",
@@ -27,6 +29,7 @@ pub fn is_own_table(name: &str) -> bool {
         "-host-clients",
         "-host-ports",
         "-services",
+        "-uplink",
     ];
     name == "ovn-kubernetes"
         || name
@@ -41,7 +44,27 @@ pub fn is_own_table(name: &str) -> bool {
 /// # Errors
 /// If nft cannot list the chains.
 pub async fn chain_for_forwarded() -> Result<Option<String>, NftError> {
-    let mut firewall = Firewall::without_tables().await?;
+    chain_at(Firewall::without_tables().await?, &HOOKS).await
+}
+
+/// Like [`chain_for_forwarded`], but also names a chain that filters the host's own traffic, or a device's.
+///
+/// # Errors
+/// If nft cannot list the chains.
+pub async fn own_firewall() -> Result<Option<String>, NftError> {
+    let firewall = Firewall::without_tables().await?;
+    let on_device = objects(&firewall.chains, "chain").find(|chain| {
+        let (family, table) = table_of(chain);
+        family == "netdev" && chain.get("hook").is_some() && !is_own_table(table)
+    });
+    if let Some(chain) = on_device {
+        return Ok(Some(words(chain).join(" ")));
+    }
+    let hooks = [HOOKS.as_slice(), &["input", "output"]].concat();
+    chain_at(firewall, &hooks).await
+}
+
+async fn chain_at(mut firewall: Firewall, hooks: &[&str]) -> Result<Option<String>, NftError> {
     let is_filter = |chain: &Value| {
         let (family, table) = table_of(chain);
         ["ip", "ip6", "inet"].contains(&family)
@@ -56,7 +79,7 @@ pub async fn chain_for_forwarded() -> Result<Option<String>, NftError> {
     if let Some(chain) = custom {
         return Ok(Some(words(chain).join(" ")));
     }
-    let is_transit = |chain: &Value| is_filter(chain) && HOOKS.contains(&text(chain, "hook"));
+    let is_transit = |chain: &Value| is_filter(chain) && hooks.contains(&text(chain, "hook"));
     firewall.add_nftables(is_transit).await;
     firewall.add_legacy(|table| table != "nat").await;
     if let Some(error) = firewall
@@ -78,7 +101,7 @@ pub async fn chain_for_forwarded() -> Result<Option<String>, NftError> {
     let legacy = firewall.tables.iter().find_map(|table| {
         let chain = match table.saved.as_ref()?.text.as_str() {
             "" => "FORWARD",
-            text => legacy_chain(text)?,
+            text => legacy_chain(text, hooks)?,
         };
         Some(format!("{chain} of iptables-legacy's table {}", table.name))
     });
@@ -104,7 +127,7 @@ fn only_accepts(listing: &Value, base: &Value) -> bool {
             }
             pending.extend(
                 jump.map(|jump| text(jump, "target"))
-                    .filter(|target| seen.insert(*target)),
+                    .filter(|target| *target != KUBELET && seen.insert(*target)),
             );
         }
     }
@@ -150,19 +173,20 @@ fn is_condition(statement: &Value) -> bool {
             .is_some_and(|xt| text(xt, "type") == "match")
 }
 
-fn legacy_chain(saved: &str) -> Option<&str> {
+fn legacy_chain<'a>(saved: &'a str, hooks: &[&str]) -> Option<&'a str> {
     saved.lines().find_map(|line| {
         let (chain, rest) = line
             .strip_prefix("-A ")
             .or(line.strip_prefix(':'))?
             .split_once(' ')?;
-        let accepts = rest.starts_with("ACCEPT ") || rest.ends_with("-j ACCEPT");
+        let target = rest.rsplit_once("-j ").map(|(_, target)| target);
+        let accepts = rest.starts_with("ACCEPT ") || matches!(target, Some("ACCEPT" | KUBELET));
         let untracks = rest.ends_with("-j NOTRACK") || rest.ends_with("-j CT --notrack");
         let destination = rest
             .strip_prefix("-d ")
             .and_then(|rest| rest.split(' ').next());
         let accepts = accepts || untracks && destination.is_some_and(is_local);
-        (!accepts && HOOKS.contains(&chain.to_lowercase().as_str())).then_some(chain)
+        (!accepts && hooks.contains(&chain.to_lowercase().as_str())).then_some(chain)
     })
 }
 
@@ -224,15 +248,30 @@ mod tests {
             let saved = format!(
                 "-A PREROUTING {negation}-d {address}/32 -p udp -m udp --dport 53 -j {target}"
             );
-            assert_eq!(legacy_chain(&saved).is_none(), is_harmless, "{saved}");
+            assert_eq!(
+                legacy_chain(&saved, &HOOKS).is_none(),
+                is_harmless,
+                "{saved}"
+            );
         }
     }
 
     #[test]
     fn legacy_policies_and_rules_count_only_at_the_forwarding_hooks() {
         let open = ":INPUT DROP [0:0]\n:FORWARD ACCEPT [0:0]\n-A FORWARD -i eth0 -j ACCEPT\n";
-        assert_eq!(legacy_chain(open), None);
-        assert_eq!(legacy_chain(":FORWARD DROP [0:0]\n"), Some("FORWARD"));
-        assert_eq!(legacy_chain("-A PREROUTING -j OWN\n"), Some("PREROUTING"));
+        assert_eq!(legacy_chain(open, &HOOKS), None);
+        assert_eq!(legacy_chain(open, &["input"]), Some("INPUT"));
+        assert_eq!(
+            legacy_chain("-A INPUT -j KUBE-FIREWALL\n", &["input"]),
+            None
+        );
+        assert_eq!(
+            legacy_chain(":FORWARD DROP [0:0]\n", &HOOKS),
+            Some("FORWARD")
+        );
+        assert_eq!(
+            legacy_chain("-A PREROUTING -j OWN\n", &HOOKS),
+            Some("PREROUTING")
+        );
     }
 }

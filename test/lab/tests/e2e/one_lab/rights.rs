@@ -12,7 +12,8 @@ use crate::harness::{Standing, call, command, wait};
 use crate::test_node::http;
 
 /// Numbers of capabilities (linux/capability.h).
-const CAPABILITIES: [(&str, u32); 4] = [
+const CAPABILITIES: [(&str, u32); 5] = [
+    ("BPF", 39),
     ("CHOWN", 0),
     ("DAC_OVERRIDE", 1),
     ("NET_ADMIN", 12),
