@@ -35,7 +35,8 @@ def parse_arguments() -> argparse.Namespace:
     seed = os.environ.get("NOVERLAY_SEED") or secrets.randbelow(1_000_000)
     add("--seed", type=int, default=seed, help="default: NOVERLAY_SEED, or a random one")
     add("--only", nargs="+", choices=EVENTS, help="run these steps, in this order")
-    add("--from-release", action="store_true", help=f"install {RELEASE}, and upgrade it first")
+    first = f"install a release (default: {RELEASE}), and upgrade it first"
+    add("--from-release", nargs="?", const=RELEASE, default="", metavar="COMMIT", help=first)
     add("--ovn-kubernetes", metavar="DIR", help="replace the simulator; see hack/lab help up")
     add("--unmanaged", action="store_true", help="adopt mode with the administrator's BGP objects")
     add("--patience", type=int, default=420, metavar="SECONDS", help="time to converge")
@@ -72,18 +73,20 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
     has_evpn = is_routed and not arguments.from_release
     population = Population(arguments.seed, site.is_kernel, site.is_adopted, has_evpn)
     if not arguments.reuse:
-        site.up(arguments.from_release)
-        populate(site, population, arguments.from_release)
+        site.release = arguments.from_release
+        site.up()
+        populate(site, population, bool(site.release))
     check = Checker(site, population, arguments.patience)
     applies = {
         "password": not (arguments.from_release or site.is_adopted),
-        "upgrade": arguments.from_release,
+        "upgrade": bool(arguments.from_release),
+        "downgrade": False,
         "idle": isinstance(site, Lab) and site.has_features,
         "recreate": not site.is_adopted,
         "southbound": not site.is_adopted,
         "deny-rounds": False,
         "policies": site.has_features,
-        "fast-path": is_routed,
+        "fast-path": site.is_kernel and not site.is_adopted,
         "path-mtu": is_routed,
         "dns-names": not site.is_adopted,
         "default-services": not site.is_adopted,
@@ -119,7 +122,8 @@ def enter_vm(arguments: argparse.Namespace) -> None:
     words += [f"NOVERLAY_BIN_DIR={images.programs()}", f"NOVERLAY_SEED={arguments.seed}"]
     words += [f"NOVERLAY_TOOLS_DIR={host.tools('--print-dir')}", "NOVERLAY_SLOWER=10"]
     words += [f"{OLDEST_ROOT}={oldest_root()}"]
-    words += [f"{RELEASE_DIR}={images.released(RELEASE)}"] if arguments.from_release else []
+    if arguments.from_release:
+        words.append(f"{RELEASE_DIR}={images.released(arguments.from_release)}")
     os.execv(vm, [*words, str(host.CHECKOUT / "hack/lane"), *sys.argv[1:]])
 
 

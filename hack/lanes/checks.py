@@ -12,7 +12,7 @@ from machinelab import host
 
 from . import cases, known
 from .oracle import DROP, NO_VRF_ROUTE, OPEN, PASS, REFUSE, Prediction, predict
-from .population import Population
+from .population import NODES, Population
 from .probe import LARGE, SMALL, Request
 from .site import Site
 from .world import EVPN
@@ -20,6 +20,7 @@ from .world import EVPN
 TIMEOUT = 12
 # How long to wait for a packet that must not arrive.
 SILENCE = 2
+HITS = "noverlay_connection_cache_hits_total"
 
 
 def is_leak(item: Prediction, arrived_from: set[str]) -> bool:
@@ -44,6 +45,7 @@ class Checker:
         self.site, self.population, self.patience = site, population, patience
         self.random = Random(population.seed)
         self.world = site.world()
+        self.streams = 0
         self.faults = known.faults(site)
         self.excluded: dict[str, list[Prediction]] = defaultdict(list)
         self.candidates: list[Prediction] = []
@@ -214,17 +216,30 @@ class Checker:
         _require_none(f"connections leaked during {event}", leaks)
         host.say(f"ok: none of {len(items)} guarded connections leaked during {event}")
 
+    def streams_are_cached(self) -> None:
+        """Waits until the connection cache of each node has forwarded the streams' packets."""
+        site = self.site
+        if not site.is_kernel or site.is_adopted or site.release:
+            return
+
+        def has_grown(node: str, first: int) -> None:
+            hits = site.metric(node, HITS) - first
+            host.require(hits >= self.streams, f"{node} has {hits} hits of {self.streams} streams")
+
+        for node in NODES:
+            is_done = partial(has_grown, node, site.metric(node, HITS))
+            host.until("the connection cache", is_done, self.patience)
+
     @contextmanager
     def streaming(self, event: str, is_external: bool = False) -> Iterator[None]:
-        """Connections between the nodes' pods, or with external hosts, survive the block."""
+        """Connections between the nodes' pods survive the block, and optionally external ones."""
         ends = self.world.ends
 
         def is_wanted(item: Prediction) -> bool:
             client, server = ends[item.case.client], ends[item.server]
-            if is_external:
+            if "" in (client.node, server.node):
                 # The streams of all namespaces would overload the machines.
-                is_open = "open" in (client.namespace, server.namespace)
-                return is_open and "" in (client.node, server.node)
+                return is_external and "open" in (client.namespace, server.namespace)
             return (
                 item.case.entry in ("primary", "ClusterIP")
                 and client.namespace == server.namespace != ""
@@ -244,8 +259,11 @@ class Checker:
 
         items = self.current(cases.cover(items, keys, self.random))
         self.site.call(self.world, "open_streams", requests := self._requests(items, ""))
+        self.streams = len(items)
         try:
+            self.streams_are_cached()
             yield
+            self.streams_are_cached()
         finally:
             # Leftover streams would overload the machines during the later steps.
             answers = self.site.call(self.world, "close_streams", dict.fromkeys(requests))

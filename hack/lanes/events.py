@@ -12,6 +12,7 @@ from machinelab import host
 
 from . import evpn, known, policies
 from .checks import Checker
+from .connection_cache import downgrade, fast_path
 from .default_services import default_services
 from .deny_rounds import deny_rounds
 from .dns_names import dns_names
@@ -141,26 +142,6 @@ def flush(check: Checker) -> None:
         for node in NODES:
             check.site.shell(node, script)
         check.converges("a ruleset flush")
-
-
-def fast_path(check: Checker) -> None:
-    """External connections survive entering and leaving the flowtable."""
-    site = check.site
-
-    def is_used(wanted: bool) -> None:
-        for node in NODES:
-            (shown,) = site.noverlay(f"status {node}")["nodes"]
-            host.require(shown.get("fastPath", {}).get("inUse") == wanted, str(shown))
-        for family in "ipv4", "ipv6":
-            entries = "".join(site.shell(node, f"conntrack -L -f {family}") for node in NODES)
-            host.require(("[OFFLOAD]" in entries) == wanted, f"{family} offload is not {wanted}")
-
-    chain = "chain forward { type filter hook forward priority 0; counter; }"
-    with check.streaming("changes of the fast path", is_external=True):
-        for command in "list tables", f"table inet own {{ {chain}; }}", "delete table inet own":
-            for node in NODES:
-                site.shell(node, f"nft '{command}'")
-            host.until("the fast path", partial(is_used, chain not in command), check.patience)
 
 
 def path_mtu(check: Checker) -> None:
@@ -320,6 +301,7 @@ def no_snat(check: Checker) -> None:
 EVENTS: dict[str, Callable[[Checker], None]] = {
     "password": password,
     "upgrade": upgrade,
+    "downgrade": downgrade,
     "table": Checker.table,
     "idle": idle,
     "fast-path": fast_path,

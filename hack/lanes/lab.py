@@ -13,7 +13,7 @@ from pathlib import Path
 from machinelab import host, images
 
 from .population import EVERYWHERE, NODES, REMOTE, SECOND, document, slices
-from .site import RELEASE, Site, assign, routes
+from .site import Site, assign, routes
 from .world import Object, World
 
 DAEMONS = {
@@ -70,12 +70,18 @@ class Lab(Site):
         for name in images.PROGRAMS.split():
             Path(shutil.copy(source / name, self.programs / "new")).replace(self.programs / name)
 
-    def up(self, is_released: bool) -> None:
-        root = host.CHECKOUT
-        if is_released:
-            root = Path(os.environ.get(RELEASE_DIR) or images.released(RELEASE))
+    def _install_version(self) -> Path:
+        """Returns the directory that has the version's manifests."""
         current = images.programs()
-        self._install(root if is_released else current)
+        if not self.release:
+            self._install(current)
+            return host.CHECKOUT
+        root = Path(os.environ.get(RELEASE_DIR) or images.released(self.release))
+        self._install(root)
+        return root
+
+    def up(self) -> None:
+        root = self._install_version()
         settings = [f"NOVERLAY_MANIFESTS={root}/manifests/overlays/standalone"]
         settings += [f"NOVERLAY_BIN_DIR={self.programs}", "NOVERLAY_SKIP_BUILD=1"]
         slow = [f"--{key}-interval={5000 if self.is_kernel else 2000}" for key in ("bfd", "probe")]
@@ -216,15 +222,18 @@ class Lab(Site):
             self._daemons("stop", place, names)
             self._daemons("start", place, names)
 
-    def upgrade(self) -> None:
-        root = os.path.relpath(host.CHECKOUT / "manifests", self.probes)
+    def kill_agent(self, node: str) -> None:
+        self._daemons("stop", node, ["node-agent"])
+        self._daemons("start", node, ["node-agent"])
+
+    def replace(self) -> None:
+        root = os.path.relpath(self._install_version() / "manifests", self.probes)
         components = [] if self.is_adopted else [f"{root}/components/pod-network"]
         for name in ("standalone", "with-ovn-kubernetes")[: 1 + self.is_adopted]:
             content = {"resources": [f"{root}/overlays/{name}"], "components": components}
             Path(self.probes, "kustomization.yaml").write_text(json.dumps(content))
             self.kubectl(f"apply --server-side --force-conflicts -k {self.probes}")
         self._publish_configuration()
-        self._install(images.programs())
         self.restart(dict.fromkeys(NODES, ("noverlay",)))
         # The changelog's last step: any new pod starts the plugin's restorer.
         for node in () if self.is_adopted else NODES:

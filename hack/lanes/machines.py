@@ -5,12 +5,13 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import groupby
+from pathlib import Path
 
 from machinelab import checks, cluster, host, images, lan, machine, scenarios
 from machinelab.setups import ROUTER, ROUTER_V6
 
 from .population import NODES, REMOTE, SECOND
-from .site import PROBE, RELEASE, Site, assign
+from .site import PROBE, Site, assign
 from .world import Object
 
 ON_GUEST = "python3 -IS /var/lib/lane/probe.py /var/lib/lane"
@@ -45,8 +46,11 @@ class Machines(Site):
     def exists(self) -> bool:
         return lan.exists()
 
-    def up(self, is_released: bool) -> None:
-        release = images.released(RELEASE) if is_released else None
+    def _release(self) -> Path | None:
+        return images.released(self.release) if self.release else None
+
+    def up(self) -> None:
+        release = self._release()
         scenarios.install_for_e2e(cluster.boot(SETUPS[self.overlay]), self.overlay, release=release)
         # Otherwise its neighbor advertisements lack the router flag, and the nodes forget every
         # path MTU behind it within 30 seconds.
@@ -144,9 +148,12 @@ class Machines(Site):
             log = self.shell(node, f"grep -h node-setup: {newest}/*/*.log")
             host.require("restored the flows of br-int" in log, f"{node} lost its flows: {log}")
 
-    def upgrade(self) -> None:
+    def kill_agent(self, node: str) -> None:
+        self.shell(node, 'kill -KILL "$(pidof node-agent)"')
+
+    def replace(self) -> None:
         machines = machine.load()
-        scenarios.upload_for_e2e(machines, self.overlay)
+        scenarios.upload_for_e2e(machines, self.overlay, self._release())
         cluster.follow(machines, [x for x in cluster.quick_start() if x.startswith("ctr")], {})
         # The images may have the release's tags, so the pods need another reason to restart.
         stamp = 'echo "commonAnnotations: {lane: upgrade-$(date +%s)}"'

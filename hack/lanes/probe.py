@@ -191,7 +191,8 @@ class Probe:
                     reply = await asyncio.wait_for(self.exchange(client, "", LARGE), 240)
                     if is_last or " " not in reply:
                         return reply
-                    await asyncio.sleep(1)
+                    # Less than the connection cache's lease.
+                    await asyncio.sleep(0.6)
         except OSError as error:
             return errno.errorcode[error.errno or errno.ETIMEDOUT]
 

@@ -1,7 +1,6 @@
 """Objects that are deleted and created again faster than ovn-northd sees it."""
 
 import json
-import re
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -18,21 +17,13 @@ from .world import Object
 
 # Their new rows wait until ovn-northd has processed the deletion, or it would crash.
 HELD_BACK = ("Load_Balancer", "Logical_Switch")
-FETCH = "import sys, urllib.request as r; print(r.urlopen(sys.argv[1]).read().decode())"
 # The sets that ACLs name for their peers, and the groups that they apply to.
 OWN_ROWS = "ovn-sbctl --bare --columns=name list {} | grep noverlay_np_"
 
 
 def recomputes(site: Site) -> int:
     """How often the node-agents have had to repair the Southbound database."""
-
-    def of(node: str) -> str:
-        python = site.probe_command(node).split()[0]
-        url = f"http://127.0.0.1:{site.metrics_port}/metrics"
-        return site.shell(node, f"{python} -ISc '{FETCH}' {url}")
-
-    pattern = r"^noverlay_ovn_recomputes_total (\d+)"
-    return sum(int(n) for node in NODES for n in re.findall(pattern, of(node), re.MULTILINE))
+    return sum(site.metric(node, "noverlay_ovn_recomputes_total") for node in NODES)
 
 
 def _sizes(site: Site, table: str) -> list[int]:

@@ -1,6 +1,7 @@
 """What the lanes need from a cluster, whether it is a lab or a pair of machines."""
 
 import json
+import re
 import shlex
 import subprocess
 import sys
@@ -16,9 +17,10 @@ from . import policies
 from .population import BALANCERS, EXTERNAL_IPS, NODES, REMOTE, SECOND
 from .world import Object, Pair, Surroundings, World
 
-# The release from which lanes upgrade.
+# The release from which lanes upgrade by default.
 RELEASE = "5b75187"
 PROBE = Path(__file__).with_name("probe.py")
+FETCH = "import sys, urllib.request as r; print(r.urlopen(sys.argv[1]).read().decode())"
 KINDS = ("Pod", "Service", "EndpointSlice", "EgressIP", *policies.KINDS)
 NETWORKS = ("UserDefinedNetwork", "ClusterUserDefinedNetwork")
 # The concurrent clients of a node without hardware virtualization. More would queue upcalls until
@@ -41,6 +43,8 @@ class Site(ABC):
     # The kernel datapath, with VRFs, SCTP and fragments.
     is_kernel = False
     is_adopted = False
+    # The commit of the release that runs. It is empty for the checkout.
+    release = ""
     # The gateway mode.
     is_shared: bool
     # Whether Services, policies and EgressIPs have any effect. The simulator ignores them.
@@ -65,7 +69,7 @@ class Site(ABC):
     def exists(self) -> bool: ...
 
     @abstractmethod
-    def up(self, is_released: bool) -> None: ...
+    def up(self) -> None: ...
 
     @abstractmethod
     def down(self, has_failed: bool) -> None: ...
@@ -115,7 +119,20 @@ class Site(ABC):
         """Restarts "noverlay", "frr" or "ovn", as listed for each node."""
 
     @abstractmethod
-    def upgrade(self) -> None: ...
+    def kill_agent(self, node: str) -> None:
+        """Kills the node-agent, which then starts again."""
+
+    @abstractmethod
+    def replace(self) -> None:
+        """Replaces the running version with that of `release`."""
+
+    def upgrade(self) -> None:
+        self.release = ""
+        self.replace()
+
+    def downgrade(self, release: str) -> None:
+        self.release = release
+        self.replace()
 
     @abstractmethod
     def set_power(self, node: str, is_on: bool) -> None: ...
@@ -136,6 +153,13 @@ class Site(ABC):
         done = subprocess.run(words, capture_output=True, text=True, check=False)
         host.require(done.stdout, f"noverlay {line}: {done.stderr}")
         return dict(json.loads(done.stdout))
+
+    def metric(self, node: str, name: str) -> int:
+        """The value of one of the node-agent's metrics that has no labels."""
+        python = self.probe_command(node).split()[0]
+        url = f"http://127.0.0.1:{self.metrics_port}/metrics"
+        text = self.shell(node, f"{python} -ISc '{FETCH}' {url}")
+        return sum(map(int, re.findall(rf"^{name} (\d+)", text, re.MULTILINE)))
 
     def flows(self) -> str:
         """The policy logs, as JSON lines."""

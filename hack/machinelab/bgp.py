@@ -142,7 +142,7 @@ def service_replaces_pods(node: Machine) -> None:
 
 
 def long_connection_works(node: Machine, server: Machine) -> None:
-    """It has enough packets for a flowtable, which cannot use the node's unnumbered next hop."""
+    """It lasts for several leases of the connection cache, over an unnumbered next hop."""
     server.shell("systemd-run socat TCP4-LISTEN:7007,reuseaddr PIPE")
     host.until("the server", lambda: server.shell("ss -Hltn sport = 7007 | grep ."))
     client = f"{workload.in_pod()} socat -t5 - TCP4:{server.address}:7007"

@@ -53,12 +53,22 @@ pub fn absent(tools: &[&str]) -> bool {
 
 static NEXT: AtomicU32 = AtomicU32::new(0);
 
-struct Namespace {
+/// A network namespace that ends with this value.
+#[derive(Debug)]
+pub struct Namespace {
     name: String,
 }
 
 impl Namespace {
-    fn add() -> Self {
+    /// Its name for `ip netns`.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Creates one.
+    #[must_use]
+    pub fn add() -> Self {
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
         let name = format!("nvl-ns-{}-{number}", std::process::id());
         // The first `ip netns add` makes /run/netns a shared mount, and two that do so at once disturb each other.

@@ -11,6 +11,7 @@ from functools import partial
 from . import admin, bypass, egress, features, lifecycle, metallb, paths, table, transport, variants
 from .bridged import evpn_bridged
 from .evpn import evpn, evpn_dual_homed
+from .host_choice import host_choice
 from .lab import Lab, run
 from .layer2 import layer2_pods
 from .objects import EXTERNAL_IPS, LOAD_BALANCER_IPS
@@ -36,6 +37,7 @@ STEPS = {
         metallb.metallb_bgp,
         metallb.metallb_layer2,
         features.source_ranges,
+        host_choice,
         features.topology,
         features.affinity,
         features.affinity_timeout,

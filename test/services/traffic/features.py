@@ -75,9 +75,7 @@ def affinity(lab: Lab) -> None:
     for count in (2, 3):
         sticky = partial(Service, endpoints=endpoints[:count], spec={"sessionAffinity": "ClientIP"})
         create(lab, *(services := (sticky(43), sticky(44, external="Local"))))
-        # Administrators save a host's rules this way, as docs/fast-path.md describes.
-        saved = "nft list ruleset inet | sed '/^table inet noverlay-fast-path/,/^}/d'"
-        lab.on("n1", f"{saved} | unshare --net nft -f -")
+        lab.on("n1", "nft list ruleset inet | unshare --net nft -f -")
         for service, family in product(services, (0, 1)):
             ip, port = service.node_port.addresses[family], service.node_port.port
             chosen = {own[family]: _servers(crowd, ip, port, 2, own[family]) for own in sources}

@@ -137,6 +137,17 @@ pub fn with_vrf(test: &str, body: impl FnOnce()) {
     in_vm(test, &[]);
 }
 
+/// Runs the body of the test of this name in the virtual machine, which has bonds, VLANs and Open vSwitch's datapath.
+///
+/// Panics where the test fails there.
+pub fn in_full_kernel(test: &str, body: impl FnOnce()) {
+    if std::env::var_os(INSIDE).is_some() {
+        body();
+    } else {
+        in_vm(test, &[]);
+    }
+}
+
 /// Whether this kernel has IPv6, be it without an address.
 #[must_use]
 pub fn has_ipv6() -> bool {

@@ -2,6 +2,7 @@
 #![allow(deprecated, reason = "tests may call the released functions")]
 
 mod beside;
+mod cache;
 mod dump;
 mod events;
 mod filter;

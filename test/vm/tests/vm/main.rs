@@ -3,6 +3,7 @@
 
 mod beside;
 mod beside_vrf;
+mod cache;
 mod changes;
 mod dual_homed;
 mod evpn;

@@ -1,0 +1,50 @@
+"""Open connections survive whatever starts or ends the connection cache."""
+
+from functools import partial
+
+from machinelab import host
+
+from .checks import Checker
+from .population import NODES
+from .site import Site
+
+FIREWALL = "table inet own { chain forward { type filter hook forward priority 0; counter; }; }"
+LIBERAL = "cat /proc/sys/net/netfilter/nf_conntrack_tcp_be_liberal"
+
+
+def _is_used(site: Site, wanted: bool) -> None:
+    for node in NODES:
+        (shown,) = site.noverlay(f"status {node}")["nodes"]
+        for key in ["connectionCache"] + ([] if site.is_shared else ["fastPath"]):
+            host.require(shown.get(key, {}).get("inUse") == wanted, f"{key}: {shown}")
+        value = site.shell(node, LIBERAL).strip()
+        host.require(value == str(int(wanted)), f"be_liberal is {value} on {node}")
+
+
+def fast_path(check: Checker) -> None:
+    """A host firewall turns the cache off for a while, and then the node-agents are killed."""
+    site = check.site
+    with check.streaming("changes of the fast path", is_external=True):
+        for command in "list tables", FIREWALL, "delete table inet own":
+            for node in NODES:
+                site.shell(node, f"nft '{command}'")
+            is_right = partial(_is_used, site, command != FIREWALL)
+            host.until("the fast path", is_right, check.patience)
+        check.streams_are_cached()
+        for node in NODES:
+            site.kill_agent(node)
+        check.status("Healthy")
+
+
+def downgrade(check: Checker) -> None:
+    """Upgrades the release, and returns to it."""
+    site = check.site
+    host.require(site.release, "the step downgrade needs --from-release")
+    release = site.release
+    with check.streaming("an upgrade and a downgrade", is_external=True):
+        site.upgrade()
+        check.status("Healthy")
+        check.streams_are_cached()
+        site.downgrade(release)
+        check.status("Healthy")
+    check.packets("the downgrade", check.sample())
