@@ -1,6 +1,7 @@
 """Records the clusters, counts in a virtual machine, and prints the tables."""
 
 import argparse
+import os
 import signal
 import sys
 
@@ -23,9 +24,10 @@ def main() -> None:
     options = parser.parse_args()
     # Remove the labs on SIGTERM too.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    cache = f"{os.environ['CARGO_TARGET_DIR']}/debug/examples/attach"
     try:
         clusters, versions = record.clusters()
-        job = guest.Job(clusters=clusters, profile=options.profile)
+        job = guest.Job(clusters=clusters, profile=options.profile, cache=cache)
         print(report.text(counting.in_machine(guest.__name__, job), versions))
     except (BenchError, OSError) as error:
         sys.exit(f"bench: {error}")

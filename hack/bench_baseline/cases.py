@@ -1,21 +1,43 @@
-"""The measured traffic."""
+"""The measured traffic, and the installations that carry it."""
 
 from dataclasses import dataclass
 from enum import StrEnum
+from ipaddress import IPv4Address, IPv4Network, IPv6Address
 
 PODS = {"client": "n1", "near": "n1", "far": "n2"}
 NODE_ADDRESSES = {"n1": "172.30.0.1", "n2": "172.30.0.2"}
 POD_RANGE = "10.128.0.0/16"
 # The lab's host outside the cluster, and the range for which it answers.
 OUTSIDE, OUTSIDE_ADDRESS, EXTERNAL = "outside", "172.30.0.100", "198.18.0.0/15"
+EXTERNAL_V6 = "2001:db8:18::/64"
 SERVER_PORT = 8080
 CLUSTER_IPS = {"far": "10.254.0.60", "near": "10.254.0.61", "large": "10.254.0.62"}
 NODE_PORTS = {"far": 30020, "near": 30021}
-PLAIN, BASELINE, SHARED, ROUTED = "plain routing", "baseline", "cni", "cni-routed"
+PLAIN, BASELINE, FLOWTABLE = "plain routing", "baseline", "with a flowtable"
+SHARED, ROUTED, UNCACHED, IPV6 = "cni", "cni-routed", "without the cache", "IPv6"
+CACHED = SHARED, ROUTED, IPV6
+# The IPv6 prefixes that correspond to the ranges above.
+PREFIXES = {
+    "172.30.0.0/24": "fd00:30::",
+    "10.254.0.0/16": "fd97:254::",
+    POD_RANGE: "fd01:128::",
+    EXTERNAL: "2001:db8:18::",
+}
+
+
+def in_family(address: str, is_ipv6: bool) -> str:
+    """Translates an IPv4 address of this module for an IPv6 cluster."""
+    if not is_ipv6:
+        return address
+    ip = IPv4Address(address)
+    (subnet,) = (subnet for subnet in PREFIXES if ip in IPv4Network(subnet))
+    return str(IPv6Address(PREFIXES[subnet]) + (int(ip) - int(IPv4Network(subnet)[0])))
 
 
 class Unit(StrEnum):
     PACKET = "TCP packet"
+    # As in a connection with less than one packet per second.
+    RENEWAL = "TCP packet that renews"
     WRITE = "64,000-byte write"
     CONNECTION = "TCP connection"
     QUERY = "UDP query"
@@ -53,18 +75,19 @@ class Case:
         return f"{self.unit}: {self.traffic.name}"
 
 
+PER_PACKET = 0.75
 CASES = (
-    Case(Unit.PACKET, SAME_NODE),
-    Case(Unit.PACKET, POD, 1.2),
-    Case(Unit.PACKET, CLUSTER_IP),
-    Case(Unit.PACKET, POLICIES, 1.2),
-    Case(Unit.PACKET, EGRESS, 1.3),
-    Case(Unit.PACKET, LOCAL_PORT, 1.5),
-    Case(Unit.PACKET, REMOTE_PORT, 1.75),
-    Case(Unit.WRITE, POD, 1.15),
+    *(
+        Case(Unit.PACKET, traffic, PER_PACKET)
+        for traffic in (SAME_NODE, POD, CLUSTER_IP, POLICIES, EGRESS, LOCAL_PORT, REMOTE_PORT)
+    ),
+    Case(Unit.WRITE, POD, PER_PACKET),
     Case(Unit.CONNECTION, POD),
-    Case(Unit.CONNECTION, CLUSTER_IP, 1.2),
-    Case(Unit.QUERY, CLUSTER_IP),
-    Case(Unit.CONNECTION, EGRESS),
-    Case(Unit.CONNECTION, LOCAL_PORT),
+    Case(Unit.CONNECTION, CLUSTER_IP, 1.15),
+    Case(Unit.CONNECTION, EGRESS, 1.4),
+    Case(Unit.CONNECTION, LOCAL_PORT, 1.4),
+    Case(Unit.CONNECTION, REMOTE_PORT, 1.55),
+    Case(Unit.QUERY, CLUSTER_IP, 1.45),
+    Case(Unit.RENEWAL, POD),
+    Case(Unit.RENEWAL, EGRESS),
 )

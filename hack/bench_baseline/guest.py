@@ -9,12 +9,12 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from ipaddress import IPv4Address, IPv4Network
+from ipaddress import IPv4Network
 from pathlib import Path
 from typing import TypedDict
 
 from bench_paths import profiler, replay
-from bench_paths.counting import descriptor, loop
+from bench_paths.counting import descriptor, loop, socket_address
 from bench_paths.guest import check_clock
 from bench_paths.hosts import run
 from bench_pods.system import BenchError
@@ -24,7 +24,8 @@ from .cases import Case, Unit
 from .rig import Rig
 
 SAMPLES = 7
-REPETITIONS = {Unit.PACKET: 150, Unit.WRITE: 60, Unit.CONNECTION: 30, Unit.QUERY: 60}
+REPETITIONS = {Unit.PACKET: 150, Unit.WRITE: 60, Unit.CONNECTION: 30, Unit.QUERY: 160}
+REPETITIONS[Unit.RENEWAL] = REPETITIONS[Unit.PACKET]
 # The connections that a count of upcalls covers.
 CONNECTIONS = 200
 
@@ -33,6 +34,8 @@ class Job(TypedDict):
     clusters: dict[str, state.Cluster]
     # The cases whose names contain this text are profiled.
     profile: str | None
+    # The program that attaches the connection cache.
+    cache: str
 
 
 class Result(TypedDict):
@@ -44,7 +47,7 @@ class Result(TypedDict):
 
 
 def listen(rig: Rig, host: str, kind: int) -> socket.socket:
-    listener = rig.hosts[host].open(socket.AF_INET, kind)
+    listener = rig.hosts[host].open(socket.AF_INET6 if rig.is_ipv6 else socket.AF_INET, kind)
     listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     listener.bind(("", cases.SERVER_PORT))
     if kind == socket.SOCK_STREAM:
@@ -56,14 +59,17 @@ def listen(rig: Rig, host: str, kind: int) -> socket.socket:
 def traffic(rig: Rig, case: Case) -> Iterator[Callable[[int], None]]:
     """Yields a function that repeats the case."""
     source, sink = rig.hosts[case.traffic.client], case.traffic.server
-    address, port = case.traffic.target or (rig.cluster["pods"][sink]["address"], cases.SERVER_PORT)
+    if target := case.traffic.target:
+        address, port = cases.in_family(target[0], rig.is_ipv6), target[1]
+    else:
+        address, port = rig.cluster["pods"][sink]["address"], cases.SERVER_PORT
     kind = socket.SOCK_DGRAM if case.unit == Unit.QUERY else socket.SOCK_STREAM
     with listen(rig, sink, kind) as listener, source.entered():
         listening = descriptor(listener)
         if case.unit in (Unit.CONNECTION, Unit.QUERY):
-            yield partial(loop, "connections", kind, listening, int(IPv4Address(address)), port)
+            yield partial(loop, "connections", kind, listening, *socket_address(address, port))
             return
-        with socket.socket() as client:
+        with socket.socket(listener.family) as client:
             client.settimeout(10)
             client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             client.connect((address, port))
@@ -79,7 +85,7 @@ def warm(rig: Rig, case: Case) -> Iterator[Callable[[int], None]]:
         for _ in range(6):
             repeat(5)
             time.sleep(0.003)
-        with replay.stopped(rig.daemons if case.unit in (Unit.PACKET, Unit.WRITE) else []):
+        with replay.stopped([] if case.unit in (Unit.CONNECTION, Unit.QUERY) else rig.daemons):
             time.sleep(0.01)
             yield repeat
 
@@ -91,7 +97,7 @@ def count(rig: Rig, case: Case) -> float:
             start = time.monotonic_ns()
             repeat(repetitions)
             samples.append((time.monotonic_ns() - start) / repetitions)
-    return statistics.median(samples) / (2 if case.unit == Unit.PACKET else 1)
+    return statistics.median(samples) / (2 if case.unit in (Unit.PACKET, Unit.RENEWAL) else 1)
 
 
 def upcalls(rig: Rig, connect: Callable[[int], None], warm_up: int) -> tuple[int, int]:
@@ -114,8 +120,9 @@ def datapath(rig: Rig) -> dict[str, tuple[int, int]]:
     with listen(rig, cases.OUTSIDE, socket.SOCK_STREAM) as listener:
 
         def to_new_network(number: int) -> None:
-            address = int(IPv4Network(cases.EXTERNAL)[number * 256 + 1 + number % 250])
-            loop("connections", listener.type, descriptor(listener), address, cases.SERVER_PORT, 1)
+            address = str(IPv4Network(cases.EXTERNAL)[number * 256 + 1 + number % 250])
+            target = socket_address(address, cases.SERVER_PORT)
+            loop("connections", listener.type, descriptor(listener), *target, 1)
 
         return {
             "each to another external /24": upcalls(rig, to_new_network, 20),
@@ -129,9 +136,10 @@ def measure(name: str, rig: Rig, profile: str | None) -> Result:
         if name == cases.PLAIN and case.traffic.target:
             continue
         if case.traffic.has_policies:
-            result["datapath"] = datapath(rig) if rig.daemons else {}
+            result["datapath"] = datapath(rig) if name in (cases.SHARED, cases.ROUTED) else {}
             rig.add_policies()
         rig.purge()
+        rig.set_lease(0 if case.unit == Unit.RENEWAL else 1)
         result["instructions"][str(case)] = value = count(rig, case)
         print(f"bench: {name}, {case}: {value:,.0f}", file=sys.stderr, flush=True)
         if profile and profile in f"{name}, {case}":
@@ -150,10 +158,13 @@ def main() -> None:
         run("modprobe", "nf_conntrack", "hashsize=65536")
         Path("/proc/sys/net/netfilter/nf_conntrack_max").write_text("262144")
         for name, cluster in job["clusters"].items():
-            if name in (cases.SHARED, cases.ROUTED):
-                run("modprobe", "--all", "openvswitch", "nft_fwd_netdev", "nft_flow_offload")
+            if any(node["bridges"] for node in cluster["nodes"].values()):
+                run("modprobe", "--all", "openvswitch", "nft_fwd_netdev")
             with ExitStack() as stack:
-                results[name] = measure(name, Rig(cluster, stack), job["profile"])
+                rig = Rig(cluster, stack)
+                if name in cases.CACHED:
+                    rig.start_caches(job["cache"], stack)
+                results[name] = measure(name, rig, job["profile"])
     except (BenchError, OSError) as error:
         sys.exit(f"bench: {error}")
     print(json.dumps(results))

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from .cases import CLUSTER_IPS, NODE_PORTS, SERVER_PORT
+from .cases import CLUSTER_IPS, NODE_PORTS, SERVER_PORT, in_family
 
 Object = dict[str, Any]
 PROTOCOLS = "TCP", "UDP"
@@ -10,10 +10,11 @@ OTHER_SERVICES, LARGE_ENDPOINTS = 55, 1000
 
 
 def _service(name: str, cluster_ip: str, endpoints: list[str]) -> list[Object]:
+    is_ipv6 = ":" in endpoints[0]
     ports = [{"name": protocol.lower(), "protocol": protocol} for protocol in PROTOCOLS]
     spec = {
         "type": "NodePort" if name in NODE_PORTS else "ClusterIP",
-        "clusterIP": cluster_ip,
+        "clusterIP": in_family(cluster_ip, is_ipv6),
         "ports": [{**port, "port": 80, "nodePort": NODE_PORTS.get(name)} for port in ports],
     }
     return [
@@ -22,7 +23,7 @@ def _service(name: str, cluster_ip: str, endpoints: list[str]) -> list[Object]:
             "apiVersion": "discovery.k8s.io/v1",
             "kind": "EndpointSlice",
             "metadata": {"name": name, "labels": {"kubernetes.io/service-name": name}},
-            "addressType": "IPv4",
+            "addressType": "IPv6" if is_ipv6 else "IPv4",
             "ports": [{**port, "port": SERVER_PORT} for port in ports],
             "endpoints": [{"addresses": [address]} for address in endpoints],
         },
@@ -30,9 +31,9 @@ def _service(name: str, cluster_ip: str, endpoints: list[str]) -> list[Object]:
 
 
 def services(addresses: dict[str, str]) -> list[Object]:
-    found = []
+    found, is_ipv6 = [], ":" in addresses["far"]
     for index in range(OTHER_SERVICES):
-        endpoints = [f"10.128.{node}.{100 + index}" for node in range(2)]
+        endpoints = [in_family(f"10.128.{node}.{100 + index}", is_ipv6) for node in range(2)]
         found += _service(f"other{index}", f"10.254.0.{100 + index}", endpoints)
     for pod in NODE_PORTS:
         found += _service(pod, CLUSTER_IPS[pod], [addresses[pod]])

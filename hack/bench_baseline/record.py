@@ -1,7 +1,6 @@
 """Records labs with Services and policies, and the rules that kube-proxy writes for them."""
 
 import json
-import re
 import subprocess
 from contextlib import suppress
 
@@ -12,7 +11,11 @@ from bench_pods.system import BenchError
 
 from . import cases, objects, state
 
-LABS = {cases.SHARED: PodPath.BUILD_SHARED, cases.ROUTED: PodPath.BUILD_ROUTED}
+LABS = {
+    cases.SHARED: PodPath.BUILD_SHARED,
+    cases.ROUTED: PodPath.BUILD_ROUTED,
+    cases.IPV6: PodPath.BUILD_ROUTED,
+}
 
 
 def _nodes(lab: labs.Lab) -> dict[str, Host]:
@@ -29,26 +32,27 @@ def _apply(lab: labs.Lab, items: list[objects.Object], table: str, text: str) ->
         node.run("ovn-nbctl", "--wait=hv", "--timeout=120", "sync")
 
 
-def _add_pod(lab: labs.Lab, name: str, node: str) -> state.Pod:
+def _add_pod(lab: labs.Lab, name: str, node: str, is_ipv6: bool) -> state.Pod:
     labs.lab(lab.name, "pod", "add", node, name, "-n", "default", "-l", f"app={name}")
     host = Host(f"nvl-{lab.name}-default.{name}")
     (link,) = host.ip("address", "show", "eth0")
     ports = {port["ifindex"]: port["ifname"] for port in _nodes(lab)[node].ip("link")}
     # The replay has no ovn-controller, so OVN must learn its neighbors now.
     for neighbor in cases.OUTSIDE_ADDRESS, *cases.NODE_ADDRESSES.values():
-        host.run("ping", "-c1", "-w10", neighbor)
+        host.run("ping", "-c1", "-w10", cases.in_family(neighbor, is_ipv6))
     return state.Pod(
         address=link["addr_info"][0]["local"],
         port=ports[link["link_index"]],
-        network=snapshot.network(host),
+        network=snapshot.network(host, is_ipv6),
     )
 
 
-def _rejected_flowtable(lab: labs.Lab, node: str) -> str:
-    """If this host's kernel lacks flowtables, the node-agent has logged the table."""
-    log = "".join(file.read_text() for file in (lab.directory / node).rglob("node-agent*.log"))
-    tables = re.findall(r"cannot create (table inet noverlay-fast-path \{.*\}): ", log)
-    return "".join(table.replace('\\"', '"') + "\n" for table in tables[-1:])
+def _meet_neighbors(lab: labs.Lab, pods: dict[str, state.Pod]) -> None:
+    for name, pod in pods.items():
+        host = Host(f"nvl-{lab.name}-default.{name}")
+        for other in pods.values():
+            host.run("ping", "-c1", "-w10", other["address"])
+        pod["network"] = snapshot.network(host, is_ipv6=True)
 
 
 def _kube_proxy(lab: labs.Lab) -> str:
@@ -76,19 +80,21 @@ def _kube_proxy(lab: labs.Lab) -> str:
     return rules
 
 
-def _cluster(lab: labs.Lab) -> state.Cluster:
-    pods = {name: _add_pod(lab, name, node) for name, node in cases.PODS.items()}
+def _cluster(lab: labs.Lab, is_ipv6: bool) -> state.Cluster:
+    pods = {name: _add_pod(lab, name, node, is_ipv6) for name, node in cases.PODS.items()}
+    if is_ipv6:
+        _meet_neighbors(lab, pods)
     items = objects.services({name: pod["address"] for name, pod in pods.items()})
-    _apply(lab, objects.large_service() + items, "load_balancer", f"{pods['near']['address']}:")
+    items = items if is_ipv6 else objects.large_service() + items
+    _apply(lab, items, "load_balancer", pods["near"]["address"] + ("]:" if is_ipv6 else ":"))
     nodes = {}
     for name, node in _nodes(lab).items():
-        host = snapshot.network(node)
-        host["nftables"] += _rejected_flowtable(lab, name)
+        host = snapshot.network(node, is_ipv6)
         nodes[name] = state.Node(**snapshot.switch(node), host=host, policies="")
     _apply(lab, objects.policies(), "acl", str(cases.SERVER_PORT))
     for name, node in _nodes(lab).items():
         nodes[name]["policies"] = snapshot.bridge_state(node, "br-int")["flows"]
-    outside = snapshot.network(Host(f"nvl-{lab.name}-outside"))
+    outside = snapshot.network(Host(f"nvl-{lab.name}-outside"), is_ipv6)
     return state.Cluster(nodes=nodes, pods=pods, outside=outside)
 
 
@@ -96,10 +102,15 @@ def clusters() -> tuple[dict[str, state.Cluster], str]:
     """Also returns the versions of OVN and Open vSwitch."""
     found = {}
     for name, path in LABS.items():
-        with labs.built(labs.Setup(None, "shared", 1500), path) as lab:
-            found[name], versions = _cluster(lab), lab.versions()
+        families = f"--families={'ipv6' if name == cases.IPV6 else 'ipv4'}"
+        with labs.built(labs.Setup(None, "shared", 1500), path, families) as lab:
+            found[name], versions = _cluster(lab, name == cases.IPV6), lab.versions()
             if name == cases.ROUTED:
                 labs.lab(lab.name, "kubectl", "delete", "service", "large")
                 baseline = state.routed_veths(found[name], _kube_proxy(lab))
-    plain = state.routed_veths(baseline, None)
-    return {cases.PLAIN: plain, cases.BASELINE: baseline, **found}, versions
+    others = {
+        cases.PLAIN: state.routed_veths(baseline, None),
+        cases.BASELINE: baseline,
+        cases.FLOWTABLE: state.with_flowtable(baseline),
+    }
+    return others | found | {cases.UNCACHED: found[cases.ROUTED]}, versions

@@ -5,22 +5,45 @@ from collections import defaultdict
 
 from bench_paths.report import aligned
 
-from .cases import BASELINE, CASES, ROUTED
+from .cases import (
+    BASELINE,
+    CASES,
+    FLOWTABLE,
+    IPV6,
+    PER_PACKET,
+    ROUTED,
+    SHARED,
+    UNCACHED,
+    Case,
+    Unit,
+)
 from .guest import CONNECTIONS, Result
 
 # More than this means that upcalls grow with the connections.
 MOST_UPCALLS = CONNECTIONS // 10
 
 
+def _misses(case: Case, counts: dict[str, float]) -> list[str]:
+    """The goals that a case does not meet."""
+    limits = [(IPV6, 1.1, ROUTED)]
+    if case.goal:
+        limits.append((ROUTED, case.goal, BASELINE))
+    if case.goal == PER_PACKET:
+        limits += [(SHARED, PER_PACKET, BASELINE), (ROUTED, 1, FLOWTABLE), (SHARED, 1, FLOWTABLE)]
+    if case.unit == Unit.RENEWAL:
+        limits.append((ROUTED, 1.15, UNCACHED))
+    missed = (limit for limit in limits if counts[limit[0]] > limit[1] * counts[limit[2]])
+    return [f"{name} <= {factor} x {other}" for name, factor, other in missed]
+
+
 def _instructions(results: dict[str, Result]) -> list[list[str]]:
-    rows = [["Instructions per", *results, f"{ROUTED} / {BASELINE}"]]
+    rows = [["Instructions per", *results, f"{ROUTED} / {BASELINE}", "Goals"]]
     for case in CASES:
         counts = {name: of["instructions"].get(str(case), 0) for name, of in results.items()}
-        ratio = counts[ROUTED] / counts[BASELINE]
-        text = f"{ratio:.2f}"
-        if case.goal:
-            text += f", goal {case.goal}: {'met' if ratio <= case.goal else 'MISSED'}"
-        rows.append([str(case), *(f"{n:,.0f}" if n else "" for n in counts.values()), text])
+        ratio, misses = counts[ROUTED] / counts[BASELINE], _misses(case, counts)
+        verdict = f"MISSED: {', '.join(misses)}" if misses else "met"
+        cells = (f"{n:,.0f}" if n else "" for n in counts.values())
+        rows.append([str(case), *cells, f"{ratio:.2f}", verdict])
     return rows
 
 

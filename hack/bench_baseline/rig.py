@@ -1,20 +1,24 @@
 """Rebuilds a recorded cluster on the kernel datapath, without OVN."""
 
 import re
+import subprocess
 import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
 from bench_paths import replay, snapshot
 from bench_paths.hosts import Host
+from bench_pods.system import BenchError
 
 from . import state
-from .cases import EXTERNAL, OUTSIDE, OUTSIDE_ADDRESS, PODS
+from .cases import EXTERNAL, EXTERNAL_V6, OUTSIDE, OUTSIDE_ADDRESS, PODS, in_family
 
 
 class Rig:
     def __init__(self, cluster: state.Cluster, stack: ExitStack) -> None:
         self.cluster = cluster
+        self.is_ipv6 = ":" in cluster["pods"]["far"]["address"]
+        self.caches: list[subprocess.Popen[bytes]] = []
         self.daemons: list[int] = []
         self.hosts = {name: Host(name) for name in ("wire", OUTSIDE, *PODS)}
         for name in cluster["nodes"]:
@@ -28,7 +32,8 @@ class Rig:
         ]
         self.hosts["wire"].run("ip", "-batch", "-", stdin="\n".join(links))
         replay.configure(self.hosts[OUTSIDE], cluster["outside"])
-        self.hosts[OUTSIDE].run("ip", "route", "add", "local", EXTERNAL, "dev", "lo")
+        external = EXTERNAL_V6 if self.is_ipv6 else EXTERNAL
+        self.hosts[OUTSIDE].run("ip", "route", "add", "local", external, "dev", "lo")
         for name, pod in cluster["pods"].items():
             replay.connect(self.hosts[PODS[name]], pod["port"], self.hosts[name])
         for name, node in cluster["nodes"].items():
@@ -44,7 +49,30 @@ class Rig:
             self.daemons += replay.start_switch(host, host.sockets, stack)
             replay.load_switch(host, node)
         replay.configure(host, node["host"])
-        host.run("ip", "route", "replace", "default", "via", OUTSIDE_ADDRESS)
+        host.run(
+            "ip", "route", "replace", "default", "via", in_family(OUTSIDE_ADDRESS, self.is_ipv6)
+        )
+
+    def start_caches(self, program: str, stack: ExitStack) -> None:
+        """`program` is the example `attach` of the connection cache."""
+        for node in self.cluster["nodes"]:
+            pods = [pod["port"] for name, pod in self.cluster["pods"].items() if PODS[name] == node]
+            record = Path(stack.enter_context(tempfile.TemporaryDirectory()), "sysctls")
+            # Without CAP_PERFMON, as in the node-agent, the kernel adds speculation barriers.
+            limit = "setpriv", "--bounding-set=-all,+bpf,+net_admin"
+            command = *limit, program, str(record), "eth0", *pods
+            with self.hosts[node].entered():
+                pipe = subprocess.PIPE
+                cache = subprocess.Popen(command, stdin=pipe, stdout=pipe, bufsize=0)
+            self.caches.append(stack.enter_context(cache))
+
+    def set_lease(self, seconds: int) -> None:
+        for cache in self.caches:
+            if not (cache.stdin and cache.stdout):
+                continue
+            cache.stdin.write(b"%d\n" % seconds)
+            if not cache.stdout.readline():
+                raise BenchError("the connection cache has exited")
 
     def add_policies(self) -> None:
         for name, node in self.cluster["nodes"].items():

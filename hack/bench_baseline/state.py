@@ -1,5 +1,6 @@
 """The forwarding state of a cluster, and that of the clusters without Open vSwitch."""
 
+from copy import deepcopy
 from typing import TypedDict
 
 from bench_paths import snapshot
@@ -11,6 +12,14 @@ MASQUERADE = f"""table ip egress {{
   chain postrouting {{
     type nat hook postrouting priority 110
     ip saddr {POD_RANGE} ip daddr != {POD_RANGE} masquerade
+  }}
+}}
+"""
+FLOWTABLE = """table inet flows {{
+  flowtable flows {{ hook ingress priority 0; devices = {{ {devices} }}; }}
+  chain forward {{
+    type filter hook forward priority -1
+    meta l4proto tcp ct packets > 20 flow add @flows
   }}
 }}
 """
@@ -73,4 +82,13 @@ def routed_veths(model: Cluster, kube_proxy: str | None) -> Cluster:
         host = _network(commands, kube_proxy + MASQUERADE if kube_proxy else "")
         policies = POLICIES.format(port=SERVER_PORT, **addresses)
         cluster["nodes"][node] = Node(vsctl=[], bridges={}, host=host, policies=policies)
+    return cluster
+
+
+def with_flowtable(baseline: Cluster) -> Cluster:
+    """The cheapest that routed veth pairs get without eBPF."""
+    cluster = deepcopy(baseline)
+    for name, node in cluster["nodes"].items():
+        devices = ["eth0", *(pod for pod, own in PODS.items() if own == name)]
+        node["host"]["nftables"] += FLOWTABLE.format(devices=", ".join(devices))
     return cluster

@@ -43,7 +43,7 @@ def _library() -> ctypes.CDLL:
     return ctypes.CDLL(str(Path(sys.argv[1]).with_name("loops.so")), use_errno=True)
 
 
-def loop(name: str, *arguments: int) -> None:
+def loop(name: str, *arguments: int | bytes) -> None:
     """In the machine, calls a function of loops.c."""
     if getattr(_library(), name)(*arguments) != 0:
         raise BenchError(f"{name}: {os.strerror(ctypes.get_errno())}")
@@ -55,3 +55,12 @@ def descriptor(opened: socket.socket) -> int:
     for option in socket.SO_RCVTIMEO, socket.SO_SNDTIMEO:
         opened.setsockopt(socket.SOL_SOCKET, option, struct.pack("ll", 10, 0))
     return opened.fileno()
+
+
+def socket_address(address: str, port: int) -> tuple[bytes, int]:
+    """A `struct sockaddr` and its length."""
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    packed = socket.inet_pton(family, address)
+    rest = bytes(4) + packed + bytes(4) if ":" in address else packed + bytes(8)
+    whole = struct.pack("H", family) + struct.pack("!H", port) + rest
+    return whole, len(whole)

@@ -152,6 +152,6 @@ def native(setup: Setup) -> AbstractContextManager[Lab]:
     return running("dpnative", setup, *setup.adopt_options(), "--native-no-overlay")
 
 
-def built(setup: Setup, path: PodPath) -> AbstractContextManager[Lab]:
+def built(setup: Setup, path: PodPath, *options: str) -> AbstractContextManager[Lab]:
     ovn = ["--ovn", str(setup.installation)] if setup.installation else []
-    return running("dpbuild", setup, "--pod-network", *ovn, *BUILD_OPTIONS[path].split())
+    return running("dpbuild", setup, "--pod-network", *ovn, *BUILD_OPTIONS[path].split(), *options)

@@ -39,24 +39,24 @@ static int serve_stream(int client, int listener)
 static int serve_datagram(int client, int listener)
 {
 	char data[SMALL] = {0};
-	struct sockaddr peer;
-	socklen_t length = sizeof(peer);
+	struct sockaddr_in6 storage;
+	struct sockaddr *peer = (struct sockaddr *)&storage;
+	socklen_t length = sizeof(storage);
 
-	return send(client, data, SMALL, 0) < 0 || recvfrom(listener, data, SMALL, 0, &peer, &length) < 0 ||
-	       sendto(listener, data, SMALL, 0, &peer, length) < 0 || recv(client, data, SMALL, 0) < 0;
+	return send(client, data, SMALL, 0) < 0 || recvfrom(listener, data, SMALL, 0, peer, &length) < 0 ||
+	       sendto(listener, data, SMALL, 0, peer, length) < 0 || recv(client, data, SMALL, 0) < 0;
 }
 
 /* Each repetition opens a socket, exchanges one request and reply, and closes it. */
-int connections(int type, int listener, uint32_t address, int port, int count)
+int connections(int type, int listener, const struct sockaddr *target, int length, int count)
 {
-	const struct sockaddr_in target = {.sin_family = AF_INET, .sin_port = htons(port), .sin_addr = {htonl(address)}};
 	const struct timeval timeout = {.tv_sec = 10};
 
 	for (int done = 0; done < count; done++) {
-		int client = socket(AF_INET, type, 0);
+		int client = socket(target->sa_family, type, 0);
 		int failed = setsockopt(client, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout)) ||
 			     setsockopt(client, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof(timeout)) ||
-			     connect(client, (const struct sockaddr *)&target, sizeof(target)) ||
+			     connect(client, target, length) ||
 			     (type == SOCK_STREAM ? serve_stream : serve_datagram)(client, listener);
 
 		close(client);

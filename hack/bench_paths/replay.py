@@ -36,9 +36,12 @@ def configure(host: Host, network: snapshot.Network) -> None:
             # The devices of the userspace datapath do not exist here.
             if (file := Path("/proc/sys") / name).exists():
                 file.write_text(value)
-    host.run("ip", "-batch", "-", stdin="\n".join(network["commands"]) + "\n")
+    family = ["-6"] if snapshot.FORWARD_IPV6 in network["sysctls"] else []
+    host.run("ip", *family, "-batch", "-", stdin="\n".join(network["commands"]) + "\n")
     if network["nftables"]:
-        host.run("nft", "-f", "-", stdin=network["nftables"])
+        indexes = {link["ifname"]: str(link["ifindex"]) for link in host.ip("link")}
+        rules = snapshot.LINK_INDEX.sub(lambda name: indexes[name[0]], network["nftables"])
+        host.run("nft", "-f", "-", stdin=rules)
 
 
 def kill(pid: int) -> None:
@@ -80,7 +83,8 @@ def add_namespace(host: Host, stack: ExitStack) -> None:
     stack.callback(run, "ip", "netns", "delete", host.namespace)
     with host.entered():
         # As in the lab. Router solicitations would be background traffic.
-        Path("/proc/sys/net/ipv6/conf/default/disable_ipv6").write_text("1")
+        for name, value in ("disable_ipv6", 1), ("accept_ra", 0), ("accept_dad", 0):
+            Path("/proc/sys/net/ipv6/conf/default", name).write_text(str(value))
 
 
 def connect(host: Host, device: str, other: Host) -> None:

@@ -1,7 +1,7 @@
 """Copies the forwarding state of a lab's nodes and pods, as input for `ip`, `nft` and OVS.
 
 The copy has no daemons' state and nothing that belongs to the userspace datapath, so `replay` can
-load it on the kernel datapath. It covers IPv4.
+load it on the kernel datapath. It covers one IP family.
 """
 
 import json
@@ -13,6 +13,10 @@ from .hosts import UPLINK, Host, Pod
 
 # The lab's filter, which hides from the kernel what the userspace datapath receives.
 LAB_TABLE = "table netdev lab"
+# The fast path refers to a link by its index. A snapshot has the link's name in that place.
+LINK_INDEX = re.compile(r"(?<=meta protocol mod 1 seed 0x0 offset )\S+")
+FORWARD_IPV6 = "net/ipv6/conf/all/forwarding"
+ENABLE_IPV6 = {"net/ipv6/conf/all/disable_ipv6": "0"}
 OFCTL = "ovs-ofctl", "-O", "OpenFlow15", "--no-names"
 
 
@@ -45,7 +49,7 @@ class Node(Switch):
     pod_port: str
 
 
-def link_commands(links: list[Any]) -> list[str]:
+def link_commands(links: list[Any], is_ipv6: bool = False) -> list[str]:
     """From the output of `ip -json address`."""
     commands = []
     for link in links:
@@ -55,9 +59,10 @@ def link_commands(links: list[Any]) -> list[str]:
         elif "UP" in link["flags"]:
             commands.append(f"link set {name} address {link['address']} mtu {link['mtu']} up")
             for address in link["addr_info"]:
-                if address["family"] == "inet":
+                if address["family"] == ("inet6" if is_ipv6 else "inet"):
                     prefix = f"{address['local']}/{address['prefixlen']}"
-                    commands.append(f"address add {prefix} dev {name}")
+                    verb, flag = ("replace", " nodad") if is_ipv6 else ("add", "")
+                    commands.append(f"address {verb} {prefix} dev {name}{flag}")
     return commands
 
 
@@ -84,19 +89,28 @@ def sysctls(host: Host) -> dict[str, str]:
         return {str(file.relative_to(root)): file.read_text() for file in files}
 
 
-def network(host: Host) -> Network:
-    commands = link_commands(host.ip("address"))
-    commands += route_commands(host.run("ip", "-4", "route", "show", "table", "all"))
-    commands += rule_commands(host.run("ip", "-4", "-details", "rule"))
-    for entry in host.ip("-4", "neighbor", "show", "nud", "permanent"):
+def network(host: Host, is_ipv6: bool = False) -> Network:
+    family = "-6" if is_ipv6 else "-4"
+    commands = link_commands(host.ip("address"), is_ipv6)
+    commands += route_commands(host.run("ip", family, "route", "show", "table", "all"))
+    commands += rule_commands(host.run("ip", family, "-details", "rule"))
+    # Only ovn-controller can answer IPv6 neighbor solicitations, so all known neighbors are kept.
+    neighbors = host.ip(family, "neighbor", "show", *([] if is_ipv6 else ["nud", "permanent"]))
+    for entry in (entry for entry in neighbors if "lladdr" in entry):
         commands.append(f"neighbor add {entry['dst']} lladdr {entry['lladdr']} dev {entry['dev']}")
     tables = host.run("nft", "list", "tables").splitlines()
     nftables = "".join(host.run("nft", f"list {table}") for table in tables if table != LAB_TABLE)
     # Such a table would end with the nft that loads it.
     nftables = nftables.replace("flags owner", "")
     # nft does not list this match of the fast path.
-    nftables = re.sub(r"ip daddr .* pkttype host", r"ether type ip \g<0>", nftables)
-    return {"commands": commands, "sysctls": sysctls(host), "nftables": nftables}
+    nftables = re.sub(r"(ip6?) daddr .* pkttype host", r"ether type \1 \g<0>", nftables)
+    names = {link["ifindex"]: link["ifname"] for link in host.ip("link")}
+    nftables = LINK_INDEX.sub(lambda index: names[int(index[0])], nftables)
+    values = sysctls(host)
+    if is_ipv6:
+        with host.entered():
+            values = ENABLE_IPV6 | {FORWARD_IPV6: Path("/proc/sys", FORWARD_IPV6).read_text()}
+    return {"commands": commands, "sysctls": values, "nftables": nftables}
 
 
 def port_arguments(bridge: str, interface: dict[str, Any]) -> list[str]:
