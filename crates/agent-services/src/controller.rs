@@ -285,7 +285,8 @@ impl Controller {
         let transaction =
             self.read(|replica| management_port::update(replica, networks, untracked))?;
         if !transaction.is_empty() {
-            self.transact(&transaction).await?;
+            self.transact(&transaction.comment("noverlay: management port"))
+                .await?;
         }
         Ok(())
     }

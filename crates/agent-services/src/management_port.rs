@@ -71,7 +71,7 @@ pub(crate) fn update(
             }
         }
     }
-    let start = Transaction::new(ovn::north::DATABASE).comment("noverlay: management port");
+    let start = Transaction::new(ovn::north::DATABASE);
     Ok(rows::diff(existing, wanted).fold(start, Transaction::push))
 }
 

@@ -388,7 +388,10 @@ fn the_overlay_cni_has_no_privileged_container_and_hides_the_kubelet_credentials
         let container = &workload(&objects, name)["template"]["spec"]["containers"][0];
         container["securityContext"]["capabilities"]["add"].clone()
     };
-    assert_eq!(capabilities("node-agent"), json!(["NET_ADMIN", "NET_RAW"]));
+    assert_eq!(
+        capabilities("node-agent"),
+        json!(["BPF", "NET_ADMIN", "NET_RAW"])
+    );
     for name in [
         "cluster-manager",
         "node-agent",

@@ -295,7 +295,11 @@ fn what_is_planned_is_taken_by_nft_and_shown_as_it_is_spelled() {
     in_namespace(|| async {
         for outbound_snat in [true, false, true] {
             let wanted = planned(outbound_snat);
-            assert_eq!(wanted.chains.len(), 4, "{wanted:?}");
+            assert_eq!(
+                wanted.chains.len(),
+                4 + usize::from(outbound_snat),
+                "{wanted:?}"
+            );
             assert!(apply(&wanted).await);
             let shown = nft_command("list table inet ovn-kubernetes");
             assert!(!apply(&wanted).await, "{shown}");

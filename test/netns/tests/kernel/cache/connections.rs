@@ -63,6 +63,14 @@ fn all_cores_learn_and_forward_at_once() {
         let cores =
             Vec::from_iter((0..CpuSet::count()).filter(|core| allowed.is_set(*core).unwrap()));
         let flows = Vec::from_iter(paths().map(|path| node.tcp(path)));
+        // TCP would hide a packet that another connection's entry had misdirected.
+        for host in [CLIENT, NEAR, OUTSIDE] {
+            let [v4, v6] = [false, true].map(|is_ipv6| address(host, is_ipv6));
+            let rules = format!(
+                "meta l4proto != tcp accept; ip daddr {v4} accept; ip6 daddr {v6} accept; counter"
+            );
+            node.shell(host, &format!("nft 'table inet t {{ chain c {{ type filter hook prerouting priority 0; {rules}; }}; }}'"));
+        }
         let hits = node.hits(|| {
             std::thread::scope(|scope| {
                 for (number, ends) in flows.iter().enumerate() {
@@ -80,10 +88,11 @@ fn all_cores_learn_and_forward_at_once() {
                 }
             });
         });
-        // TCP would hide a packet that another connection's entry had misdirected.
-        let counters = "nstat -asz TcpOutRsts TcpInErrs IpInAddrErrors Ip6InAddrErrors | awk '/^[TI]/ { sum += $2 } END { print sum }'";
         for host in [CLIENT, NEAR, OUTSIDE] {
-            assert_eq!(node.shell(host, counters).trim(), "0");
+            let strays = node.shell(host, "nft list table inet t");
+            assert!(strays.contains("packets 0 "), "{strays}");
+            let errors = node.shell(host, "nstat -asz TcpOutRsts TcpInErrs | awk '/^Tcp/ && $2'");
+            assert_eq!(errors, "");
         }
         assert!(hits > 6 * 200 * 20, "{hits}");
     });
