@@ -25,7 +25,7 @@ def host_choice(lab: Lab) -> None:
         return
     serve(second := replace(lab.pod, name="p8085"), 8085)
     endpoints = [Endpoint(lab.pod), Endpoint(second, 8085), Endpoint(lab.other_pod)]
-    create(lab, service := Service(47, endpoints))
+    create(lab, service := Service(69, endpoints))
     for family, ip in enumerate(service.node_port.addresses):
         answers = {lab.outside.ask(ip, service.node_port.port) for _ in range(80)}
         local = {f"{peer.name} {JOIN[family]}" for peer in (lab.pod, second)}
@@ -41,7 +41,7 @@ def host_choice(lab: Lab) -> None:
     # The management port must track such a port again, because it balances this Service.
     lab.check("the stateless ACLs", _stateless_clients(lab), True)
     serve(high := replace(lab.pod, name="high"), HIGH_PORT)
-    create(lab, Service(47, [Endpoint(high, HIGH_PORT)], external="Local"))
+    create(lab, Service(69, [Endpoint(high, HIGH_PORT)], external="Local"))
     expect(lab, lab.outside, service.node_port, sees(high, lab.outside))
     lab.kubectl(f"delete service {service.name}")
     lab.eventually("the stateless ACLs return", partial(_stateless_clients, lab), True)

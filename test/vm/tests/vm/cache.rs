@@ -74,7 +74,7 @@ fn a_vlan_on_a_bond_stays_cached_through_a_failover() {
                 shell(&format!(
                 "sysctl -q net.ipv4.ip_forward=1; ip address add 10.0.0.1/24 dev pod
                  ip -n {pod} route add default via 10.0.0.1
-                 ip link add bond0 up type bond mode active-backup; ip -n {other} link add br0 up type bridge
+                 ip link add bond0 up type bond mode active-backup; ip -n {other} link add br0 address 02:00:00:00:00:02 up type bridge
                  for n in 1 2; do
                      ip link add nic$n type veth peer port$n netns {other}
                      ip link set nic$n master bond0; ip -n {other} link set port$n up master br0
