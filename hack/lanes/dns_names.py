@@ -144,6 +144,10 @@ def _a_node_local_cache_counts(check: Checker, service: Pair) -> None:
         host.require(service[0] not in annotations, f"{node} claims a cluster IP: {annotations}")
     finally:
         site.shell(node, f"kill {process.strip()}; ip link delete cache")
+    # OVN processes the node's changed addresses first, and a DNS answer waits only so long for it.
+    script = f"ovn-nbctl get Address_Set {RESOLVER_SET} addresses | grep -v {NODE_LOCAL}"
+    host.until("the cache's removal", partial(site.shell, node, script), check.patience)
+    site.shell(node, "ovn-nbctl --timeout=120 --wait=hv sync")
 
 
 def _rename(check: Checker, names: dict[str, list[str]]) -> None:
