@@ -3,6 +3,8 @@
 //! Changes that arrive during a transaction form the next batch, so there is no debounce timer. All Services are compared again
 //! if the node's networks change, another client edits the rows, or a write fails.
 
+mod sync;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +17,7 @@ use agent_core::reuse::Reuse;
 use agent_core::transact::{TransactionFailed, transact};
 use model::ObjectKey;
 use ovsdb::{AccessError, Changes, Client, MonitorTable, Replica, Transaction, Uuid};
-use plan_services::{Claims, Cluster, HostPlan, OnHost, Plan, host_ports};
+use plan_services::{Claims, Cluster};
 use pod_network::Networks;
 use reconcile::Backoff;
 use telemetry::{Chain, WarnOnce};
@@ -29,15 +31,10 @@ use crate::ingress::Ingress;
 use crate::management_port::{self, Untracked};
 use crate::metrics::Metrics;
 use crate::node::{NodeReceiver, NodeState, Underlay, UnderlayReceiver};
-use crate::north::{Batch, LOAD_BALANCER, ServiceId};
+use crate::north::LOAD_BALANCER;
 use crate::problems::Problems;
 use crate::stale::NewVips;
-use crate::{acls, groups, host_port_guard, meters, node_ports, north, unrestricted};
-
-/// The number of changed rows that ends a transaction. It bounds memory, while each transaction costs ovn-northd a run.
-const BATCH_ROWS: usize = 1000;
-/// The same for the backends in those rows.
-const BATCH_BACKENDS: usize = 100_000;
+use crate::{acls, groups, meters, node_ports, north, unrestricted};
 
 /// The Northbound tables that the component reads.
 pub(crate) fn monitor() -> Vec<MonitorTable> {
@@ -302,10 +299,6 @@ impl Controller {
         Ok(())
     }
 
-    fn batch(&self) -> Batch {
-        Batch::new(self.north.schema().as_deref())
-    }
-
     fn read<T>(&self, read: impl FnOnce(&Replica) -> Result<T, AccessError>) -> Result<T, Error> {
         Ok(self.north.with_replica(read).ok_or(Error::NotConnected)??)
     }
@@ -346,143 +339,6 @@ impl Controller {
         }
         self.is_attached = attachment.is_complete;
         Ok(!attachment.transaction.is_empty())
-    }
-
-    async fn sync_all(&mut self, networks: &Networks) -> Result<(), Error> {
-        self.caches.watch_pods(networks);
-        let mut keys = self.caches.take_all();
-        keys.insert(host_ports::key());
-        self.dependents = [host_ports::key()].into();
-        let known = keys.iter().map(ServiceId::new);
-        let known = known.chain([management_port::owner()]).collect();
-        let mut batch = Batch::default();
-        self.read(|replica| batch.delete_others(replica, &known))?;
-        self.commit(batch).await?;
-        // Services that were deleted in the meantime still have state here.
-        keys.extend(self.ingress.services());
-        keys.extend(self.problems.services());
-        keys.extend(self.health.services());
-        self.claims = Claims::default();
-        self.held.clear();
-        self.sync(keys, networks).await
-    }
-
-    async fn sync(
-        &mut self,
-        mut keys: BTreeSet<ObjectKey>,
-        networks: &Networks,
-    ) -> Result<(), Error> {
-        let revision = self.claims.revision();
-        let mut rivals = BTreeSet::new();
-        self.caches.services.with(|services| {
-            for key in &keys {
-                let service = services.get(key).map(|entry| &entry.value);
-                rivals.extend(self.claims.update(key, service, networks));
-            }
-        });
-        keys.extend(rivals);
-        if revision != self.claims.revision() {
-            keys.extend(self.dependents.iter().cloned());
-        }
-        let mut batch = self.batch();
-        let owner = host_ports::key();
-        if keys.remove(&owner)
-            && let Some(network) = networks.default_network()
-        {
-            let rows = host_ports::plan(
-                (networks, network),
-                (&self.claims, &self.cluster, &self.node_ports.ports),
-            );
-            self.read(|replica| {
-                batch.set(
-                    replica,
-                    (&owner, networks),
-                    &[(vec![&network.network], &rows)],
-                )
-            })?;
-            self.commit(batch).await?;
-            batch = self.batch();
-            let guard = host_port_guard::elements(networks, &self.cluster, &self.node_ports.ports);
-            self.ingress.set_guard(guard);
-        }
-        let mut hosts = Vec::new();
-        for key in keys {
-            if let Some((host, on_host)) = self.plan(&key, networks, &mut batch)? {
-                self.on_client_ports.remove(&key);
-                self.on_client_ports
-                    .extend(on_host.needs_client_ports.then(|| key.clone()));
-                self.health.update(&key, host.health_check);
-                self.held.remove(&key);
-                hosts.push((key, host, on_host));
-            } else {
-                self.held.insert(key);
-            }
-            if batch.touched.len() >= BATCH_ROWS || batch.backends >= BATCH_BACKENDS {
-                self.commit(batch).await?;
-                batch = self.batch();
-            }
-        }
-        self.ingress.update(hosts, self.held.is_empty());
-        self.commit(batch).await
-    }
-
-    /// Adds a Service's rows to `batch`. Returns `None`, and changes nothing, if its network or pods are not known yet.
-    fn plan(
-        &mut self,
-        key: &ObjectKey,
-        networks: &Networks,
-        batch: &mut Batch,
-    ) -> Result<Option<(HostPlan, OnHost)>, Error> {
-        self.dependents.remove(key);
-        let Some(entry) = self.caches.services.get(key) else {
-            self.read(|replica| batch.remove(replica, key))?;
-            self.problems.update(key, "", BTreeSet::new());
-            return Ok(Some(Default::default()));
-        };
-        let network = networks.built.get(&networks.primary_of(&key.namespace));
-        let Some(network) = network.filter(|_| self.caches.knows_pods(&key.namespace)) else {
-            return Ok(None);
-        };
-        let planned = self.caches.plan(
-            (key, &entry.value),
-            (networks, network),
-            (&self.claims, &self.cluster, &self.node_ports.ports),
-            self.host_chooses,
-        );
-        let Plan {
-            load_balancers,
-            host,
-            pod_filter,
-            problems,
-        } = planned.plan;
-        let mut filters = vec![(network, &pod_filter)];
-        let mut rows = vec![(vec![&network.network], &*load_balancers)];
-        if let Some(others) = &planned.other_networks {
-            self.dependents.insert(key.clone());
-            for (name, filter) in &others.pod_filters {
-                filters.extend(networks.built.get(name).map(|built| (built, filter)));
-            }
-            for (shared, names) in &others.load_balancers {
-                let members = names.iter().filter_map(|name| networks.built.get(name));
-                rows.push((members.map(|built| &built.network).collect(), shared));
-            }
-        }
-        self.read(|replica| batch.set_acls(replica, (key, networks), &filters))?;
-        self.read(|replica| batch.set(replica, (key, networks), &rows))?;
-        self.problems.update(key, &entry.uid, problems);
-        Ok(Some((host, planned.on_host)))
-    }
-
-    async fn commit(&mut self, mut batch: Batch) -> Result<(), Error> {
-        let Some(transaction) = batch.take_transaction() else {
-            return Ok(());
-        };
-        self.transact(&transaction).await?;
-        self.written.append(&mut batch.touched);
-        if batch.changes_udp || !batch.new_udp.is_empty() {
-            drop(self.new_vips.send(batch.new_udp));
-        }
-        Ok(())
     }
 
     async fn transact(&mut self, transaction: &Transaction) -> Result<(), Error> {

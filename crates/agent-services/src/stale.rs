@@ -1,7 +1,7 @@
 //! Flushes the conntrack entries of UDP clients that sent to a VIP before it had a backend.
 //!
 //! Such an entry has no DNAT, and never expires while the client keeps sending. ovn-controller itself flushes the entries of
-//! removed backends (`options:ct_flush`), and the connection cache is told when it has done so.
+//! removed backends (`options:ct_flush`), and `note_flush` then makes the connection cache forget them.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

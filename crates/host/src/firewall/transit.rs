@@ -47,7 +47,7 @@ pub async fn chain_for_forwarded() -> Result<Option<String>, NftError> {
     chain_at(Firewall::without_tables().await?, &HOOKS).await
 }
 
-/// Like [`chain_for_forwarded`], but also names a chain that filters the host's own traffic, or a device's.
+/// Names a chain of the host's own firewall: one that filters forwarded packets, the host's own traffic or a device's.
 ///
 /// # Errors
 /// If nft cannot list the chains.
