@@ -227,7 +227,9 @@ class Checker:
             host.require(hits >= self.streams, f"{node} has {hits} hits of {self.streams} streams")
 
         for node in NODES:
-            is_done = partial(has_grown, node, site.metric(node, HITS))
+            # The event may have ended the node-agent, which its kubelet starts again later.
+            first = host.until("the node-agent", partial(site.metric, node, HITS), self.patience)
+            is_done = partial(has_grown, node, first)
             host.until("the connection cache", is_done, self.patience)
 
     @contextmanager
