@@ -70,7 +70,9 @@ def _recreate(check: Checker, objects: Sequence[Object], table: str) -> None:
 
 
 def _own(site: Site, kinds: Sequence[str]) -> list[Object]:
-    return site.get(f"{','.join(kind for kind in kinds if kind in site.kinds)} -A -l lane")
+    """Without the EndpointSlices of Kubernetes' controller, which copies the Services' labels."""
+    found = site.get(f"{','.join(kind for kind in kinds if kind in site.kinds)} -A -l lane")
+    return [item for item in found if not item["metadata"].get("ownerReferences")]
 
 
 def _network_and_pods(check: Checker) -> None:
