@@ -174,11 +174,14 @@ def restarts(check: Checker) -> None:
 def new_policies(check: Checker) -> None:
     drawn = [item for item in check.candidates if item.case.port > 8083]
     fabric = [item for item in check.candidates if item.case.port == VXLAN]
+    # The guards treat these addresses differently, because they are inside the pods' ranges.
+    inside = [item for item in fabric if item.case.entry.startswith("management")]
+    exempt = [item for item in inside if item.case.client == "open.none"]
     for generation, label in ((1, "=true"), (0, "-")):
         check.site.apply(check.population.policies(generation))
         check.site.kubectl(f"label namespace open {SPEAKER_LABEL}{label}")
         items = check.random.sample(drawn, 200) + check.random.sample(fabric, 50)
-        check.packets("a change of all policies", items)
+        check.packets("a change of all policies", items + exempt)
 
 
 def mistakes(check: Checker) -> None:

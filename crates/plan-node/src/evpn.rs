@@ -67,6 +67,8 @@ pub struct Site {
     pub masquerade: Vec<Prefix>,
     /// The IPv4 sources that pods can have: their own, and node addresses that are no VTEPs.
     pub pod_sources: BTreeSet<Prefix>,
+    /// The IPv6 ranges of the pods that the underlay routes to this node.
+    pub ipv6_pods: BTreeSet<Prefix>,
 }
 
 impl Site {
@@ -109,7 +111,12 @@ impl Site {
                 view.name().is_default() || view.share.network.advertised.default_vrf
             });
             let pods = routed.flat_map(|view| view.share.network.prefixes());
-            let sources = pods.chain(node.node_addresses.iter().copied().map(Prefix::host));
+            let (ipv6, pods): (Vec<_>, Vec<_>) =
+                pods.partition(|range| range.family() == model::Family::V6);
+            site.ipv6_pods.extend(ipv6);
+            let sources = pods
+                .into_iter()
+                .chain(node.node_addresses.iter().copied().map(Prefix::host));
             let vteps = BTreeSet::from_iter(settings.values().flat_map(|evpn| &evpn.cidrs));
             site.pod_sources.extend(sources.filter(|source| {
                 source.family() == model::Family::V4

@@ -66,6 +66,9 @@ fn packets(site: &Site) -> Vec<BaseChain> {
     }
     // A node whose agent is stopped or outdated lacks the ACLs.
     input.push(format!("{vxlan} ip saddr @pods drop"));
+    // The ACLs also admit the management addresses, which are inside the pods' ranges.
+    let ipv6 = site.ipv6_pods.iter();
+    input.extend(ipv6.map(|range| format!("{vxlan} ip6 saddr {range} drop")));
     // A Service's endpoint can be a VTEP.
     let balanced = site
         .masquerade
