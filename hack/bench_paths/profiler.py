@@ -1,7 +1,6 @@
 """Samples the instruction pointer with a timer of the kernel."""
 
 import bisect
-import functools
 import mmap
 import os
 import struct
@@ -14,11 +13,6 @@ from bench_pods.system import BenchError, libc
 PERF_EVENT_OPEN, SOFTWARE, SAMPLE, DATA_HEAD = 298, 1, 9, 1024
 # One period could resonate with the traffic loop.
 PERIODS = 20_011, 21_247, 23_459, 26_693, 29_153
-
-
-@functools.cache
-def _symbols() -> list[str]:
-    return sorted(Path("/proc/kallsyms").read_text().splitlines())
 
 
 def _sample(work: Callable[[], object], period: int) -> Counter[int]:
@@ -42,9 +36,11 @@ def _sample(work: Callable[[], object], period: int) -> Counter[int]:
 def shares(work: Callable[[], object]) -> dict[str, float]:
     """Each kernel function's share of the work. A module's name follows in brackets."""
     addresses = sum((_sample(work, period) for period in PERIODS), Counter[int]())
+    # Each cluster loads its own modules and BPF programs.
+    symbols = sorted(Path("/proc/kallsyms").read_text().splitlines())
     functions = Counter[str]()
     for address, hits in addresses.items():
-        line = _symbols()[bisect.bisect(_symbols(), f"{address + 1:016x}") - 1]
+        line = symbols[bisect.bisect(symbols, f"{address + 1:016x}") - 1]
         functions[" ".join(line.split()[2:]) if address >= 1 << 63 else "user space"] += hits
     total = functions.total()
     return {name: hits / total for name, hits in functions.most_common()}
