@@ -6,6 +6,7 @@ use std::sync::Arc;
 use aya::programs::tc::{SchedClassifierLink, TcAttachOptions};
 use aya::programs::{LinkOrder, SchedClassifier, TcAttachType};
 use aya::{Ebpf, EbpfLoader};
+use caps::{CapSet, Capability};
 
 use crate::error::Error;
 use crate::table::Table;
@@ -67,6 +68,11 @@ impl Cache {
         // Reading the programs of others needs more capabilities than loading does.
         if error.is_some_and(|error| !matches!(error, Error::NotPermitted)) {
             return Err(Error::OldKernel);
+        }
+        // A kernel that allows unprivileged BPF would only call the maps invalid.
+        let has = |capability| caps::has_cap(None, CapSet::Effective, capability).unwrap_or(true);
+        if !has(Capability::CAP_BPF) && !has(Capability::CAP_SYS_ADMIN) {
+            return Err(Error::NotPermitted);
         }
         // The programs use no kernel types, whose description would take several megabytes.
         let loaded = EbpfLoader::new().btf(None).load(OBJECT);
