@@ -224,7 +224,9 @@ class Checker:
 
         def has_grown(node: str, first: int) -> None:
             hits = site.metric(node, HITS) - first
-            host.require(hits >= self.streams, f"{node} has {hits} hits of {self.streams} streams")
+            if hits < self.streams:
+                state = site.noverlay(f"status {node}")["nodes"][0].get("connectionCache")
+                raise host.Failure(f"{node} has {hits} hits of {self.streams} streams: {state}")
 
         for node in NODES:
             # The event may have ended the node-agent, which its kubelet starts again later.

@@ -234,6 +234,8 @@ class Lab(Site):
             Path(self.probes, "kustomization.yaml").write_text(json.dumps(content))
             self.kubectl(f"apply --server-side --force-conflicts -k {self.probes}")
         self._publish_configuration()
+        for node in NODES:
+            self._daemons("renew", node, ["node-agent"])
         self.restart(dict.fromkeys(NODES, ("noverlay",)))
         # The changelog's last step: any new pod starts the plugin's restorer.
         for node in () if self.is_adopted else NODES:

@@ -278,8 +278,8 @@ enum Cmd {
         after_help = "Examples:\n  hack/lab daemon stop n1 bgpd\n  hack/lab daemon start n1 bgpd"
     )]
     Daemon {
-        /// stop sends SIGKILL, end SIGTERM, freeze SIGSTOP and thaw SIGCONT.
-        #[arg(value_parser = ["stop", "end", "start", "freeze", "thaw"])]
+        /// stop sends SIGKILL, end SIGTERM, freeze SIGSTOP and thaw SIGCONT. renew makes an agent's next start use the current pod template.
+        #[arg(value_parser = ["stop", "end", "start", "freeze", "thaw", "renew"])]
         action: String,
         /// A node's name, or underlay for the control plane.
         node: String,
@@ -621,6 +621,7 @@ fn tend(lab: &Lab, action: &str, node: &str, daemon: &str) -> Result<()> {
         "end" => process::stop(lab, node, daemon, Signal::SIGTERM),
         "freeze" => process::send(&record, Signal::SIGSTOP),
         "thaw" => process::send(&record, Signal::SIGCONT),
+        "renew" => daemons::renew(lab, node, daemon),
         _ if record.alive() => bail!("{daemon} on {node} is already running"),
         _ => process::start(lab, record.start, record.restarts).map(drop),
     }

@@ -398,10 +398,8 @@ fn start(lab: &Lab, spec: &Spec<'_>) -> Result<()> {
         return Ok(());
     }
     let dir = lab.node_dir(spec.node);
-    let container = container(lab, spec)
-        .with_context(|| format!("container of {} {}", spec.kind, spec.program))?;
-    let file = dir.join(spec.name).join("container.json");
-    std::fs::write(&file, serde_json::to_string_pretty(&container)?)?;
+    write_config(lab, spec)?;
+    let file = write_container(lab, spec)?;
     let argv = [
         text(&own_program()?),
         "--name".to_owned(),
@@ -420,6 +418,28 @@ fn start(lab: &Lab, spec: &Spec<'_>) -> Result<()> {
     process::start(lab, start, 0).map(drop)
 }
 
+/// Makes an agent's next start use the pod template that the API server has now, as a rollout does.
+pub(crate) fn renew(lab: &Lab, node: &str, name: &str) -> Result<()> {
+    let all = lab.nodes.iter().flat_map(agents);
+    let mut found = all.filter(|spec| (spec.node, spec.name) == (node, name));
+    let spec = found.next();
+    let spec = spec.with_context(|| {
+        format!("{name} on {node}: only node-agent and frr-agent can be renewed")
+    })?;
+    write_container(lab, &spec).map(drop)
+}
+
+fn write_container(lab: &Lab, spec: &Spec<'_>) -> Result<PathBuf> {
+    let container = container(lab, spec)
+        .with_context(|| format!("container of {} {}", spec.kind, spec.program))?;
+    let file = lab
+        .node_dir(spec.node)
+        .join(spec.name)
+        .join("container.json");
+    std::fs::write(&file, serde_json::to_string_pretty(&container)?)?;
+    Ok(file)
+}
+
 /// The container of a daemon, by the object that the API server holds.
 fn container(lab: &Lab, spec: &Spec<'_>) -> Result<Container> {
     let (kind, name) = (spec.kind, spec.program);
@@ -435,7 +455,7 @@ fn container(lab: &Lab, spec: &Spec<'_>) -> Result<Container> {
             ("spec.nodeName", spec.node.to_owned()),
             ("metadata.name", spec.name.to_owned()),
         ]),
-        config: write_config(lab, spec)?,
+        config: config_dir(lab, spec),
         account: account(lab, user.context("no serviceAccountName")?),
         host: host(lab, spec.node),
         server: (lab.values.api_address().to_string(), PORT),
@@ -514,7 +534,7 @@ pub(crate) fn become_container(file: &Path) -> Result<()> {
 
 /// Writes the configuration file and gives its folder, which stands for the ConfigMap.
 fn write_config(lab: &Lab, spec: &Spec<'_>) -> Result<PathBuf> {
-    let folder = lab.node_dir(spec.node).join(spec.name).join("config");
+    let folder = config_dir(lab, spec);
     std::fs::create_dir_all(&folder)?;
     let content = common_config(lab, spec.node)? + &own_section(lab, spec, &folder)?;
     if lab.outward.pod_network {
@@ -522,6 +542,10 @@ fn write_config(lab: &Lab, spec: &Spec<'_>) -> Result<PathBuf> {
     }
     write_whole(&folder.join("noverlay.conf"), &content)?;
     Ok(folder)
+}
+
+fn config_dir(lab: &Lab, spec: &Spec<'_>) -> PathBuf {
+    lab.node_dir(spec.node).join(spec.name).join("config")
 }
 
 /// The part of the file that all daemons of a node have.
