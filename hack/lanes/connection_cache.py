@@ -8,7 +8,9 @@ from .checks import Checker
 from .population import NODES
 from .site import Site
 
-FIREWALL = "table inet own { chain forward { type filter hook forward priority 0; counter; }; }"
+# OVN takes bit 0 of a ct mark for a denial.
+MARK = "ct state new ct mark 0 ct mark set 1"
+FIREWALL = f"table inet own {{ chain forward {{ type filter hook forward priority 0; {MARK}; }}; }}"
 LIBERAL = "cat /proc/sys/net/netfilter/nf_conntrack_tcp_be_liberal"
 
 
@@ -30,6 +32,9 @@ def fast_path(check: Checker) -> None:
                 site.shell(node, f"nft '{command}'")
             is_right = partial(_is_used, site, command != FIREWALL)
             host.until("the fast path", is_right, check.patience)
+            if command == FIREWALL:
+                outbound = [item for item in check.sample() if item.server == "outside"]
+                check.packets("a firewall that marks connections", outbound)
         check.streams_are_cached()
         for node in NODES:
             site.kill_agent(node)

@@ -274,7 +274,9 @@ impl Controller {
         networks: &Networks,
         has_bypass: bool,
     ) -> Result<(), Error> {
-        let untracked = match (has_bypass, self.on_client_ports.is_empty()) {
+        // The host's own rules may set ct marks, which OVN would take for its own in a reply that it does not track.
+        let spares_clients = self.host_chooses && self.on_client_ports.is_empty();
+        let untracked = match (has_bypass, spares_clients) {
             (false, _) => Untracked::Nothing,
             (true, false) => Untracked::Chosen,
             (true, true) => Untracked::Clients,

@@ -97,8 +97,10 @@ impl Rules {
         ]);
         let restrict =
             format!("ct direction original {key} @restricted-{v} {source} != @sources-{v} drop");
+        // OVN reads the host's ct mark in replies that it does not track itself, and takes bit 0 for a denial.
+        let pods = model::names::management_device(0);
         let mark = format!(
-            "ct direction original meta mark set {key} map @marks-{v} ct mark set meta mark"
+            "ct direction original meta mark set {key} map @marks-{v} iifname != \"{pods}\" ct mark set meta mark"
         );
         let clients = routing.clients.iter().filter(|(c, _)| c.family() == family);
         self.filter.extend(clients.map(|(client, through_host)| {
