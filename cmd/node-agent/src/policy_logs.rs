@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use agent_core::{Context, events};
-use agent_policy::RECORDS_DROPPED;
+use agent_policy::{METER_PREFIX, RECORDS_DROPPED};
 use anyhow::Context as _;
 use host::BridgeControl;
 use model::ObjectKey;
@@ -162,7 +162,8 @@ fn rules(replica: &Replica) -> Rules {
     let mut shared = BTreeMap::<String, BTreeSet<String>>::new();
     for (uuid, row) in replica.table("ACL").into_iter().flatten() {
         let text = |column| row.get::<Vec<String>>(column).ok()?.pop();
-        let Some((name, meter)) = text("name").zip(text("meter")) else {
+        let meter = text("meter").filter(|meter| meter.starts_with(METER_PREFIX));
+        let Some((name, meter)) = text("name").zip(meter) else {
             continue;
         };
         if row

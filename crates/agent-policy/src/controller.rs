@@ -99,7 +99,7 @@ impl Controller {
             wake,
             dns: Arc::default(),
             requests,
-            planner: Planner::default().with_turns(TURN),
+            planner: Planner::default().with_turns(TURN).with_shared_rules(),
             has_probe_sources: false,
             subnets,
             has_planned: false,

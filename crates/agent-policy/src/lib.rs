@@ -27,6 +27,7 @@ pub use admission::{AdmitError, Policies};
 pub use compat::*;
 pub use dns::LocalResolvers;
 pub use north::meter::{LOG_METER, SHARED_LOG_METER};
+pub use plan_policy::logging::METER_PREFIX;
 pub use removal::remove_rows;
 pub use subnets::{Subnets, Unbuilt};
 

@@ -5,6 +5,7 @@
 pub(crate) mod diff;
 mod hold;
 pub(crate) mod meter;
+mod shared;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -231,9 +232,13 @@ impl Tracker {
     /// Makes the next pass read all rows again, and compare every existing or planned one.
     pub(crate) fn invalidate_all(&mut self, planner: &Planner) {
         self.generation = None;
-        self.groups
-            .dirty
-            .extend(planner.port_groups().keys().cloned());
+        self.groups.dirty.extend(
+            planner
+                .port_groups()
+                .keys()
+                .chain(planner.shared_rules())
+                .cloned(),
+        );
         self.sets
             .dirty
             .extend(planner.address_sets().keys().cloned());
@@ -295,8 +300,33 @@ impl Tracker {
         for name in unchanged {
             self.addresses.remove(&name);
         }
+        self.diff_groups(transaction, replica, planner)
+    }
+
+    fn diff_groups(
+        &mut self,
+        mut transaction: Transaction,
+        replica: &Replica,
+        planner: &Planner,
+    ) -> Result<Transaction, AccessError> {
         for name in &self.groups.dirty {
             let actual = self.groups.row(replica.table(PORT_GROUP)?, name);
+            let rule = planner.shared_rule(name);
+            if rule.is_some() || actual.is_some_and(|(_, row)| shared::is_marked(row)) {
+                let waits = |port: &Uuid| {
+                    let pod = self.ports.get(port).and_then(Option::as_ref);
+                    pod.is_some_and(|pod| {
+                        self.holds(&pod.namespace) || planner.unfinished().contains(&pod.namespace)
+                    })
+                };
+                let is_final;
+                (transaction, is_final) =
+                    shared::write(transaction, (name, rule.as_ref()), actual, replica, waits)?;
+                self.groups
+                    .postponed
+                    .extend((!is_final).then(|| name.clone()));
+                continue;
+            }
             let desired = planner.port_groups().get(name);
             let policy = hold::policy_of(desired, actual.map(|(_, row)| row));
             if policy.is_some_and(|key| self.holds(&key.namespace) || planner.is_unfinished(&key)) {

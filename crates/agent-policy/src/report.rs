@@ -76,7 +76,10 @@ impl Reporter {
             self.problems.insert(key.clone(), current);
         }
         for (gauge, count) in [
-            (&self.port_groups, planner.port_groups().len()),
+            (
+                &self.port_groups,
+                planner.port_groups().len() + planner.shared_rules().count(),
+            ),
             (&self.address_sets, planner.address_sets().len()),
             (&self.remote_pods, inputs.remote_pods()),
             (&self.invalid, self.problems.len()),

@@ -3,7 +3,7 @@
 //! In: policies, pods, namespaces and the node's switch ports, one change at a time. Out: the desired rows, and the names
 //! of those that changed.
 //! Invariant: after any sequence of changes, the rows equal those of a new [`Planner`] with the same inputs, unless a
-//! namespace exceeds its budget.
+//! namespace or the node exceeds its budget.
 //! Not here: decoding objects and writing rows (`agent-policy`).
 //!
 //! ```text
@@ -11,6 +11,7 @@
 //!                                         1001 allow   rules, kubelet probes, hairpin, neighbor discovery
 //!                                         1000 drop    all other IP traffic in each isolated direction
 //!   peer selector of such a policy  --> one address set per network and family, shared by equal selectors
+//!   rule with such a selector       --> optionally, one port group for the equal rules of several policies
 //! ```
 //!
 //! `tiers.rs` has the order of all ACLs.
@@ -34,6 +35,7 @@ mod ranking;
 mod render;
 mod rows;
 mod selector;
+mod shared;
 mod tiers;
 
 pub use admin::{Action, AdminPolicy, AdminRule, Node, Tier};
@@ -41,6 +43,7 @@ pub use decision::{AdminDecision, Connection, Decision};
 pub use planner::{Changes, Planner};
 pub use pod::{NamedPort, Pod, PortId, SwitchPort};
 pub use policy::{Peers, PodPeer, Policy, PolicyPort, PortMatch, Protocol, Rule};
-pub use rows::{Acl, AddressSet, Direction, NAME_PREFIX, PortGroup, Verdict};
+pub use rows::{Acl, AddressSet, Direction, NAME_PREFIX, PortGroup, Verdict, sets_in};
 pub use selector::{Labels, Scope, Selector};
+pub use shared::SharedRule;
 pub use tiers::Rank;

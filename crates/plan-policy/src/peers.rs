@@ -318,6 +318,12 @@ impl PeerIndex {
 }
 
 impl Sets {
+    /// The number of addresses in the sets that a match names.
+    pub(crate) fn size_in(&self, matches: &str) -> usize {
+        let sets = rows::sets_in(matches).filter_map(|name| self.by_name.get(name));
+        sets.map(|set| set.addresses.len()).sum()
+    }
+
     fn create(&mut self, group: &mut Group, number: Option<u16>) {
         let suffix = number.map(|number| format!(" number={number}"));
         let description = format!("{}{}", group.description, suffix.unwrap_or_default());

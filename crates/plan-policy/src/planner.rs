@@ -1,6 +1,7 @@
 //! Tracks which policies a change affects, and plans only those again.
 
 mod admin;
+mod apply;
 mod dns;
 mod hairpin;
 mod turns;
@@ -9,18 +10,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::{NetworkName, ObjectKey};
+use model::ObjectKey;
 
 use crate::budget::{Budget, Cost};
 use crate::decision::{self, Connection, Decision};
-use crate::logging::{Log, Logger, Logs};
+use crate::logging::{Log, Logs};
 use crate::peers::{Filter, PeerIndex, in_namespace};
 use crate::pod::{Pod, PortId, SwitchPort};
 use crate::policy::Policy;
 use crate::ranking::Ranking;
-use crate::render::{Member, Renderer};
 use crate::rows::{self, AddressSet, PortGroup};
 use crate::selector::{Labels, Scope};
+use crate::shared::{Allowance, SharedRule, SharedRules};
 
 /// The desired rows of one node. Call the setters in any order, then [`Planner::plan`].
 #[derive(Debug, Default)]
@@ -35,6 +36,8 @@ pub struct Planner {
     /// The policies that select a local port.
     applied: BTreeMap<ObjectKey, Applied>,
     groups: BTreeMap<String, PortGroup>,
+    shares_rules: bool,
+    shared: SharedRules,
     budget: Budget,
     turns: turns::Turns,
     ranking: Ranking,
@@ -43,14 +46,20 @@ pub struct Planner {
 #[derive(Debug, Default)]
 struct Applied {
     groups: Vec<String>,
+    /// The rules that other policies can share.
+    allowances: Vec<Allowance>,
     logs: Logs,
     dns: Vec<Arc<crate::dns::Group>>,
     sets: BTreeSet<(Scope, Filter)>,
     cost: Cost,
     /// Whether the result depends on the pods of other nodes.
     has_peers: bool,
-    /// Why the policy exceeds its namespace's budget.
+    /// The policy, if it is within the budgets.
+    admitted: Option<Arc<Policy>>,
+    /// Why the policy exceeds a budget.
     excess: Option<String>,
+    /// Whether that is the node's budget.
+    exceeds_node: bool,
     /// See [`Planner::fault`].
     fault: Option<&'static str>,
 }
@@ -75,6 +84,13 @@ fn unknown_pods(namespace: &str) -> ObjectKey {
 }
 
 impl Planner {
+    /// Merges the equal rules of several NetworkPolicies. The caller must also write [`Self::shared_rule`] for each changed name.
+    #[must_use]
+    pub fn with_shared_rules(mut self) -> Self {
+        self.shares_rules = true;
+        self
+    }
+
     /// Sets or removes a policy.
     pub fn set_policy(&mut self, key: &ObjectKey, policy: Option<Arc<Policy>>) {
         self.invalidate_hairpins(&key.namespace);
@@ -283,10 +299,10 @@ impl Planner {
                 relieved.insert(key.namespace.clone());
             }
         }
-        let neighbors = relieved
-            .iter()
-            .flat_map(|name| in_namespace(&self.applied, name));
-        let rejected = neighbors.filter(|(_, applied)| applied.excess.is_some());
+        let all = self.applied.iter().take_while(|_| !relieved.is_empty());
+        let rejected = all.filter(|(key, applied)| {
+            applied.exceeds_node || applied.excess.is_some() && relieved.contains(&key.namespace)
+        });
         for key in Vec::from_iter(rejected.map(|(key, _)| key.clone())) {
             self.replan_in_turn(&key, &mut port_groups);
             policies.insert(key);
@@ -303,124 +319,31 @@ impl Planner {
         }
     }
 
-    /// Returns whether the policy's cost fell.
-    fn replan(&mut self, key: &ObjectKey, changed: &mut BTreeSet<String>) -> bool {
-        let old = self.applied.remove(key).unwrap_or_default();
-        self.budget.refund(&key.namespace, old.cost);
-        for name in &old.groups {
-            self.groups.remove(name);
-        }
-        let new = self.apply(key);
-        for (scope, filter) in old.sets.difference(&new.sets) {
-            self.index.release(scope, filter, key);
-        }
-        changed.extend(old.groups.into_iter().chain(new.groups.iter().cloned()));
-        let is_cheaper = new.cost.rows < old.cost.rows
-            || new.cost.entries < old.cost.entries
-            || new.cost.addresses < old.cost.addresses;
-        if !new.groups.is_empty() {
-            self.budget.charge(&key.namespace, new.cost);
-            self.applied.insert(key.clone(), new);
-        }
-        is_cheaper
-    }
-
-    fn apply(&mut self, key: &ObjectKey) -> Applied {
-        if let Some(applied) = self.apply_hairpin(key) {
-            return applied;
-        }
-        if let Some((policy, _)) = self.ranking.policies.get(key).cloned() {
-            return self.apply_admin(key, &policy);
-        }
-        let namespace = &key.namespace;
-        let policy = if key.name.is_empty() {
-            let any = in_namespace(&self.policies, namespace).next();
-            any.map(|_| Arc::new(Policy::deny_all()))
-        } else {
-            self.policies.get(key).cloned()
-        };
-        let Some(policy) = policy else {
-            return Applied::default();
-        };
-        let mut attempt = Applied::default();
-        (attempt.cost.rows, attempt.cost.entries) = (policy.rows(), policy.entries());
-        if self.budget.problem(namespace, attempt.cost).is_none() {
-            attempt = self.render(key, &policy);
-        }
-        let Some(problem) = self.budget.problem(namespace, attempt.cost) else {
-            return attempt;
-        };
-        for (scope, filter) in &attempt.sets {
-            self.index.release(scope, filter, key);
-        }
-        // Finding out that a policy selects too many pods takes time, so the attempt counts too.
-        let rows = if attempt.has_peers { policy.rows() } else { 0 };
-        Applied {
-            cost: Cost {
-                rows,
-                ..Cost::default()
-            },
-            has_peers: attempt.has_peers,
-            excess: Some(problem.clone()),
-            ..self.render(key, &policy.without_rules(problem))
-        }
-    }
-
-    fn render(&mut self, key: &ObjectKey, policy: &Policy) -> Applied {
-        let mut applied = Applied::default();
-        let is_implicit = key.name.is_empty();
-        self.index.acquired = 0;
-        self.index.allowance = self.budget.addresses_left(&key.namespace);
-        let local: Vec<_> = in_namespace(&self.ports, &key.namespace)
-            .map(|(pod, ports)| (self.index.pod(pod).cloned(), ports))
-            .collect();
-        let mut by_network: BTreeMap<&NetworkName, Vec<Member<'_>>> = BTreeMap::new();
-        for (pod, ports) in &local {
-            let pod = pod.as_deref();
-            if pod.map_or(is_implicit, |pod| {
-                !is_implicit && policy.selector.matches(&pod.labels)
-            }) {
-                for (&id, port) in *ports {
-                    let members = by_network.entry(&port.network).or_default();
-                    members.push(Member { id, port, pod });
-                }
-            }
-        }
-        for (network, members) in by_network {
-            let name = rows::name(&format!("network={network} policy={key}"));
-            let mut renderer = Renderer {
-                key,
-                group: &name,
-                network,
-                members: &members,
-                probe_sources: &self.probe_sources,
-                ranking: &self.ranking,
-                index: &mut self.index,
-                used: &mut applied.sets,
-                logger: Logger::new(key, self.ranking.logging_of(key)),
-                targets: BTreeMap::new(),
-            };
-            let group = PortGroup {
-                policy: key.clone(),
-                network: network.clone(),
-                ports: members.iter().map(|member| member.id).collect(),
-                acls: renderer.acls(&policy.expanded()),
-            };
-            applied.logs.append(&mut renderer.logger.logs);
-            self.groups.insert(name.clone(), group);
-            applied.groups.push(name);
-            applied.cost.rows += policy.rows();
-            applied.cost.entries += policy.entries();
-        }
-        applied.cost.addresses = self.index.acquired;
-        applied.has_peers = !applied.sets.is_empty();
-        applied
-    }
-
     /// The desired port groups, by name.
     #[must_use]
     pub fn port_groups(&self) -> &BTreeMap<String, PortGroup> {
         &self.groups
+    }
+
+    /// The names of the desired port groups that several policies share. They are not among [`Self::port_groups`].
+    pub fn shared_rules(&self) -> impl Iterator<Item = &String> {
+        self.shared.names()
+    }
+
+    /// One of those groups.
+    #[must_use]
+    pub fn shared_rule(&self, name: &str) -> Option<SharedRule> {
+        self.shared.get(name, &self.groups)
+    }
+
+    /// The address sets of a policy's rules that can be shared.
+    pub fn shareable_sets(&self, policy: &ObjectKey) -> impl Iterator<Item = &str> {
+        let allowances = self
+            .applied
+            .get(policy)
+            .into_iter()
+            .flat_map(|applied| &applied.allowances);
+        allowances.flat_map(|own| rows::sets_in(&own.term))
     }
 
     /// The logged ACLs of a policy's port groups.
@@ -448,7 +371,7 @@ impl Planner {
         &self.index.sets.by_name
     }
 
-    /// Why a policy exceeds its namespace's budget.
+    /// Why a policy exceeds its namespace's budget, or the node's.
     #[must_use]
     pub fn excess(&self, key: &ObjectKey) -> Option<&str> {
         self.applied.get(key)?.excess.as_deref()

@@ -29,6 +29,9 @@ use crate::tiers::{NETWORK_POLICY_TIER, Rank};
 /// it, because external clients share that.
 const OWN_NODE_MARK: u32 = model::numbers::mark::OWN_NODE;
 
+/// The most address sets of a rule that each get their own ACL. Each ACL has flows for all selected ports.
+const MAX_SEPARATE_SETS: usize = 8;
+
 /// A port that a policy selects.
 pub(crate) struct Member<'a> {
     pub(crate) id: PortId,
@@ -50,6 +53,8 @@ pub(crate) struct Renderer<'a> {
     pub(crate) logger: Logger<'a>,
     /// Collects the DNS names that the ACLs use.
     pub(crate) targets: BTreeMap<String, crate::dns::Target>,
+    /// Collects the terms that can be shared, which get no ACL here. With `None`, nothing is shared.
+    pub(crate) shared: Option<BTreeSet<(Direction, String)>>,
 }
 
 /// Alternative terms. An empty list matches nothing.
@@ -66,6 +71,10 @@ impl Renderer<'_> {
             let allowed = self.always_allowed(direction);
             for (index, rule) in rules.iter().enumerate() {
                 for term in self.rule(direction, rule) {
+                    if let Some(shared) = self.shared.as_mut().filter(|_| is_shareable(&term)) {
+                        shared.insert((direction, term));
+                        continue;
+                    }
                     let acl = self.acl(direction, Verdict::Allow, &term);
                     acls.extend(self.logger.apply(acl, Action::Accept, Some(index)));
                 }
@@ -233,15 +242,7 @@ impl Renderer<'_> {
     }
 
     fn acl(&self, direction: Direction, verdict: Verdict, term: &str) -> Acl {
-        let field = match direction {
-            Direction::Ingress => "outport",
-            Direction::Egress => "inport",
-        };
-        Acl {
-            direction,
-            verdict,
-            matches: format!("{field} == @{} && {term}", self.group),
-        }
+        Acl::of_group(self.group, direction, verdict, term)
     }
 
     /// Takes an established connection that was denied through the tiers before `tier`. If no ACL of a tier matches it, OVN
@@ -310,7 +311,13 @@ impl Renderer<'_> {
             let field = address_field(family, direction);
             let sets =
                 (peers.pods.iter()).flat_map(|peer| self.sets(peer, family, None).into_values());
-            terms.extend(one_of(&field, sets.map(|name| format!("${name}"))));
+            let sets = Vec::from_iter(sets.map(|name| format!("${name}")));
+            if self.shared.is_some() && sets.len() <= MAX_SEPARATE_SETS {
+                // Rules that have only some peers in common can still share those.
+                terms.extend(sets.iter().map(|set| format!("{field} == {set}")));
+            } else {
+                terms.extend(one_of(&field, sets));
+            }
             terms.extend(blocks(family, direction, peers));
         }
         terms
@@ -389,6 +396,11 @@ impl Renderer<'_> {
         self.used.insert((peer.scope.clone(), filter));
         names
     }
+}
+
+/// Whether a term has an address set. One that names the policy's own ports would change with each of them.
+fn is_shareable(term: &str) -> bool {
+    term.contains('$') && !term.contains("outport")
 }
 
 fn address_field(family: Family, direction: Direction) -> String {

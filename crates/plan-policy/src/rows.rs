@@ -20,6 +20,12 @@ pub(crate) fn name(identity: &str) -> String {
     format!("{NAME_PREFIX}{hex}")
 }
 
+/// The names of the address sets in a match.
+pub fn sets_in(matches: &str) -> impl Iterator<Item = &str> {
+    let words = matches.split([' ', ',', '{', '}']);
+    words.filter_map(|word| word.strip_prefix('$'))
+}
+
 /// The local ports that one policy selects on one network, with the policy's ACLs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PortGroup {
@@ -51,6 +57,26 @@ pub struct Acl {
     pub verdict: Verdict,
     /// The `match` column.
     pub matches: String,
+}
+
+impl Acl {
+    /// An ACL for the packets of a port group's members that match `term`.
+    pub(crate) fn of_group(
+        group: &str,
+        direction: Direction,
+        verdict: Verdict,
+        term: &str,
+    ) -> Self {
+        let field = match direction {
+            Direction::Ingress => "outport",
+            Direction::Egress => "inport",
+        };
+        Self {
+            direction,
+            verdict,
+            matches: format!("{field} == @{group} && {term}"),
+        }
+    }
 }
 
 /// A direction, as seen from the selected pod.

@@ -15,12 +15,13 @@ use plan_policy::{Acl, AddressSet, Direction, Planner};
 use super::meter;
 use super::{ACL, ADDRESS_SET, Ids, PORT_GROUP, has_tiers};
 
-const OWNER: (&str, &str) = (COMPONENT, "policy");
+pub(super) const OWNER: (&str, &str) = (COMPONENT, "policy");
 pub(crate) const DNS_OWNER: (&str, &str) = (COMPONENT, "dns");
 
 /// The `external_ids` key for a set's description.
 pub(super) const PEERS: &str = "noverlay.io/peers";
 pub(super) const POLICY: &str = "noverlay.io/policy";
+pub(super) const NETWORK: &str = "k8s.ovn.org/network";
 
 /// The addresses to compare in an existing set.
 #[derive(Clone, Copy)]
@@ -120,7 +121,7 @@ pub(super) fn port_group(
     let ids = Ids::from([
         OWNER,
         (POLICY, &policy),
-        ("k8s.ovn.org/network", desired.network.as_str()),
+        (NETWORK, desired.network.as_str()),
     ]);
     let ports = desired
         .ports
@@ -227,7 +228,7 @@ fn named_row(name: &str, ids: Ids<'_>) -> Row {
     Row::new().with("name", name).with("external_ids", ids)
 }
 
-fn member_changes<T>(
+pub(super) fn member_changes<T>(
     column: &'static str,
     desired: &BTreeSet<T>,
     actual: &BTreeSet<T>,
@@ -255,7 +256,7 @@ fn id_changes(mut desired: Ids<'_>, row: &Record) -> Result<Vec<Mutation>, Acces
     ])
 }
 
-fn mutate(
+pub(super) fn mutate(
     transaction: Transaction,
     table: &'static str,
     uuid: Uuid,

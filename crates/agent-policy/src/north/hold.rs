@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::ObjectKey;
 use ovsdb::{Record, Uuid};
-use plan_policy::{Planner, PortGroup};
+use plan_policy::{Planner, PortGroup, sets_in};
 
 use super::{Ids, Named, diff};
 
@@ -20,7 +20,8 @@ pub(super) fn namespaces(
     rows: &BTreeMap<Uuid, Record>,
 ) -> BTreeSet<String> {
     let waiting = planner.groups_with_peers().filter(|(name, group)| {
-        let mut used = group.acls.iter().flat_map(|acl| sets_of(&acl.matches));
+        let own = group.acls.iter().flat_map(|acl| sets_in(&acl.matches));
+        let mut used = own.chain(planner.shareable_sets(&group.policy));
         !groups.by_name.contains_key(*name)
             || planner.has_unresolved_port(&group.policy)
             || used.any(|set| {
@@ -43,12 +44,6 @@ pub(super) fn namespaces(
     held.into_iter().map(str::to_owned).collect()
 }
 
-fn sets_of(matches: &str) -> impl Iterator<Item = &str> {
-    matches
-        .split([' ', ',', '{', '}'])
-        .filter_map(|word| word.strip_prefix('$'))
-}
-
 /// The address sets that must stay while a namespace is unfinished, and therefore keeps its previous ACLs.
 pub(super) fn sets_in_use<'a>(
     planner: &Planner,
@@ -58,7 +53,7 @@ pub(super) fn sets_in_use<'a>(
         .values()
         .take_while(|_| !planner.unfinished().is_empty());
     rows.flat_map(|row| row.get::<&str>("match"))
-        .flat_map(sets_of)
+        .flat_map(sets_in)
         .collect()
 }
 

@@ -196,6 +196,7 @@ impl Planner {
                 used: &mut applied.sets,
                 logger: Logger::new(key, self.ranking.logging_of(key)),
                 targets: BTreeMap::new(),
+                shared: None,
             };
             let group = PortGroup {
                 policy: key.clone(),

@@ -15,7 +15,9 @@ pub(crate) struct Compiled(Vec<(Acl, Vec<Test>)>);
 
 impl Compiled {
     pub(crate) fn of(planner: &Planner) -> Self {
+        let shared = crate::shared::rules(planner);
         let acls = planner.port_groups().values().flat_map(|group| &group.acls);
+        let acls = acls.chain(shared.values().map(|rule| &rule.acl));
         let compile = |acl: &Acl| {
             let terms = acl
                 .matches
@@ -103,7 +105,10 @@ fn comparison(planner: &Planner, direction: Direction, field: &str, values: Vec<
         ("outport", Direction::Ingress) | ("inport", Direction::Egress) => {
             let groups = values.iter().filter_map(|value| value.strip_prefix('@'));
             let ids: BTreeSet<PortId> = groups
-                .flat_map(|name| planner.port_groups()[name].ports.clone())
+                .flat_map(|name| match planner.shared_rule(name) {
+                    Some(rule) => rule.users.into_values().flatten().collect(),
+                    None => planner.port_groups()[name].ports.clone(),
+                })
                 .collect();
             let names: Vec<String> = values
                 .iter()
@@ -113,6 +118,8 @@ fn comparison(planner: &Planner, direction: Direction, field: &str, values: Vec<
                 ids.contains(&packet.port.id) || names.contains(&port_name(packet.pod))
             })
         }
+        ("ip4.dst" | "ip6.dst", Direction::Ingress)
+        | ("ip4.src" | "ip6.src", Direction::Egress) => members(planner, field, &values),
         ("ip4.src" | "ip6.src", Direction::Ingress)
         | ("ip4.dst" | "ip6.dst", Direction::Egress) => {
             let prefixes = values
@@ -143,6 +150,20 @@ fn comparison(planner: &Planner, direction: Direction, field: &str, values: Vec<
         }
         _ => panic!("unknown field {field} in direction {direction:?}"),
     }
+}
+
+/// Matches the address set that OVN derives from a shared port group.
+fn members(planner: &Planner, field: &str, values: &[&str]) -> Test {
+    let (group, ip) = values[0].rsplit_once('_').unwrap();
+    assert!(values.len() == 1 && field.starts_with(ip));
+    let rule = planner.shared_rule(&group[1..]).unwrap();
+    let (ids, ip) = (
+        BTreeSet::from_iter(rule.users.into_values().flatten()),
+        ip.to_owned(),
+    );
+    Box::new(move |packet| {
+        ids.contains(&packet.port.id) && Family::of(packet.peer).ovn_protocol() == ip
+    })
 }
 
 fn destination(field: &str, numbers: BTreeSet<u16>) -> Test {

@@ -155,7 +155,10 @@ impl Cluster {
 
     /// A new planner with the current objects.
     pub(crate) fn planned(&self) -> Planner {
-        let mut planner = Planner::default();
+        self.planned_by(Planner::default())
+    }
+
+    pub(crate) fn planned_by(&self, mut planner: Planner) -> Planner {
         planner.set_subnets(&[("default".into(), vec![SUBNET.parse().unwrap()])].into());
         planner.set_has_tiers(self.has_tiers);
         Change::Nodes(self.nodes.clone()).tell(&mut planner);

@@ -12,6 +12,7 @@ mod budget;
 mod cluster;
 mod naive;
 mod segments;
+mod shared;
 
 use std::collections::{BTreeMap, BTreeSet};
 

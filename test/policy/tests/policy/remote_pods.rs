@@ -233,6 +233,51 @@ fn a_deny_stays_until_the_policy_that_replaces_it_has_its_peers() {
 }
 
 #[test]
+fn a_waiting_namespace_keeps_its_place_in_a_shared_rule() {
+    let Some(fixture) = Fixture::start() else {
+        return;
+    };
+    let from = |app: &str| {
+        let peer = json!({"namespaceSelector": {}, "podSelector": {"matchLabels": {"app": app}}});
+        json!({"podSelector": {}, "ingress": [{"from": [peer]}]})
+    };
+    let pods = [("shop", 10), ("free", 11), ("other", 12)];
+    let verdicts = || {
+        pods.map(|(namespace, pod)| {
+            fixture.passes(&Packet {
+                namespace,
+                pod,
+                ..PACKET
+            })
+        })
+    };
+    let is_shared = || {
+        fixture
+            .list("Port_Group", "external_ids")
+            .contains("shared-rule")
+    };
+    let component = fixture.component("admin");
+    for (namespace, pod) in pods {
+        fixture.namespace(namespace, "sales");
+        fixture.policy(namespace, "web", &from("client"));
+        fixture.attach(&component, namespace, pod, "web");
+    }
+    fixture.pod("shop", 20, "client");
+    wait_for("the shared rule", || verdicts() == [true; 3] && is_shared());
+    drop(component);
+
+    // The first namespace waits for its new peers, the second leaves the rule, and the third remains its only user.
+    fixture.policy("shop", "web", &from("admin"));
+    fixture.policy("free", "web", &json!({"podSelector": {}}));
+    let (_component, lists) = start(&fixture);
+    wait_for("the second namespace", || !verdicts()[1]);
+    assert_eq!(verdicts(), [true, false, true]);
+    lists.are_allowed.store(true, SeqCst);
+    wait_for("the end of the shared rule", || !is_shared());
+    wait_for("the first namespace", || verdicts() == [false, false, true]);
+}
+
+#[test]
 fn a_new_pod_waits_for_its_postponed_cluster_policy() {
     let Some(fixture) = Fixture::start() else {
         return;
