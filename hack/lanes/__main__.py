@@ -23,7 +23,7 @@ from .population import Population
 from .site import RELEASE, Site
 
 IN_VM = "NOVERLAY_LANE_IN_VM"
-SHORT = ("password", "idle", "egress", "dns-names", "host-tools", "recreate", "southbound")
+SHORT = "password first-use idle egress dns-names host-tools recreate southbound"
 SAMPLED = ("default-services", "rollout", "fast-path", "flows", "flush", "restarts", "policies")
 
 
@@ -45,7 +45,7 @@ def parse_arguments() -> argparse.Namespace:
     arguments = parser.parse_args()
     if arguments.lane == "short":
         arguments.lane = "vm-cni-routed"
-        arguments.only = arguments.only or [*SHORT, Random(arguments.seed).choice(SAMPLED)]
+        arguments.only = arguments.only or [*SHORT.split(), Random(arguments.seed).choice(SAMPLED)]
     if arguments.ovn_kubernetes and not arguments.lane.startswith("vm-adopt"):
         parser.error("--ovn-kubernetes needs vm-adopt-shared or vm-adopt-local")
     if arguments.unmanaged and "adopt" not in arguments.lane:
@@ -81,6 +81,8 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
         "password": not (arguments.from_release or site.is_adopted),
         "upgrade": bool(arguments.from_release),
         "downgrade": False,
+        # It needs a cluster that has converged without the whole table.
+        "first-use": False,
         "idle": isinstance(site, Lab) and site.has_features,
         "recreate": not site.is_adopted,
         "southbound": not site.is_adopted,

@@ -16,6 +16,7 @@ from .connection_cache import downgrade, fast_path
 from .default_services import default_services
 from .deny_rounds import deny_rounds
 from .dns_names import dns_names
+from .first_use import first_use
 from .flows import flows
 from .host_tools import host_tools
 from .lab import Lab
@@ -305,6 +306,7 @@ EVENTS: dict[str, Callable[[Checker], None]] = {
     "password": password,
     "upgrade": upgrade,
     "downgrade": downgrade,
+    "first-use": first_use,
     "table": Checker.table,
     "idle": idle,
     "fast-path": fast_path,

@@ -10,21 +10,14 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::UnixStream;
 use tokio::sync::Semaphore;
+
+use crate::openflow::{self, EXPERIMENTER, length, message};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// ovs-vswitchd scans the table in its main thread, and has a short listen queue that its other clients need too.
 static CONNECTIONS: Semaphore = Semaphore::const_new(2);
 
-// OpenFlow 1.5, which ovn-controller needs on the integration bridge.
-const VERSION: u8 = 6;
-const HELLO: u8 = 0;
-const ERROR: u8 = 1;
-const EXPERIMENTER: u8 = 4;
-const BARRIER_REQUEST: u8 = 20;
-const BARRIER_REPLY: u8 = 21;
 /// Nicira's experimenter ID, and `NXT_CT_FLUSH`.
 const CT_FLUSH: [u8; 8] = [0, 0, 0x23, 0x20, 0, 0, 0, 32];
 
@@ -85,11 +78,9 @@ pub async fn flush(socket: &Path, filters: &[Filter]) -> Result<(), FlushError> 
     let has_address = |tuple: Tuple| tuple.source.or(tuple.destination).is_some();
     let filters = filters.iter();
     let filters = filters.filter(|f| has_address(f.original) || has_address(f.reply));
-    let mut request = message(HELLO, &[]);
-    request.extend(filters.flat_map(flush_message));
-    request.extend(message(BARRIER_REQUEST, &[]));
+    let request = Vec::from_iter(filters.flat_map(flush_message));
     let _permit = CONNECTIONS.acquire().await;
-    let accepted = tokio::time::timeout(TIMEOUT, exchange(socket, &request)).await;
+    let accepted = tokio::time::timeout(TIMEOUT, openflow::send(socket, &request)).await;
     netlink::conntrack::note_flush();
     match accepted.map_err(|_| FlushError::Slow)? {
         Ok(true) => Ok(()),
@@ -98,24 +89,6 @@ pub async fn flush(socket: &Path, filters: &[Filter]) -> Result<(), FlushError> 
             let socket = socket.to_owned();
             Err(FlushError::Io { socket, source })
         }
-    }
-}
-
-/// Returns whether the barrier was answered before any error.
-async fn exchange(socket: &Path, request: &[u8]) -> io::Result<bool> {
-    let mut stream = UnixStream::connect(socket).await?;
-    stream.write_all(request).await?;
-    loop {
-        let mut header = [0; 8];
-        stream.read_exact(&mut header).await?;
-        let [_, kind, high, low, ..] = header;
-        if kind == BARRIER_REPLY || kind == ERROR {
-            return Ok(kind == BARRIER_REPLY);
-        }
-        let length = usize::from(u16::from_be_bytes([high, low]));
-        stream
-            .read_exact(&mut vec![0; length.saturating_sub(8)])
-            .await?;
     }
 }
 
@@ -142,18 +115,10 @@ fn flush_message(filter: &Filter) -> Vec<u8> {
     message(EXPERIMENTER, &body)
 }
 
-fn message(kind: u8, body: &[u8]) -> Vec<u8> {
-    [&[VERSION, kind][..], &length(8 + body.len()), &[0; 4], body].concat()
-}
-
 fn property(kind: u8, value: &[u8]) -> Vec<u8> {
     let mut bytes = [&[0, kind][..], &length(4 + value.len()), value].concat();
     bytes.resize(bytes.len().next_multiple_of(8), 0);
     bytes
-}
-
-fn length(bytes: usize) -> [u8; 2] {
-    u16::try_from(bytes).unwrap_or(u16::MAX).to_be_bytes()
 }
 
 #[cfg(test)]

@@ -18,7 +18,8 @@ pub(crate) fn is_managed() -> Condition {
 }
 
 pub(crate) fn monitor() -> MonitorTable {
-    MonitorTable::new(ACL, &ACL_COLUMNS).or(is_managed())
+    let columns = [ACL_COLUMNS.as_slice(), &["options", "log", "name", "meter"]].concat();
+    MonitorTable::new(ACL, &columns).or(is_managed())
 }
 
 /// The ACLs of one Service, each with its priority.

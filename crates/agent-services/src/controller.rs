@@ -17,7 +17,7 @@ use agent_core::reuse::Reuse;
 use agent_core::transact::{TransactionFailed, transact};
 use model::ObjectKey;
 use ovsdb::{AccessError, Changes, Client, MonitorTable, Replica, Transaction, Uuid};
-use plan_services::{Claims, Cluster};
+use plan_services::{Claims, Cluster, Protocol};
 use pod_network::Networks;
 use reconcile::Backoff;
 use telemetry::{Chain, WarnOnce};
@@ -25,7 +25,9 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::Instant;
 
 use crate::caches::Caches;
+use crate::deferred::Deferred;
 use crate::filter::Routing;
+use crate::first_use::{self, Demand};
 use crate::health::{HealthChecks, Proxy};
 use crate::ingress::Ingress;
 use crate::management_port::{self, Untracked};
@@ -34,6 +36,7 @@ use crate::node::{NodeReceiver, NodeState, Underlay, UnderlayReceiver};
 use crate::north::LOAD_BALANCER;
 use crate::problems::Problems;
 use crate::stale::NewVips;
+use crate::used::MAX_USED;
 use crate::{acls, groups, meters, node_ports, north, unrestricted};
 
 /// The Northbound tables that the component reads.
@@ -41,8 +44,7 @@ pub(crate) fn monitor() -> Vec<MonitorTable> {
     north::monitor()
         .into_iter()
         .chain(meters::monitor())
-        .chain(unrestricted::monitor())
-        .chain([management_port::monitor()])
+        .chain([unrestricted::monitor(), management_port::monitor()])
         .collect()
 }
 
@@ -68,6 +70,12 @@ pub(crate) struct Controller {
     state: Arc<NodeState>,
     cluster: Cluster,
     node_ports: node_ports::Tracker,
+    deferred: Deferred,
+    first_use: first_use::Handle,
+    /// The frontends that pods are waiting for.
+    demand: Option<Demand>,
+    /// Whether the first-use VIPs of the previous process have been read.
+    knows_used: bool,
     ingress: Ingress,
     health: HealthChecks,
     problems: Problems,
@@ -96,7 +104,7 @@ impl Controller {
     pub(crate) fn new(
         context: &Context,
         (north, node): (Client, NodeReceiver),
-        (ingress, problems, new_vips): (Ingress, Problems, NewVips),
+        (ingress, problems, new_vips, first_use): (Ingress, Problems, NewVips, first_use::Handle),
         metrics: Metrics,
     ) -> Self {
         Self {
@@ -112,6 +120,10 @@ impl Controller {
             state: Arc::default(),
             cluster: Cluster::default(),
             node_ports: node_ports::Tracker::default(),
+            deferred: Deferred::default(),
+            first_use,
+            demand: None,
+            knows_used: false,
             problems,
             new_vips,
             metrics,
@@ -177,6 +189,7 @@ impl Controller {
                     Ok(()) = networks.changed() => {}
                     Ok(()) = node.changed() => {}
                     Some(row) = expired.recv() => self.expired.extend([row]),
+                    Some(demand) = self.first_use.demands.recv() => self.demand = Some(demand),
                     Ok(()) = underlay.changed() => {}
                     // This catches edits that coincided with a write to the same row.
                     () = resync.due() => self.synced = None,
@@ -207,8 +220,9 @@ impl Controller {
         let affected = self
             .node_ports
             .update(underlay, &self.caches.services, &self.dependents);
+        let used = self.note_use(networks, &affected)?;
         if let Some(keys) = &mut changed {
-            keys.extend(affected);
+            keys.extend(affected.into_iter().chain(used));
         }
         if self.update_cluster(state)
             && let Some(keys) = &mut changed
@@ -216,7 +230,6 @@ impl Controller {
             keys.extend(self.caches.with_listed_addresses());
             keys.extend(self.dependents.iter().cloned());
         }
-        self.exempt_pods(networks).await?;
         // A new switch also needs the ACLs.
         if (changed.is_none() || datapaths_changed) && self.attach(networks).await? {
             changed = None;
@@ -232,6 +245,12 @@ impl Controller {
                 self.metrics.synced("all", started.elapsed());
             }
         }
+        drop(self.demand.take().map(|demand| demand.done));
+        let is_needed = !self.deferred.is_empty();
+        self.first_use
+            .is_needed
+            .send_if_modified(|old| std::mem::replace(old, is_needed) != is_needed);
+        self.delete_unrestricted().await?;
         self.write_management_port(networks, has_bypass).await?;
         self.end_affinity().await?;
         self.synced = Some(Arc::clone(networks));
@@ -255,9 +274,39 @@ impl Controller {
         true
     }
 
-    async fn exempt_pods(&mut self, networks: &Networks) -> Result<(), Error> {
-        let transaction =
-            self.read(|replica| unrestricted::update(replica, networks, &self.node_ports.ports))?;
+    /// Returns the Services whose first-use VIPs change. `affected` includes those that have just become deferred.
+    fn note_use(
+        &mut self,
+        networks: &Networks,
+        affected: &BTreeSet<ObjectKey>,
+    ) -> Result<BTreeSet<ObjectKey>, Error> {
+        let ports = &self.node_ports.ports;
+        let mut existing = Vec::new();
+        let keys = if self.knows_used {
+            affected
+        } else {
+            ports.excess()
+        };
+        for key in keys.iter().filter(|key| ports.is_excess(key)) {
+            existing.extend(self.read(|replica| north::frontends(replica, key))?);
+        }
+        existing
+            .retain(|vip| ports.owner(vip).is_some() && !networks.host_addresses.contains(&vip.ip));
+        // These were created in advance. Only UDP's connections would notice their removal.
+        if self.knows_used || existing.len() > MAX_USED {
+            existing.retain(|vip| vip.protocol == Protocol::Udp);
+        }
+        self.knows_used = true;
+        let wanted = self
+            .demand
+            .iter()
+            .flat_map(|demand| demand.frontends.clone());
+        let existing = existing.into_iter().map(|vip| (vip, None));
+        Ok(self.node_ports.note_use(existing.chain(wanted)))
+    }
+
+    async fn delete_unrestricted(&mut self) -> Result<(), Error> {
+        let transaction = self.read(unrestricted::delete)?;
         let defer = |replica: &Replica| self.deletions.defer(replica, transaction);
         let Some(transaction) = self.north.with_replica(defer) else {
             return Ok(());

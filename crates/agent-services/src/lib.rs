@@ -18,7 +18,9 @@ mod choices;
 mod compat;
 mod controller;
 pub mod decode;
+mod deferred;
 mod filter;
+mod first_use;
 mod groups;
 mod health;
 mod host_port_guard;
@@ -36,6 +38,7 @@ mod remove;
 mod row_ids;
 mod stale;
 mod unrestricted;
+mod used;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -109,20 +112,27 @@ pub fn run(
     let (ingress, writer) = Ingress::new(control.clone(), options.bridge, metrics.clone());
     let problems = problems::Problems::new(context);
     let north = context.connect_north(controller::monitor());
-    let (new_vips, flusher) = stale::flusher(north.clone(), socket);
+    let (new_vips, flusher) = stale::flusher(north.clone(), socket.clone());
+    let (first_use, holder) = first_use::start(north.clone(), socket);
     let (sender, expired) = tokio::sync::mpsc::unbounded_channel();
     let affinity = affinity::watch(north.clone(), control, sender);
     let proxy = health::Proxy::new(&context.readiness, &node);
     let controller = Controller::new(
         context,
         (north, node),
-        (ingress, problems, new_vips),
+        (ingress, problems, new_vips, first_use),
         metrics,
     );
     let services = Check::new("services", &context.readiness);
     let node_ports = Check::new("node-ports", &context.readiness);
     let host = async move {
-        tokio::join!(writer.run(node_ports), flusher, affinity, proxy.serve());
+        tokio::join!(
+            writer.run(node_ports),
+            flusher,
+            holder,
+            affinity,
+            proxy.serve()
+        );
     };
     Ok((controller.run(services, inputs.underlay, expired), host))
 }

@@ -13,7 +13,7 @@ use pod_network::{Networks, NodeNetwork};
 use crate::acls::{self, ACL, MARKER};
 use crate::choices::local_source;
 use crate::groups::{ROUTER, SWITCH};
-use crate::north::ServiceId;
+use crate::row_ids::ServiceId;
 
 const ROUTE: &str = "Logical_Router_Static_Route";
 const ROUTES: &str = "static_routes";

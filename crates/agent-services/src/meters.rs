@@ -28,6 +28,13 @@ const RATES: [(&str, i64); 9] = [
     ("tcp-reset", 200),
 ];
 
+/// The limit of the ACLs of `deferred.rs`. A pod may open connections to many nodes at once.
+pub(crate) const FIRST_USE: (&str, i64) = ("first-use", 1000);
+
+pub(crate) fn name(kind: &str) -> String {
+    format!("{NAME}-{kind}")
+}
+
 pub(crate) fn monitor() -> [MonitorTable; 2] {
     [
         MonitorTable::new(COPP, &["meters"]).or(is_managed()),
@@ -43,23 +50,21 @@ pub(crate) fn attach(replica: &Replica, networks: &Networks) -> Result<Transacti
             .with("name", name)
             .with("external_ids", Datum::map([MARKER]))
     };
-    for (kind, rate) in RATES {
+    for (kind, rate) in RATES.into_iter().chain([FIRST_USE]) {
         let [meter, band] = ["meter", "band"].map(|row| hashed_uuid(&format!("{row} {kind}")));
         if !replica.table(METER)?.contains_key(&meter) {
             let limit = Row::new()
                 .with("action", "drop")
                 .with("rate", rate)
                 .with("burst_size", rate);
-            let row = named(&format!("{NAME}-{kind}"))
-                .with("unit", "pktps")
-                .with("bands", band);
+            let row = named(&name(kind)).with("unit", "pktps").with("bands", band);
             transaction = transaction
                 .insert("Meter_Band", band, limit)
                 .insert(METER, meter, row);
         }
     }
     let copp = hashed_uuid(COPP);
-    let meters = Datum::map(RATES.map(|(kind, _)| (kind, format!("{NAME}-{kind}"))));
+    let meters = Datum::map(RATES.map(|(kind, _)| (kind, name(kind))));
     match replica.table(COPP)?.get(&copp) {
         None => transaction = transaction.insert(COPP, copp, named(NAME).with("meters", meters)),
         Some(record) if record.datum("meters") != Some(&meters) => {

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use kube_edge::Cache;
 use model::ObjectKey;
-use plan_services::{NodePorts, Service};
+use plan_services::{Frontend, NodePorts, Service};
 
 use crate::node::Underlay;
+use crate::used::{Used, User};
 
 #[derive(Default)]
 pub(crate) struct Tracker {
@@ -15,6 +16,8 @@ pub(crate) struct Tracker {
     underlay: Arc<Underlay>,
     /// That of the Services in `ports`.
     revision: Option<u64>,
+    /// The contents of [`NodePorts::first_use`].
+    used: Used,
 }
 
 impl Tracker {
@@ -31,7 +34,9 @@ impl Tracker {
                 ports: NodePorts::new(&underlay.nodes),
                 underlay,
                 revision: None,
+                used: std::mem::take(&mut self.used),
             };
+            self.ports.first_use = Some(self.used.frontends().collect());
             self.ports.vrfs_use_host_routes = self.underlay.vrfs_use_host_routes;
             self.ports.restricted.clone_from(&self.underlay.restricted);
         }
@@ -52,5 +57,30 @@ impl Tracker {
             affected.extend(listening.map(|(key, _)| key.clone()));
             affected
         })
+    }
+
+    /// Adds frontends that pods use, and returns the Services that gain or lose a VIP.
+    pub(crate) fn note_use(
+        &mut self,
+        frontends: impl IntoIterator<Item = (Frontend, User)>,
+    ) -> BTreeSet<ObjectKey> {
+        let mut changed = Vec::new();
+        for (frontend, user) in frontends {
+            let is_deferred = self
+                .ports
+                .owner(&frontend)
+                .is_some_and(|key| self.ports.is_excess(key));
+            let used = self.ports.first_use.get_or_insert_default();
+            if is_deferred && used.insert(frontend) {
+                let replaced = self.used.add(user, frontend);
+                changed.extend(replaced.filter(|old| used.remove(old)));
+                changed.push(frontend);
+            }
+        }
+        changed
+            .iter()
+            .filter_map(|frontend| self.ports.owner(frontend))
+            .cloned()
+            .collect()
     }
 }

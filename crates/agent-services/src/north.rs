@@ -14,12 +14,15 @@ use ovsdb::{
     AccessError, Atom, Condition, Datum, MonitorTable, Mutation, Operation, Record, Replica, Row,
     Schema, Transaction, Uuid,
 };
-use plan_services::{Frontend, LoadBalancer, Placement, PodFilter, Protocol, keep_positions};
+use plan_services::{
+    Frontend, LoadBalancer, NodePorts, Placement, PodFilter, Protocol, keep_positions,
+};
 use pod_network::{Networks, NodeNetwork};
 
 use crate::acls::{self, ACL, MARKER};
+use crate::deferred::{self, Deferred};
 use crate::groups;
-use crate::row_ids::hashed_uuid;
+use crate::row_ids::ServiceId;
 
 pub(crate) const LOAD_BALANCER: &str = "Load_Balancer";
 
@@ -29,34 +32,6 @@ pub(crate) fn monitor() -> Vec<MonitorTable> {
     let counters = MonitorTable::new("NB_Global", &["nb_cfg", "sb_cfg", "hv_cfg"]);
     let tables = [balancers, counters, acls::monitor()].into_iter();
     tables.chain(groups::monitor()).collect()
-}
-
-/// The common prefix of the UUIDs of a Service's rows. The last four bytes are the network ID, the protocol and the role.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ServiceId(u128);
-
-impl ServiceId {
-    pub(crate) fn new(key: &ObjectKey) -> Self {
-        Self::of_row(hashed_uuid(&key.to_string()))
-    }
-
-    fn of_row(row: Uuid) -> Self {
-        Self(u128::from_be_bytes(row.to_bytes()) & !u128::from(u32::MAX))
-    }
-
-    pub(crate) fn rows(self) -> std::ops::RangeInclusive<Uuid> {
-        self.uuid(0)..=self.uuid(u32::MAX)
-    }
-
-    pub(crate) fn uuid(self, suffix: u32) -> Uuid {
-        Uuid::from_bytes((self.0 | u128::from(suffix)).to_be_bytes())
-    }
-
-    fn row(self, network: &Network, balancer: &LoadBalancer) -> Uuid {
-        let [high, low] = network.id.to_be_bytes();
-        let (protocol, role) = (balancer.protocol as u8, balancer.role as u8);
-        self.uuid(u32::from_be_bytes([high, low, protocol, role]))
-    }
 }
 
 /// The operations for any number of Services.
@@ -96,29 +71,56 @@ impl Batch {
         planned: &[(&NodeNetwork, &PodFilter)],
     ) -> Result<(), AccessError> {
         let id = ServiceId::new(key);
-        let existing = replica.table(ACL)?.range(id.rows());
+        let mut wanted = Vec::new();
+        for (built, filter) in planned {
+            let Some(switch) = switch_of(replica, built)? else {
+                continue;
+            };
+            let [high, low] = built.network.id.to_be_bytes();
+            for (priority, acl) in acls::wanted(filter, switch, &key.to_string()) {
+                wanted.push(acl.at(id.uuid(u32::from_be_bytes([high, low, 0, priority]))));
+            }
+        }
+        self.set_built_acls(own_acls(replica, id)?, networks, wanted);
+        Ok(())
+    }
+
+    /// Updates the ACLs of the deferred node ports on the built networks.
+    pub(crate) fn set_deferred(
+        &mut self,
+        replica: &Replica,
+        (deferred, nodes): (&Deferred, &NodePorts),
+        networks: &Networks,
+    ) -> Result<(), AccessError> {
+        let mut wanted = Vec::new();
+        for built in networks.built.values() {
+            if let Some(switch) = switch_of(replica, built)? {
+                wanted.extend(deferred.acls(nodes, built, switch));
+            }
+        }
+        let existing = replica.table(ACL)?.iter();
+        self.set_built_acls(
+            existing.filter(|(uuid, _)| deferred::is_guard(**uuid)),
+            networks,
+            wanted,
+        );
+        Ok(())
+    }
+
+    /// A network that is declared but not built keeps its ACLs.
+    fn set_built_acls<'a>(
+        &mut self,
+        existing: impl Iterator<Item = (&'a Uuid, &'a Record)>,
+        networks: &Networks,
+        wanted: Vec<Owned>,
+    ) {
         let is_whole = (networks.primary.values()).all(|name| networks.built.contains_key(name));
         let existing = existing.filter(|(uuid, _)| {
             let [.., high, low, _, _] = uuid.to_bytes();
             let mut built = networks.built.values();
             is_whole || built.any(|built| built.network.id == u16::from_be_bytes([high, low]))
         });
-        let switches = replica.table(groups::SWITCH)?;
-        let mut wanted = Vec::new();
-        for (built, filter) in planned {
-            let Some((switch, _)) = switches.iter().find(|(_, row)| {
-                row.get::<&str>("name")
-                    .is_ok_and(|name| name == built.switch)
-            }) else {
-                continue;
-            };
-            let [high, low] = built.network.id.to_be_bytes();
-            for (priority, acl) in acls::wanted(filter, *switch, &key.to_string()) {
-                wanted.push(acl.at(id.uuid(u32::from_be_bytes([high, low, 0, priority]))));
-            }
-        }
         self.replace_acls(existing.map(acls::found).collect(), wanted);
-        Ok(())
     }
 
     fn replace_acls(&mut self, existing: Vec<Owned>, wanted: Vec<Owned>) {
@@ -179,10 +181,11 @@ impl Batch {
     /// Deletes the rows and ACLs of a Service on all networks.
     pub(crate) fn remove(&mut self, replica: &Replica, key: &ObjectKey) -> Result<(), AccessError> {
         let id = ServiceId::new(key);
-        let own = id.rows();
-        let existing = replica.table(ACL)?.range(own.clone());
-        self.replace_acls(existing.map(acls::found).collect(), Vec::new());
-        let mut rows = replica.table(LOAD_BALANCER)?.range(own);
+        self.replace_acls(
+            own_acls(replica, id)?.map(acls::found).collect(),
+            Vec::new(),
+        );
+        let mut rows = replica.table(LOAD_BALANCER)?.range(id.rows());
         rows.try_for_each(|(uuid, _)| self.delete(replica, *uuid))
     }
 
@@ -227,7 +230,8 @@ impl Batch {
         known: &BTreeSet<ServiceId>,
     ) -> Result<(), AccessError> {
         let is_orphan = |row: &&Uuid| !known.contains(&ServiceId::of_row(**row));
-        let surplus = replica.table(ACL)?.iter().filter(|(row, _)| is_orphan(row));
+        let surplus = replica.table(ACL)?.iter();
+        let surplus = surplus.filter(|(row, _)| is_orphan(row) && !deferred::is_guard(**row));
         self.replace_acls(surplus.map(acls::found).collect(), Vec::new());
         let mut orphans = replica.table(LOAD_BALANCER)?.keys().filter(is_orphan);
         orphans.try_for_each(|uuid| self.delete(replica, *uuid))
@@ -341,6 +345,44 @@ impl Batch {
         }
         Some(transaction)
     }
+}
+
+fn own_acls(
+    replica: &Replica,
+    id: ServiceId,
+) -> Result<impl Iterator<Item = (&Uuid, &Record)>, AccessError> {
+    let rows = replica.table(ACL)?.range(id.rows());
+    Ok(rows.filter(|(uuid, _)| !deferred::is_guard(**uuid)))
+}
+
+fn switch_of(replica: &Replica, network: &NodeNetwork) -> Result<Option<Uuid>, AccessError> {
+    let mut switches = replica.table(groups::SWITCH)?.iter();
+    let found = switches.find(|(_, row)| {
+        row.get::<&str>("name")
+            .is_ok_and(|name| name == network.switch)
+    });
+    Ok(found.map(|(uuid, _)| *uuid))
+}
+
+/// The VIPs in a Service's rows.
+pub(crate) fn frontends(replica: &Replica, key: &ObjectKey) -> Result<Vec<Frontend>, AccessError> {
+    let mut frontends = Vec::new();
+    for (uuid, row) in replica
+        .table(LOAD_BALANCER)?
+        .range(ServiceId::new(key).rows())
+    {
+        let [.., number, _] = uuid.to_bytes();
+        let protocols = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp].into_iter();
+        for protocol in protocols.filter(|protocol| *protocol as u8 == number) {
+            let vips = row.get::<BTreeMap<&str, &str>>("vips")?.into_keys();
+            frontends.extend(vips.filter_map(|vip| {
+                let vip: SocketAddr = vip.parse().ok()?;
+                let (ip, port) = (vip.ip(), vip.port());
+                Some(Frontend { ip, protocol, port })
+            }));
+        }
+    }
+    Ok(frontends)
 }
 
 /// The rows that a transaction creates, and the load balancers and groups that it deletes.

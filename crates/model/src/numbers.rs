@@ -72,6 +72,8 @@ pub mod acl {
     pub const LOCKED_DROP: i64 = 1500;
     /// Opens it for the kubelet.
     pub const LOCKED_ALLOW: i64 = 1501;
+    /// Holds back the first packets for another node's node port until it has a VIP. It must precede every `pass`.
+    pub const FIRST_USE: i64 = 32_765;
     /// Keeps VXLAN inside a network, and a MAC-VRF's external hosts away from the node.
     pub const EVPN_GUARD: i64 = 32_766;
     /// Keeps pods from the BGP and tunnel ports of nodes.

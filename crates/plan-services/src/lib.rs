@@ -41,7 +41,7 @@ pub use host::{Exposure, HealthCheck, HostPlan};
 pub use input::{
     DEFAULT_AFFINITY, Endpoint, Hints, Port, Protocol, Service, Slice, SlicePort, TrafficPolicy,
 };
-pub use node_ports::{NodePorts, UNRESTRICTED_PORTS, is_fabric_port};
+pub use node_ports::{NodePort, NodePorts, UNRESTRICTED_PORTS, is_fabric_port};
 pub use other_networks::OtherNetworks;
 pub use plan::{OnHost, Plan, Request, ServicePlan, plan_service};
 pub use sources::PodFilter;

@@ -15,8 +15,12 @@ pub const MAX_BACKENDS: usize = 250_000;
 /// The most combinations of port and endpoint that are read from a Service's EndpointSlices.
 pub const MAX_SLICE_ENTRIES: usize = 1_000_000;
 
-/// The most combinations of node address and node port, over all Services, that a node balances for its pods.
+/// The most combinations of node address and host port that a node translates for its pods. It also limits node ports
+/// without [`crate::NodePorts::first_use`].
 pub const MAX_NODE_FRONTENDS: usize = 32_768;
+
+/// The most combinations of node address and node port that get a VIP in advance. Each costs about nine flows.
+pub const PREPARED_NODE_FRONTENDS: usize = 512;
 
 /// The most host ports that a node publishes, counting each family. All annotations of a Node share 256 KiB.
 pub const MAX_HOST_PORTS: usize = 1024;

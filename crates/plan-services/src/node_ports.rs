@@ -1,26 +1,31 @@
 //! The node ports of all nodes. A pod's own switch balances them, so that policies and EgressIPs see the real ends.
 //!
-//! OVN needs a VIP for each address, so the total is limited. Beyond it, the addressed node balances the connection
-//! and hides its ends, so a pod may use it only if no policy or EgressIP applies to either namespace.
+//! OVN needs a VIP for each address and port, so only a few get one in advance. The others get it when a pod first uses them,
+//! and an ACL holds back the pod's packets until then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use model::node::addresses::{BGP_PORT, FABRIC_UDP_PORTS, NodeAddresses, cover};
+use model::node::addresses::{BGP_PORT, FABRIC_UDP_PORTS, NodeAddresses, aggregate, cover};
 use model::prefixes::PrefixMap;
 use model::{Family, NetworkName, ObjectKey, Prefix};
+use pod_network::NodeNetwork;
 
 use crate::frontends::Frontend;
 use crate::input::{Protocol, Service};
-use crate::limits::MAX_NODE_FRONTENDS;
+use crate::limits::{MAX_NODE_FRONTENDS, PREPARED_NODE_FRONTENDS};
 use crate::port_mappings;
+use crate::sources::list;
 
 /// The ACLs that replace VIPs share a second budget of the same size, but each may have this many prefixes.
 const ACL_PREFIXES: usize = 32;
 
-/// The port group of the local pods that are outside [`NodePorts::restricted`].
+/// Without [`NodePorts::first_use`], the port group of the local pods that are outside [`NodePorts::restricted`].
 pub const UNRESTRICTED_PORTS: &str = "noverlay_services_unrestricted";
+
+/// A port on the addresses of all nodes.
+pub type NodePort = (Family, Protocol, u16);
 
 /// Whether nodes trust each other's addresses on this port.
 #[must_use]
@@ -42,6 +47,9 @@ pub struct NodePorts {
     pub vrfs_use_host_routes: bool,
     /// The namespaces to which a policy, an EgressFirewall or an EgressIP may apply. `None` means all.
     pub restricted: Option<BTreeSet<String>>,
+    /// The frontends that pods have used. The caller must enforce [`crate::ServicePlan::deferred`], and add to this set.
+    /// With `None`, more VIPs are planned in advance, and the remaining node ports are closed if a policy may apply.
+    pub first_use: Option<BTreeSet<Frontend>>,
     pub(crate) host_ports: port_mappings::Index,
     revision: u64,
     owners: BTreeMap<(Family, Protocol, u16), ObjectKey>,
@@ -77,7 +85,12 @@ impl NodePorts {
             std::mem::take(&mut self.owners),
             std::mem::take(&mut self.excess),
         );
-        let mut left = MAX_NODE_FRONTENDS;
+        let defers = self.first_use.is_some();
+        let mut left = if defers {
+            PREPARED_NODE_FRONTENDS
+        } else {
+            MAX_NODE_FRONTENDS
+        };
         for (key, service, cost) in listening {
             self.owners
                 .extend(ports(service).map(|port| (port, key.clone())));
@@ -87,7 +100,7 @@ impl NodePorts {
             }
         }
         let mut affected = &old_excess ^ &self.excess;
-        if old_excess.len() != self.excess.len() {
+        if !defers && old_excess.len() != self.excess.len() {
             let limit = (MAX_NODE_FRONTENDS / self.excess.len().max(1)).max(ACL_PREFIXES);
             self.cover = cover(self.addresses.keys().copied().map(Prefix::host), limit);
             affected.extend(self.excess.iter().cloned());
@@ -129,6 +142,34 @@ impl NodePorts {
             turns.insert((*total, position), (key, service, cost));
         }
         turns.into_values().collect()
+    }
+
+    /// All node ports of a Service that is beyond the limit.
+    #[must_use]
+    pub fn excess_ports(&self, key: &ObjectKey, service: &Service) -> BTreeSet<NodePort> {
+        ports(service).filter(|_| self.is_excess(key)).collect()
+    }
+
+    /// The matches of the new connections to these ports that no VIP on a network's switch has translated.
+    #[must_use]
+    pub fn untranslated(
+        &self,
+        network: &NodeNetwork,
+        ports: &BTreeSet<NodePort>,
+    ) -> BTreeMap<(Family, Protocol), String> {
+        let addresses = self.addresses().map(Prefix::host);
+        let addresses = aggregate(addresses.filter(|address| !network.network.holds(address)));
+        let mut numbers: BTreeMap<_, Vec<u16>> = BTreeMap::new();
+        for &(family, protocol, number) in ports {
+            numbers.entry((family, protocol)).or_default().push(number);
+        }
+        let matches = numbers.into_iter().filter_map(|((family, protocol), numbers)| {
+            let to = list(addresses.iter().filter(|prefix| prefix.family() == family));
+            let (ip, name, numbers) = (family.ovn_protocol(), protocol.name(), list(numbers));
+            let text = format!("ct.new && ct_mark.natted == 0 && {ip}.dst == {{{to}}} && {name}.dst == {{{numbers}}}");
+            (!to.is_empty()).then_some(((family, protocol), text))
+        });
+        matches.collect()
     }
 
     /// Whether a Service is beyond the limit.
@@ -180,7 +221,8 @@ impl NodePorts {
     }
 
     /// The Service whose node port this is, on any node.
-    pub(crate) fn owner(&self, frontend: &Frontend) -> Option<&ObjectKey> {
+    #[must_use]
+    pub fn owner(&self, frontend: &Frontend) -> Option<&ObjectKey> {
         self.addresses.get(&frontend.ip)?;
         self.owners
             .get(&(Family::of(frontend.ip), frontend.protocol, frontend.port))

@@ -24,7 +24,7 @@ use crate::frontends::{self, Frontend, Kind};
 use crate::host::{HealthCheck, HostPlan};
 use crate::input::{Port, Protocol};
 use crate::limits::{self, MAX_BACKENDS, MAX_FRONTENDS, MAX_PROBLEMS, MAX_SLICE_ENTRIES};
-use crate::node_ports::NodePorts;
+use crate::node_ports::{NodePort, NodePorts};
 use crate::other_networks::{self, OtherNetworks};
 use crate::sources::{self, PodFilter};
 
@@ -53,6 +53,9 @@ pub struct ServicePlan {
     pub other_networks: Option<OtherNetworks>,
     /// The host's shortcuts.
     pub on_host: OnHost,
+    /// The node ports that have VIPs only for [`NodePorts::first_use`]. Pods must not reach them without a VIP, on the Service's
+    /// network and on those of `other_networks`.
+    pub deferred: BTreeSet<NodePort>,
 }
 
 /// What a Service is planned from.
@@ -113,6 +116,7 @@ pub fn plan_service(request: Request<'_>) -> ServicePlan {
         plan: Plan::default(),
         host_chooses,
         on_host: OnHost::default(),
+        deferred: BTreeSet::new(),
     };
     planner.check();
     planner.check_size();
@@ -128,6 +132,7 @@ pub fn plan_service(request: Request<'_>) -> ServicePlan {
         vips,
         mut plan,
         on_host,
+        deferred,
         ..
     } = planner;
     plan.load_balancers = vips.into_rows(inputs.key, networks);
@@ -142,6 +147,7 @@ pub fn plan_service(request: Request<'_>) -> ServicePlan {
         plan,
         other_networks: others,
         on_host,
+        deferred,
     }
 }
 
@@ -158,6 +164,7 @@ struct Planner<'a> {
     plan: Plan,
     host_chooses: bool,
     on_host: OnHost,
+    deferred: BTreeSet<NodePort>,
 }
 
 impl Planner<'_> {

@@ -10,7 +10,8 @@ use crate::top;
 
 /// Words in camel case that are no reasons, beside those that end in `List` and `Status`: kinds, operators and states of other programs,
 /// names of rows and of types, a word that every object replaces by its own.
-const NO_REASONS: [&str; 65] = [
+const NO_REASONS: [&str; 66] = [
+    "NodePortFirstUse",
     "EgressQoS",
     "LoadBalancerIP",
     "PodReadyToStartContainers",
@@ -251,6 +252,7 @@ const NO_METADATA: &[&str] = &[
     "noverlay.io/pod-uid",
     "noverlay.io/policy",
     "noverlay.io/role",
+    "noverlay.io/shared-rule",
     "noverlay.io/topology",
     "noverlay.io/use_ct_inv_match",
 ];

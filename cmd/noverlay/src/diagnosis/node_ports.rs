@@ -1,4 +1,4 @@
-//! Finds the Services and nodes that exceed the limits on node ports and host ports.
+//! Finds the nodes that exceed the limits on host ports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,14 +47,6 @@ pub(super) fn excess(snapshot: &Snapshot) -> Vec<Finding> {
         return Vec::new();
     };
     let mut findings = Vec::new();
-    let services = Vec::from_iter(ports.excess().iter().map(ToString::to_string));
-    if !services.is_empty() {
-        let message = format!(
-            "node ports times node addresses exceed {MAX_NODE_FRONTENDS}, so where a policy or an EgressIP may apply, pods reach the node ports of {} only on their own node",
-            list(&services)
-        );
-        findings.push(Finding::new(Cause::TooManyNodePorts, message));
-    }
     let nodes = ports.excess_host_ports();
     let nodes = Vec::from_iter(nodes.filter_map(|at| Some(snapshot.nodes.get(at)?.name_any())));
     if !nodes.is_empty() {

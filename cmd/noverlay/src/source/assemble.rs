@@ -113,10 +113,10 @@ async fn with_connections(
         .iter()
         .any(|settings| settings.pod_network.services)
     {
-        // For the limits on node ports and host ports. Without the permission, the list is empty.
+        // For the limits on host ports. Without the permission, the list is empty.
         out.services = store.list(Kind::Service, None).await?.objects;
         let ports = crate::diagnosis::node_ports::index(&out);
-        if !ports.excess().is_empty() || ports.excess_host_ports().next().is_some() {
+        if ports.excess_host_ports().next().is_some() {
             out.policies = store.list(Kind::NetworkPolicy, None).await?.objects;
         }
     }

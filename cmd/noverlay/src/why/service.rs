@@ -147,13 +147,7 @@ impl<'a> Balancer<'a> {
             let fix = "List the server's own address and port in the EndpointSlice.";
             return Some(deny("ChainedEndpoint", problem, fix));
         }
-        let mut ends = client.pod.iter().chain([key]);
-        let mut targets = self.slices.iter().flat_map(|slice| &slice.ports);
-        let is_guarded = ends.any(|end| self.node_ports.is_restricted(&end.namespace))
-            || targets.any(|port| plan_services::is_fabric_port(port.protocol, port.port));
-        let problem = "exceeds its namespace's share of node ports and a guard may apply, so the pod reaches it only on its own node";
-        (client.node() != self.node && self.node_ports.is_excess(key) && is_guarded)
-            .then(|| deny("ServiceTooLarge", problem.to_owned(), "Use the cluster IP."))
+        None
     }
 
     fn is_isolated_from(&self, client: &Endpoint) -> bool {

@@ -7,8 +7,9 @@ use plan_services::{Claims, HostPlan, OnHost, Plan, host_ports};
 use pod_network::Networks;
 
 use super::{Controller, Error};
-use crate::north::{Batch, ServiceId};
-use crate::{host_port_guard, management_port};
+use crate::north::Batch;
+use crate::row_ids::ServiceId;
+use crate::{deferred, host_port_guard, management_port};
 
 /// The number of changed rows that ends a transaction. It bounds memory, while each transaction costs ovn-northd a run.
 const BATCH_ROWS: usize = 1000;
@@ -30,9 +31,14 @@ impl Controller {
         keys.extend(self.ingress.services());
         keys.extend(self.problems.services());
         keys.extend(self.health.services());
+        keys.extend(self.deferred.services());
         self.claims = Claims::default();
         self.held.clear();
-        self.sync(keys, networks).await
+        self.sync(keys, networks).await?;
+        // No Service may be left that would update these ACLs.
+        let mut batch = self.batch();
+        self.guard_deferred(&mut batch, networks)?;
+        self.commit(batch).await
     }
 
     pub(super) async fn sync(
@@ -52,29 +58,16 @@ impl Controller {
         if revision != self.claims.revision() {
             keys.extend(self.dependents.iter().cloned());
         }
-        let mut batch = self.batch();
-        let owner = host_ports::key();
-        if keys.remove(&owner)
-            && let Some(network) = networks.default_network()
-        {
-            let rows = host_ports::plan(
-                (networks, network),
-                (&self.claims, &self.cluster, &self.node_ports.ports),
-            );
-            self.read(|replica| {
-                batch.set(
-                    replica,
-                    (&owner, networks),
-                    &[(vec![&network.network], &rows)],
-                )
-            })?;
-            self.commit(batch).await?;
-            batch = self.batch();
-            let guard = host_port_guard::elements(networks, &self.cluster, &self.node_ports.ports);
-            self.ingress.set_guard(guard);
+        if keys.remove(&host_ports::key()) {
+            self.sync_host_ports(networks).await?;
         }
+        let mut batch = self.batch();
         let mut hosts = Vec::new();
-        for key in keys {
+        let mut has_deferred = keys.iter().any(|key| self.deferred.contains(key));
+        // A node port must never lack both its VIPs and its ACL, so the last transaction has the ACLs and all removals of such VIPs.
+        let is_excess = |key: ObjectKey| (self.node_ports.ports.is_excess(&key), key);
+        for (is_excess, key) in BTreeSet::from_iter(keys.into_iter().map(is_excess)) {
+            has_deferred |= is_excess;
             if let Some((host, on_host)) = self.plan(&key, networks, &mut batch)? {
                 self.on_client_ports.remove(&key);
                 self.on_client_ports
@@ -85,13 +78,45 @@ impl Controller {
             } else {
                 self.held.insert(key);
             }
-            if batch.touched.len() >= BATCH_ROWS || batch.backends >= BATCH_BACKENDS {
+            if !is_excess && (batch.touched.len() >= BATCH_ROWS || batch.backends >= BATCH_BACKENDS)
+            {
                 self.commit(batch).await?;
                 batch = self.batch();
             }
         }
         self.ingress.update(hosts, self.held.is_empty());
+        if has_deferred {
+            self.guard_deferred(&mut batch, networks)?;
+        }
         self.commit(batch).await
+    }
+
+    async fn sync_host_ports(&mut self, networks: &Networks) -> Result<(), Error> {
+        let Some(network) = networks.default_network() else {
+            return Ok(());
+        };
+        let rows = host_ports::plan(
+            (networks, network),
+            (&self.claims, &self.cluster, &self.node_ports.ports),
+        );
+        let mut batch = self.batch();
+        self.read(|replica| {
+            batch.set(
+                replica,
+                (&host_ports::key(), networks),
+                &[(vec![&network.network], &rows)],
+            )
+        })?;
+        self.commit(batch).await?;
+        let guard = host_port_guard::elements(networks, &self.cluster, &self.node_ports.ports);
+        self.ingress.set_guard(guard);
+        Ok(())
+    }
+
+    fn guard_deferred(&self, batch: &mut Batch, networks: &Networks) -> Result<(), Error> {
+        self.read(|replica| {
+            batch.set_deferred(replica, (&self.deferred, &self.node_ports.ports), networks)
+        })
     }
 
     /// Adds a Service's rows to `batch`. Returns `None`, and changes nothing, if its network or pods are not known yet.
@@ -105,10 +130,19 @@ impl Controller {
         let Some(entry) = self.caches.services.get(key) else {
             self.read(|replica| batch.remove(replica, key))?;
             self.problems.update(key, "", BTreeSet::new());
+            self.deferred.set(key, BTreeSet::new(), Vec::new());
             return Ok(Some(Default::default()));
         };
-        let network = networks.built.get(&networks.primary_of(&key.namespace));
+        let primary = networks.primary_of(&key.namespace);
+        let network = networks.built.get(&primary);
         let Some(network) = network.filter(|_| self.caches.knows_pods(&key.namespace)) else {
+            if !self.deferred.contains(key) {
+                let ports = self.node_ports.ports.excess_ports(key, &entry.value);
+                let mut names =
+                    self.read(|replica| deferred::guarded(replica, &ports, networks))?;
+                names.push(primary);
+                self.deferred.set(key, ports, names);
+            }
             return Ok(None);
         };
         let planned = self.caches.plan(
@@ -135,6 +169,8 @@ impl Controller {
                 rows.push((members.map(|built| &built.network).collect(), shared));
             }
         }
+        let names = filters.iter().map(|(on, _)| on.network.name.clone());
+        self.deferred.set(key, planned.deferred, names.collect());
         self.read(|replica| batch.set_acls(replica, (key, networks), &filters))?;
         self.read(|replica| batch.set(replica, (key, networks), &rows))?;
         self.problems.update(key, &entry.uid, problems);
@@ -151,6 +187,14 @@ impl Controller {
         };
         self.transact(&transaction).await?;
         self.written.append(&mut batch.touched);
+        // The ACL has kept these out of conntrack, and a flush could hit the packets that are sent again.
+        for first_used in self
+            .demand
+            .iter()
+            .flat_map(|demand| demand.frontends.keys())
+        {
+            batch.new_udp.remove(first_used);
+        }
         if batch.changes_udp || !batch.new_udp.is_empty() {
             drop(self.new_vips.send(batch.new_udp));
         }

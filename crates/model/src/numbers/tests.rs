@@ -31,7 +31,7 @@ fn tables() -> [(&'static str, Vec<Use>); 6] {
     };
     let acls = uses! {
         acl::MANAGEMENT_STATELESS, acl::SOURCE_RANGE_DROP, acl::SOURCE_RANGE_ALLOW, acl::NETWORK_ISOLATION, acl::DIRECT_DROP,
-        acl::DIRECT_ALLOW, priority::ACL, acl::LOCKED_DROP, acl::LOCKED_ALLOW, acl::EVPN_GUARD, acl::FABRIC_GUARD,
+        acl::DIRECT_ALLOW, priority::ACL, acl::LOCKED_DROP, acl::LOCKED_ALLOW, acl::FIRST_USE, acl::EVPN_GUARD, acl::FABRIC_GUARD,
     };
     let rules = uses! {
         rule::EGRESS_DEVICE, rule::EGRESS_MARK, kernel::SERVICE_RULE_PREFERENCE, kernel::POD_RULE_PREFERENCE,

@@ -20,9 +20,40 @@ impl Planner<'_> {
     /// Adds one port of the other nodes to the switch.
     pub(super) fn other_nodes(&mut self, port: &Port, family: Family, selection: &Selection) {
         let (inputs, nodes, protocol) = (self.inputs, self.node_ports, port.protocol);
-        let Some(number) = port.node_port.filter(|_| !nodes.is_excess(inputs.key)) else {
+        let Some(number) = port.node_port else {
             return;
         };
+        let frontends = nodes
+            .addresses
+            .iter()
+            .filter(|(ip, _)| Family::of(**ip) == family);
+        let frontends = frontends.map(|(&ip, owners)| {
+            let port = number;
+            (Frontend { ip, protocol, port }, owners)
+        });
+        let is_reserved =
+            |frontend: &Frontend| self.cluster.reserves(frontend, Kind::NodePort).is_some();
+        let used = match (&nodes.first_use, nodes.is_excess(inputs.key)) {
+            (_, false) => None,
+            (None, true) => return,
+            // The ACL would also hold back the packets for the port's real user.
+            (Some(_), true)
+                if frontends
+                    .clone()
+                    .any(|(frontend, _)| is_reserved(&frontend)) =>
+            {
+                None
+            }
+            (Some(used), true) => Some(used),
+        };
+        let frontends = Vec::from_iter(frontends.filter(|(frontend, _)| {
+            used.is_none_or(|used| used.contains(frontend))
+                && inputs.claims.owner(frontend) != Some(inputs.key)
+                && !self.network.network.holds(&Prefix::host(frontend.ip))
+                && !is_reserved(frontend)
+        }));
+        self.deferred
+            .extend(used.map(|_| (family, protocol, number)));
         let limit = (BACKENDS / (nodes.addresses.len() * inputs.service.ports.len()).max(1)).max(2);
         let mut selection = selection.clone();
         selection.cluster = self.for_pods(protocol, &selection.cluster);
@@ -32,23 +63,7 @@ impl Planner<'_> {
             self.targets
                 .by_node(port, family, |ip| nodes.node_of(ip), address)
         });
-        for (&ip, owners) in nodes
-            .addresses
-            .iter()
-            .filter(|(ip, _)| Family::of(**ip) == family)
-        {
-            let frontend = Frontend {
-                ip,
-                protocol,
-                port: number,
-            };
-            let is_listed = inputs.claims.owner(&frontend) == Some(inputs.key);
-            if is_listed
-                || self.network.network.holds(&Prefix::host(ip))
-                || self.cluster.reserves(&frontend, Kind::NodePort).is_some()
-            {
-                continue;
-            }
+        for (frontend, owners) in frontends {
             let backends = match &by_node {
                 Some(all) => owners
                     .iter()
@@ -67,7 +82,7 @@ impl Planner<'_> {
 
     /// Drops what [`Self::other_nodes`] has no room for, because the other node would hide the pod and the endpoint.
     pub(super) fn close_excess_node_ports(&mut self) -> PodFilter {
-        if !self.node_ports.is_excess(self.inputs.key) {
+        if !self.node_ports.is_excess(self.inputs.key) || self.node_ports.first_use.is_some() {
             return PodFilter::default();
         }
         let is_closed =

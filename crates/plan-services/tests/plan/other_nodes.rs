@@ -100,6 +100,25 @@ fn the_newest_service_beyond_the_limit_is_closed_and_reported() {
 }
 
 #[test]
+fn beyond_the_prepared_ones_only_used_frontends_get_a_vip() {
+    let mut case = with_nodes(5000);
+    let used = plan_services::Frontend {
+        ip: "172.30.0.3".parse().unwrap(),
+        protocol: Protocol::Tcp,
+        port: 30080,
+    };
+    case.node_ports.first_use = Some([used].into());
+    case.node_ports
+        .set_services([(&case.key, &case.service)].into_iter());
+    assert_eq!(
+        remote(&mut case),
+        ["TCP Switch 172.30.0.3:30080 {10.128.1.3:8080, 10.128.2.3:8080}"]
+    );
+    assert_eq!(case.plan().pod_filter.drop, None);
+    assert_eq!(case.problems(), [""; 0]);
+}
+
+#[test]
 fn an_older_namespace_cannot_take_the_whole_limit() {
     let mut case = with_nodes(5000);
     let mut older = case.service.clone();
