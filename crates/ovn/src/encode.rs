@@ -167,6 +167,10 @@ fn create(
     for (column, value) in wanted {
         row.set(*column, datum(rows_builder, key, column, value)?);
     }
+    // ovn-northd would set this itself, and then recompute everything a second time.
+    if key.table == Table::SwitchPort && wanted.get("type") == Some(&Value::Text("remote".into())) {
+        row.set("up", true);
+    }
     Ok(Operation::Insert {
         table: key.table.name().into(),
         id: uuid.into(),

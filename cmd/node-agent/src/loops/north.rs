@@ -6,6 +6,7 @@
 
 mod datapaths;
 mod in_force;
+mod together;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -127,6 +128,8 @@ pub(crate) struct NorthReconciler {
     transactions: IntCounterVec,
     problems: ProblemGauge,
     decoded: Option<Decoded>,
+    /// The last plan whose changed networks were written together.
+    combined: Option<Arc<Planned>>,
     /// What tells an owner's rows as they last stood from others, whether written or found.
     stood: BTreeMap<Owner, u64>,
     /// The value of an option that somebody else holds against ours, as it was told.
@@ -162,6 +165,7 @@ impl NorthReconciler {
             transactions: metrics.transactions.clone(),
             problems: metrics.problems.clone(),
             decoded: None,
+            combined: None,
             stood: BTreeMap::new(),
             in_the_way: None,
             warned: WarnOnce::default(),
@@ -503,6 +507,9 @@ impl Reconciler for NorthReconciler {
         if !is_known(owner, &planned) {
             // The plan says why.
             return Action::AwaitChange;
+        }
+        if *owner != Owner::Node {
+            self.write_together(&planned).await;
         }
         self.lists_stand = false;
         let outcome = self.rows(owner, &planned).await;

@@ -69,6 +69,8 @@ impl Difference {
             let row = Row::new()
                 .with("name", port.name)
                 .with("type", "remote")
+                // If ovn-northd had to set this, it would recompute everything again.
+                .with("up", true)
                 .with("addresses", port.addresses)
                 .with(
                     "options",

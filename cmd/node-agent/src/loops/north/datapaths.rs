@@ -17,6 +17,12 @@ fn changes(diff: &RowDiff) -> (Vec<()>, Vec<()>) {
     (created.map(drop).collect(), deleted.map(drop).collect())
 }
 
+/// Whether a diff creates or deletes any.
+pub(super) fn are_changed(diff: &RowDiff) -> bool {
+    let (created, deleted) = changes(diff);
+    !created.is_empty() || !deleted.is_empty()
+}
+
 /// Reduces a diff that does both to its deletions of switches and routers, and returns whether it did.
 pub(super) fn delete_first(diff: &mut RowDiff) -> bool {
     let (created, deleted) = changes(diff);
