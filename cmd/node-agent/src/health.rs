@@ -3,6 +3,7 @@
 //! Invariant: nothing is written to OVN unless routes change or a daemon stops answering (`liveness`).
 //! Not here: the decision (`monitor`), NodeRoutes (`loops::api`).
 
+mod daemons;
 mod liveness;
 pub(crate) mod monitor;
 
@@ -14,12 +15,13 @@ use anyhow::Context;
 use daemon::Daemon;
 use futures::FutureExt;
 use ovn::progress::{self, Progress};
-use ovsdb::{Client, ClientConfig, MonitorTable};
+use ovsdb::{Client, ClientConfig, Connection, MonitorTable};
 use prometheus::{IntGaugeVec, Opts};
 use telemetry::Readiness;
 use tokio::sync::{Notify, watch};
 use tokio::time::MissedTickBehavior;
 
+use self::daemons::Daemons;
 pub(crate) use self::monitor::{AgentState, Database, Health, OvnState, Unready};
 use self::monitor::{Monitor, Sample};
 use crate::databases;
@@ -55,6 +57,14 @@ impl Sessions {
     fn is_up(&self) -> bool {
         is_synced(&self.main) && is_synced(&self.probe)
     }
+
+    /// A busy server accepts connections too, but does not answer.
+    fn is_listening(&self) -> bool {
+        !matches!(
+            self.probe.watch().borrow().connection,
+            Connection::Disconnected { .. }
+        )
+    }
 }
 
 fn is_synced(client: &Client) -> bool {
@@ -80,6 +90,8 @@ struct Observer {
     south: Option<Sessions>,
     switch: Sessions,
     readiness: Readiness,
+    /// Absent without the pod network, where no traffic depends on the difference between slow and stuck.
+    daemons: Option<Daemons>,
 }
 
 impl Observer {
@@ -96,7 +108,10 @@ impl Observer {
         let table = MonitorTable::new("Open_vSwitch", &["cur_cfg"]);
         let mut global = progress::monitor();
         global.columns.push("ipsec".into());
+        let directory = crate::appctl::run_directory(&settings.ovn_north.address);
+        let directory = directory.filter(|_| settings.pod_network.is_enabled());
         Ok(Self {
+            daemons: directory.map(|ovn| Daemons::new(&ovn, &settings.ovs_rundir)),
             north: Sessions::new(&sources.north, north, global),
             south,
             switch: Sessions::new(&sources.switch, databases::switch(settings)?, table),
@@ -111,6 +126,9 @@ impl Observer {
             (Database::Switch, Some(&self.switch)),
         ];
         let mut sessions = sessions.into_iter();
+        let are_listening = sessions
+            .clone()
+            .all(|(_, own)| own.is_none_or(Sessions::is_listening));
         let down = sessions.find(|(_, sessions)| sessions.is_some_and(|s| !s.is_up()));
         let missing = self.readiness.missing();
         let unready = (!missing.is_empty()).then(|| Unready {
@@ -122,6 +140,8 @@ impl Observer {
             unready,
             faults: self.readiness.faults().current(),
             progress: read_progress(&self.north.probe),
+            are_daemons_running: are_listening
+                && self.daemons.as_ref().is_some_and(Daemons::are_running),
         }
     }
 }
@@ -180,7 +200,7 @@ async fn observe(
         }
         if *sources.health.borrow() != health {
             let (agent, ovn) = (&health.agent, health.ovn);
-            if health.is_ovn_impaired() {
+            if health.is_ovn_stuck() {
                 tracing::warn!(?agent, ?ovn, "OVN is not applying changes");
             } else if let Some(message) = &health.missing_rules {
                 tracing::warn!("{message}");

@@ -37,7 +37,7 @@ pub(crate) fn start(
         loop {
             let state = planned.borrow_and_update().as_ref().and_then(|plan| plan.services.clone());
             if let Some(mut state) = state {
-                state.is_ovn_impaired = health.borrow_and_update().is_ovn_impaired();
+                state.is_ovn_impaired = health.borrow_and_update().is_ovn_stuck();
                 state.cluster.api_frontends.clone_from(&api_frontends);
                 state.cluster.api_frontends.extend(resolvers.addresses.union(&caches).map(|ip| SocketAddr::new(*ip, 53)));
                 let state = Some(Arc::new(state));

@@ -17,6 +17,9 @@ const DATABASE_GRACE: u32 = 4;
 const GRACE: u32 = 6;
 /// Replaces both for an agent that is starting, so that a restart does not change its conditions.
 const STARTUP_GRACE: u32 = 12;
+/// Samples without new flows until running daemons count as stalled too. Noticing a lag takes up to five more, and load
+/// balancers must learn of it within a minute.
+const PATIENCE: u32 = 54;
 
 /// A database of the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,6 +49,8 @@ pub(crate) struct Unready {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OvnState {
     Applied,
+    /// It lags, but its daemons are running.
+    Busy,
     NorthdStalled,
     ControllerStalled,
     /// A database is down, which hides or explains any stall.
@@ -72,6 +77,11 @@ impl Health {
     pub(crate) fn is_ovn_impaired(&self) -> bool {
         self.ovn.is_some_and(|state| state != OvnState::Applied)
     }
+
+    /// Whether OVN is impaired, and not merely slow.
+    pub(crate) fn is_ovn_stuck(&self) -> bool {
+        self.is_ovn_impaired() && self.ovn != Some(OvnState::Busy)
+    }
 }
 
 /// One observation.
@@ -84,6 +94,8 @@ pub(super) struct Sample {
     pub(super) faults: BTreeMap<Fault, String>,
     /// `None` if `NB_Global` has no row.
     pub(super) progress: Option<Progress>,
+    /// Includes the databases.
+    pub(super) are_daemons_running: bool,
 }
 
 /// Counts the consecutive samples with the same value.
@@ -114,10 +126,18 @@ pub(super) struct Monitor {
     unready: Streak<()>,
     /// The component that lags, and its sequence number.
     lag: Streak<(OvnState, Option<i64>)>,
+    /// The last known `hv_cfg`.
+    installed: Option<i64>,
+    /// That value, while it is behind or a database is down. Unlike `lag`, this lasts while ovn-northd processes newer writes.
+    waiting: Streak<Option<i64>>,
+    /// A daemon is missing.
+    gone: Streak<()>,
 }
 
 impl Monitor {
     pub(super) fn observe(&mut self, sample: Sample) -> Health {
+        let is_patient = self.is_patient(&sample);
+        let gone_for = self.gone.count((!sample.are_daemons_running).then_some(()));
         self.health.faults = sample.faults;
         let down_for = self.down.count(sample.down.map(drop));
         let unready_for = self.unready.count(sample.unready.as_ref().map(drop));
@@ -126,7 +146,10 @@ impl Monitor {
         let is_starting = self.health.agent.is_none();
         let grace = |usual| if is_starting { STARTUP_GRACE } else { usual };
         if let Some(database) = sample.down {
-            if down_for >= grace(DATABASE_GRACE) {
+            let is_slow = is_patient && gone_for < DATABASE_GRACE;
+            if down_for >= grace(DATABASE_GRACE) && is_slow {
+                self.health.ovn = Some(OvnState::Busy);
+            } else if down_for >= grace(DATABASE_GRACE) {
                 self.health.agent = Some(AgentState::Down(database));
                 self.health.ovn = Some(OvnState::Unknown);
             }
@@ -140,12 +163,25 @@ impl Monitor {
             Some(_) => {}
         }
         match lag {
+            Some(_) if lag_for >= GRACE && is_patient && gone_for < GRACE => {
+                self.health.ovn = Some(OvnState::Busy)
+            }
             Some((stall, _)) if lag_for >= GRACE => self.health.ovn = Some(stall),
             // After a start, the first samples cannot tell a short lag from the stall that the last process reported.
             Some(_) if self.health.ovn.is_none() => {}
             Some(_) | None => self.health.ovn = Some(OvnState::Applied),
         }
         self.health.clone()
+    }
+
+    /// Whether work may explain a lag. Only progress ends a reported stall.
+    fn is_patient(&mut self, sample: &Sample) -> bool {
+        self.installed = sample.progress.map(|p| p.hv_cfg).or(self.installed);
+        let is_behind = sample.down.is_some() || lag(sample.progress).is_some();
+        let waited = self.waiting.count(is_behind.then_some(self.installed));
+        // A database that has returned may leave OVN with much to do.
+        let has_returned = self.health.ovn == Some(OvnState::Unknown) && sample.down.is_none();
+        waited < PATIENCE && (has_returned || !self.health.is_ovn_stuck())
     }
 }
 
@@ -241,6 +277,53 @@ mod tests {
             assert_eq!(first_change(&mut monitor, &sample), None, "{sample:?}");
             assert_eq!(monitor.observe(at(3, 3, 3)), healthy());
         }
+    }
+
+    fn alive(sample: &Sample) -> Sample {
+        Sample {
+            are_daemons_running: true,
+            ..sample.clone()
+        }
+    }
+
+    #[test]
+    fn running_daemons_are_busy_until_the_patience_ends() {
+        let busy = health(AgentState::Ready, OvnState::Busy);
+        assert!(busy.is_ovn_impaired() && !busy.is_ovn_stuck());
+        for (sample, grace) in [
+            (at(2, 1, 1), GRACE),
+            (at(2, 2, 1), GRACE),
+            (down(Database::Southbound), DATABASE_GRACE),
+        ] {
+            let (mut monitor, sample) = (running(), alive(&sample));
+            let first = first_change(&mut monitor, &sample);
+            assert_eq!(first, Some((grace, busy.clone())));
+            let (more, stuck) = first_change(&mut monitor, &sample).unwrap();
+            assert_eq!((grace + more, stuck.is_ovn_stuck()), (PATIENCE, true));
+            assert_eq!(first_change(&mut monitor, &sample), None);
+            assert_eq!(monitor.observe(at(3, 3, 3)), healthy());
+        }
+    }
+
+    #[test]
+    fn new_writes_do_not_extend_the_patience() {
+        let mut monitor = running();
+        for written in 2..8 {
+            monitor.observe(alive(&at(written, written - 1, 1)));
+            for _ in 0..8 {
+                monitor.observe(alive(&at(written, written, 1)));
+            }
+        }
+        assert_eq!(monitor.health.ovn, Some(OvnState::ControllerStalled));
+    }
+
+    #[test]
+    fn a_daemon_that_exits_is_stalled_after_the_usual_grace() {
+        let (mut monitor, lagging) = (running(), at(2, 2, 1));
+        first_change(&mut monitor, &alive(&lagging)).unwrap();
+        let stalled = health(AgentState::Ready, OvnState::ControllerStalled);
+        assert_eq!(first_change(&mut monitor, &lagging), Some((GRACE, stalled)));
+        assert_eq!(first_change(&mut monitor, &alive(&lagging)), None);
     }
 
     #[test]

@@ -96,6 +96,8 @@ catalog! {
         "Read the log of ovn-northd on the node, and restart it.";
     ControllerStalled = "ControllerStalled", Node, OvnRoute, Routing, OVN,
         "Read the log of ovn-controller on the node, and restart it.";
+    OvnBusy = "OvnBusy", Node, OvnRoute, Routing, "ovn-is-busy",
+        "Wait, because a restart would repeat the work. If this recurs, add the Kustomize component large-cluster.";
     RulesNotInstalled = "RulesNotInstalled", Node, OvnRoute, Routing, OVN,
         "Restart ovn-northd on the node. If the difference remains, its log names the row that it rejects.";
     AgentNotReporting = "AgentNotReporting", Node, OvnRoute, Reports, NODE_DOWN,

@@ -132,6 +132,11 @@ fn agent_state(state: &AgentState) -> State<'static> {
 fn ovn_state(state: OvnState) -> State<'static> {
     let (status, reason, message) = match state {
         OvnState::Applied => ("True", OVN_APPLIED, "OVN applies the node-agent's changes"),
+        OvnState::Busy => (
+            "False",
+            Cause::OvnBusy.name(),
+            "OVN is busy: its daemons are running, but recent changes have not taken effect yet",
+        ),
         OvnState::NorthdStalled => (
             "False",
             NORTHD_STALLED,
