@@ -9,6 +9,7 @@ mod installation;
 mod other_networks;
 mod ovn_kubernetes;
 mod report;
+mod requests;
 mod routing;
 mod shared_frr;
 
@@ -76,6 +77,7 @@ fn report(snapshot: &Snapshot, pre: bool) -> Report {
     let diagnosis = Diagnosis::of(snapshot);
     let mut checks = installation::checks(snapshot, &diagnosis.verdict.findings);
     let is_installed = installation::is_installed(snapshot);
+    checks.extend(requests::checks(snapshot));
     checks.extend(shared_frr::checks(snapshot));
     checks.extend(routing::checks(snapshot, &diagnosis, is_installed));
     Report::new(checks)
