@@ -92,7 +92,8 @@ class Server:
 
 
 @contextmanager
-def running() -> Iterator[Server]:
+def large_settings() -> Iterator[None]:
+    """Gives the labs that start meanwhile route reflectors, and subnets for thousands of Nodes."""
     with tempfile.TemporaryDirectory() as directory:
         overlays = (
             shutil.copytree(HACK.parent / "manifests", Path(directory) / "manifests") / "overlays"
@@ -100,6 +101,12 @@ def running() -> Iterator[Server]:
         with (overlays / "cni-routed/noverlay.conf").open("a") as file:
             file.write(SETTINGS)
         os.environ["NOVERLAY_MANIFESTS"] = str(overlays / "standalone")
+        yield
+
+
+@contextmanager
+def running() -> Iterator[Server]:
+    with large_settings():
         # As with kubeadm. The API server's bookmarks for idle kinds depend on it.
         os.environ.setdefault("ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL", "5s")
         try:

@@ -1,0 +1,1 @@
+"""`hack/bench load`: one busy node in a large cluster."""
