@@ -235,7 +235,9 @@ class Checker:
             host.until("the connection cache", is_done, self.patience)
 
     @contextmanager
-    def streaming(self, event: str, is_external: bool = False) -> Iterator[None]:
+    def streaming(
+        self, event: str, is_external: bool = False, also: Sequence[Prediction] = ()
+    ) -> Iterator[None]:
         """Connections between the nodes' pods survive the block, and optionally external ones."""
         ends = self.world.ends
 
@@ -261,7 +263,7 @@ class Checker:
         def keys(item: Prediction) -> list[tuple[object, ...]]:
             return [(ends[item.server].namespace, item.case.entry, item.case.family)]
 
-        items = self.current(cases.cover(items, keys, self.random))
+        items = self.current([*cases.cover(items, keys, self.random), *also])
         self.site.call(self.world, "open_streams", requests := self._requests(items, ""))
         self.streams = len(items)
         try:

@@ -20,8 +20,8 @@ from .first_use import first_use
 from .flows import flows
 from .host_tools import host_tools
 from .lab import Lab
-from .oracle import PASS, SPEAKER_LABEL
-from .population import BALANCERS, NEWER_KINDS, NODES, Population, crd, egress_ip, having
+from .oracle import PASS, SPEAKER_LABEL, Prediction
+from .population import BALANCERS, NEWER_KINDS, NODES, Population, crd, document, egress_ip, having
 from .probe import LARGE, SMALL, VXLAN
 from .recreation import recreate, southbound
 from .rollout import rollout
@@ -105,11 +105,46 @@ def idle(check: Checker) -> None:
     check.site.check_idle()
 
 
+@contextmanager
+def _shared_rules(check: Checker) -> Iterator[list[Prediction]]:
+    """Doubles each NetworkPolicy, so that the upgrade must move its rules to shared port groups.
+
+    Yields connections that only such a rule allows.
+    """
+    site = check.site
+    if site.is_adopted:
+        yield []
+        return
+    found = ((item["metadata"], item["spec"]) for item in site.get("networkpolicies -A -l lane"))
+    site.apply(
+        document("NetworkPolicy", f"{own['namespace']}/{own['name']}-twin", {"twin": ""}, spec=spec)
+        for own, spec in found
+    )
+    ends, wanted = check.world.ends, (PASS, "TCP", SMALL, "primary")
+    items = [
+        item
+        for item in check.candidates
+        if (item.verdict, item.case.protocol, item.case.size, item.case.entry) == wanted
+        and item.case.port in (8081, 8084, 8085)
+        and "isolated" in ends[item.server].labels
+        and ends[item.case.client].namespace == ends[item.server].namespace
+        and item.case.client != item.server
+    ]
+    yield check.random.sample(items, min(len(items), 20))
+    groups = [site.beside_ovn(node, "ovn-nbctl list Port_Group") for node in NODES]
+    host.require(any("noverlay.io/shared-rule" in text for text in groups), "no rule is shared")
+    site.kubectl("delete networkpolicies -A -l twin")
+
+
 def upgrade(check: Checker) -> None:
     # The release may have faults that the upgrade repairs.
     check.status("Healthy or Degraded")
     before = _passwords(check.site)
-    with check.guarded("the upgrade", only_if_right=True), check.streaming("the upgrade"):
+    with (
+        _shared_rules(check) as allowed,
+        check.guarded("the upgrade", only_if_right=True),
+        check.streaming("the upgrade", also=allowed),
+    ):
         check.site.upgrade()
         check.status("Healthy")
     host.require(_passwords(check.site) == before, "the upgrade changed the BGP passwords")
