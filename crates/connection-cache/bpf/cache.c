@@ -80,11 +80,12 @@ INLINE void issue_ticket(struct __sk_buff *skb, u8 *data, const struct packet *p
 	skb->tc_index = number + 1;
 }
 
-INLINE int enter(struct __sk_buff *skb, const int v6)
+INLINE int enter(struct __sk_buff *skb, const int link, const int v6)
 {
 	struct packet packet;
 	u8 *data = start_of(skb);
 
+	packet.link = link;
 	/* The node-agent must see all DNS answers. */
 	if (!read_tuple(skb, data, &packet, v6) || has_dns_port(&packet.tuple))
 		return NEXT;
@@ -215,17 +216,18 @@ INLINE void store(const struct arrival *arrival, const struct result *result, in
 	count->learned++;
 }
 
-INLINE void learn(struct __sk_buff *skb, u32 number, const int is_for_pod, const int v6)
+INLINE void learn(struct __sk_buff *skb, u32 number, const int is_for_pod, const int link, const int v6)
 {
 	struct packet packet;
 	u8 *data = start_of(skb);
 
+	packet.link = link;
 	/* A Service may have translated the port. */
 	if (!read_tuple(skb, data, &packet, v6) || has_dns_port(&packet.tuple) || !read_envelope(skb, data, &packet, v6))
 		return;
 
 	/* Other devices may get a copy of a multicast frame. */
-	int is_unicast = !(data[0] & 1);
+	int is_unicast = !link || !(data[0] & 1);
 	u64 print = fingerprint(skb, data, &packet, v6);
 	struct arrival arrival;
 
@@ -245,7 +247,7 @@ INLINE void learn(struct __sk_buff *skb, u32 number, const int is_for_pod, const
 	store(&arrival, &result, packet.is_udp, v6);
 }
 
-INLINE int leave(struct __sk_buff *skb, const int is_for_pod)
+INLINE int leave(struct __sk_buff *skb, const int is_for_pod, const int link)
 {
 	u32 number = skb->tc_index;
 
@@ -255,13 +257,13 @@ INLINE int leave(struct __sk_buff *skb, const int is_for_pod)
 	if (skb->vlan_present)
 		return NEXT;
 	if (skb->protocol == NETWORK16(TYPE_IPV4))
-		learn(skb, number, is_for_pod, 0);
+		learn(skb, number, is_for_pod, link, 0);
 	else if (skb->protocol == NETWORK16(TYPE_IPV6))
-		learn(skb, number, is_for_pod, 1);
+		learn(skb, number, is_for_pod, link, 1);
 	return NEXT;
 }
 
-SECTION("classifier") int noverlay_enter(struct __sk_buff *skb)
+INLINE int arrive(struct __sk_buff *skb, const int link)
 {
 	/* A pod must not bring a ticket of its own. */
 	skb->tc_index = 0;
@@ -269,8 +271,18 @@ SECTION("classifier") int noverlay_enter(struct __sk_buff *skb)
 	if (skb->vlan_present)
 		return NEXT;
 	if (skb->protocol == NETWORK16(TYPE_IPV4))
-		return enter(skb, 0);
-	return skb->protocol == NETWORK16(TYPE_IPV6) ? enter(skb, 1) : NEXT;
+		return enter(skb, link, 0);
+	return skb->protocol == NETWORK16(TYPE_IPV6) ? enter(skb, link, 1) : NEXT;
+}
+
+SECTION("classifier") int noverlay_enter(struct __sk_buff *skb)
+{
+	return arrive(skb, ETHERNET);
+}
+
+SECTION("classifier") int noverlay_wg_in(struct __sk_buff *skb)
+{
+	return arrive(skb, 0);
 }
 
 /* A container could forge a ticket, or forward a packet together with its ticket. */
@@ -282,10 +294,15 @@ SECTION("classifier") int noverlay_clear(struct __sk_buff *skb)
 
 SECTION("classifier") int noverlay_to_pod(struct __sk_buff *skb)
 {
-	return leave(skb, 1);
+	return leave(skb, 1, ETHERNET);
 }
 
 SECTION("classifier") int noverlay_to_nic(struct __sk_buff *skb)
 {
-	return leave(skb, 0);
+	return leave(skb, 0, ETHERNET);
+}
+
+SECTION("classifier") int noverlay_to_wg(struct __sk_buff *skb)
+{
+	return leave(skb, 0, 0);
 }

@@ -50,6 +50,7 @@ static long (*const bpf_skb_load_bytes)(struct __sk_buff *, u32 offset, void *to
 static long (*const bpf_csum_diff)(void *from, u32 from_length, void *to, u32 to_length, u32 seed) = (void *)28;
 static long (*const bpf_skb_change_type)(struct __sk_buff *, u32 type) = (void *)32;
 static long (*const bpf_csum_update)(struct __sk_buff *, u32 sum) = (void *)40;
+static long (*const bpf_skb_change_head)(struct __sk_buff *, u32 length, u64 flags) = (void *)43;
 static long (*const bpf_spin_lock)(struct bpf_spin_lock *) = (void *)93;
 static long (*const bpf_spin_unlock)(struct bpf_spin_lock *) = (void *)94;
 static long (*const bpf_csum_level)(struct __sk_buff *, u64 level) = (void *)135;

@@ -6,8 +6,10 @@ enum { ETHERNET = 14, TYPE_IPV4 = 0x0800, TYPE_IPV6 = 0x86dd, TCP = 6, UDP = 17,
 enum { FIN = 1, SYN = 2, RST = 4, ACK = 16, DSCP = 0xfc };
 
 #define IP_HEADER(v6) ((v6) ? 40 : 20)
-#define TRANSPORT(v6) (ETHERNET + IP_HEADER(v6))
-#define ADDRESSES(v6) (ETHERNET + ((v6) ? 8 : 12))
+/* These need a variable `packet`. */
+#define LINK (packet->link)
+#define TRANSPORT(v6) (LINK + IP_HEADER(v6))
+#define ADDRESSES(v6) (LINK + ((v6) ? 8 : 12))
 /* The number of 64-bit words that both addresses fill. */
 #define WORDS(v6) ((v6) ? 4 : 1)
 #define AT(type, data, offset) (*(type *)((data) + (offset)))
@@ -35,6 +37,8 @@ struct packet {
 	/* TCP's FIN, SYN, RST and ACK. A UDP packet has ACK. */
 	u32 flags;
 	u32 is_udp;
+	/* The length of the link-layer header: ETHERNET, or zero on a WireGuard device. It is always a constant. */
+	u32 link;
 };
 
 INLINE u8 *start_of(struct __sk_buff *skb)
@@ -57,10 +61,10 @@ INLINE int read_tuple(struct __sk_buff *skb, u8 *data, struct packet *packet, co
 {
 	if (!has_bytes(skb, data, TRANSPORT(v6) + 8))
 		return 0;
-	if (v6 ? data[ETHERNET] >> 4 != 6 : data[ETHERNET] != 0x45 || AT(u16, data, ETHERNET + 6) & NETWORK16(0x3fff))
+	if (v6 ? data[LINK] >> 4 != 6 : data[LINK] != 0x45 || AT(u16, data, LINK + 6) & NETWORK16(0x3fff))
 		return 0;
 
-	u8 protocol = data[ETHERNET + (v6 ? 6 : 9)];
+	u8 protocol = data[LINK + (v6 ? 6 : 9)];
 
 	if (protocol != TCP && protocol != UDP)
 		return 0;
@@ -86,12 +90,12 @@ INLINE int read_envelope(struct __sk_buff *skb, u8 *data, struct packet *packet,
 		packet->flags = data[TRANSPORT(v6) + 13] & (FIN | SYN | RST | ACK);
 	}
 	UNROLLED (int i = 0; i < 3; i++)
-		envelope->macs[i] = AT(u32, data, 4 * i);
-	envelope->ttl = data[ETHERNET + (v6 ? 7 : 8)];
-	envelope->dscp = (v6 ? NETWORK16(AT(u16, data, ETHERNET)) >> 4 : data[ETHERNET + 1]) & DSCP;
+		envelope->macs[i] = LINK ? AT(u32, data, 4 * i) : 0;
+	envelope->ttl = data[LINK + (v6 ? 7 : 8)];
+	envelope->dscp = (v6 ? NETWORK16(AT(u16, data, LINK)) >> 4 : data[LINK + 1]) & DSCP;
 
 	u32 segment = skb->gso_size;
-	u32 size = segment ? IP_HEADER(v6) + header + segment : skb->len - ETHERNET;
+	u32 size = segment ? IP_HEADER(v6) + header + segment : skb->len - LINK;
 
 	envelope->size = size;
 	return size <= 0xffff;
@@ -103,22 +107,22 @@ INLINE int has_dns_port(const struct tuple *tuple)
 }
 
 /* The length according to the IP header. */
-INLINE u32 ip_length(u8 *data, const int v6)
+INLINE u32 ip_length(u8 *data, const struct packet *packet, const int v6)
 {
-	return v6 ? NETWORK16(AT(u16, data, ETHERNET + 4)) + 40 : NETWORK16(AT(u16, data, ETHERNET + 2));
+	return v6 ? NETWORK16(AT(u16, data, LINK + 4)) + 40 : NETWORK16(AT(u16, data, LINK + 2));
 }
 
 /* What neither routing nor NAT changes: the length, the IP ID or flow label, and TCP's sequence number or UDP's outermost data. */
 INLINE u64 fingerprint(struct __sk_buff *skb, u8 *data, const struct packet *packet, const int v6)
 {
-	u64 header = ip_length(data, v6) << 16 | AT(u16, data, ETHERNET + (v6 ? 2 : 4));
-	u32 length = ip_length(data, v6), first = 0, last = 0;
+	u64 header = ip_length(data, packet, v6) << 16 | AT(u16, data, LINK + (v6 ? 2 : 4));
+	u32 length = ip_length(data, packet, v6), first = 0, last = 0;
 
 	if (!packet->is_udp) {
 		first = AT(u32, data, TRANSPORT(v6) + 4);
 	} else if (length >= IP_HEADER(v6) + 12) {
 		bpf_skb_load_bytes(skb, TRANSPORT(v6) + 8, &first, 4);
-		bpf_skb_load_bytes(skb, ETHERNET + length - 4, &last, 4);
+		bpf_skb_load_bytes(skb, LINK + length - 4, &last, 4);
 	}
 	return header << 32 | (first * 3 + last);
 }
@@ -178,15 +182,15 @@ INLINE u16 add_bytes(struct __sk_buff *skb, u64 sum, u32 offset, u32 count)
 /* Whether the lengths and checksums are right. Afterward, `data` is no longer valid. */
 INLINE int is_valid(struct __sk_buff *skb, u8 *data, const struct packet *packet, const int v6)
 {
-	u32 total = ip_length(data, v6), length = total - IP_HEADER(v6);
+	u32 total = ip_length(data, packet, v6), length = total - IP_HEADER(v6);
 	u64 sum = 0;
 	u16 checksum;
 
-	if (total < IP_HEADER(v6) + 8 || ETHERNET + total > skb->len)
+	if (total < IP_HEADER(v6) + 8 || LINK + total > skb->len)
 		return 0;
 	if (!v6) {
 		UNROLLED (int i = 0; i < 5; i++)
-			sum += AT(u32, data, ETHERNET + 4 * i);
+			sum += AT(u32, data, LINK + 4 * i);
 		if (fold(sum) != 0xffff)
 			return 0;
 	}
@@ -243,30 +247,53 @@ INLINE void compute_sums(struct result *to, const struct tuple *from, const stru
 	to->header_sum = fold(header);
 }
 
+INLINE void set_macs(u8 *data, const struct result *result)
+{
+	UNROLLED (int i = 0; i < 3; i++)
+		AT(u32, data, 4 * i) = result->envelope.macs[i];
+}
+
+/* A redirection to a WireGuard device removes the header again. */
+INLINE int add_ethernet(struct __sk_buff *skb, const struct result *result, const int v6)
+{
+	if (bpf_skb_change_head(skb, ETHERNET, 0))
+		return 0;
+
+	u8 *data = start_of(skb);
+
+	if (!has_bytes(skb, data, ETHERNET))
+		return 0;
+	set_macs(data, result);
+	AT(u16, data, 12) = NETWORK16(v6 ? TYPE_IPV6 : TYPE_IPV4);
+	return 1;
+}
+
 /* Rewrites a packet and sends it where `result` went. */
 INLINE int forward(struct __sk_buff *skb, u8 *data, const struct packet *packet, const struct result *result, const int v6)
 {
 	u64 flags = packet->is_udp ? KEEP_ZERO : 0, pseudo_header = PSEUDO_HEADER;
 	u32 offset = checksum_offset(packet, v6);
 
-	UNROLLED (int i = 0; i < 3; i++)
-		AT(u32, data, 4 * i) = result->envelope.macs[i];
+	if (LINK)
+		set_macs(data, result);
 	UNROLLED (int i = 0; i < WORDS(v6); i++)
 		AT(u64, data, ADDRESSES(v6) + 8 * i) = result->tuple.addresses[i];
 	AT(u32, data, TRANSPORT(v6)) = result->tuple.ports;
-	data[ETHERNET + (v6 ? 7 : 8)] = result->envelope.ttl;
+	data[LINK + (v6 ? 7 : 8)] = result->envelope.ttl;
 	if (v6) {
-		AT(u16, data, ETHERNET) = (AT(u16, data, ETHERNET) & ~NETWORK16(DSCP << 4)) | NETWORK16(result->envelope.dscp << 4);
+		AT(u16, data, LINK) = (AT(u16, data, LINK) & ~NETWORK16(DSCP << 4)) | NETWORK16(result->envelope.dscp << 4);
 		/* A NIC's sum of the whole packet changes with this header, while addresses and checksum cancel out. */
 		if (bpf_csum_update(skb, result->header_sum) >= 0)
 			pseudo_header = 0;
 	} else {
-		data[ETHERNET + 1] = (data[ETHERNET + 1] & ~DSCP) | result->envelope.dscp;
-		AT(u16, data, ETHERNET + 10) = ~fold((u16)~AT(u16, data, ETHERNET + 10) + result->header_sum);
+		data[LINK + 1] = (data[LINK + 1] & ~DSCP) | result->envelope.dscp;
+		AT(u16, data, LINK + 10) = ~fold((u16)~AT(u16, data, LINK + 10) + result->header_sum);
 	}
 	if (result->address_sum && bpf_l4_csum_replace(skb, offset, 0, result->address_sum, flags | pseudo_header))
 		return DROP;
 	if (result->port_sum && bpf_l4_csum_replace(skb, offset, 0, result->port_sum, flags))
+		return DROP;
+	if (!LINK && !add_ethernet(skb, result, v6))
 		return DROP;
 	if (!result->is_for_pod) {
 		skb->mark = result->mark;

@@ -7,6 +7,9 @@ use std::io::Write;
 
 use connection_cache::{Cache, Role, Sysctls};
 
+/// It is used too, if it exists.
+const WIREGUARD: &str = "noverlay-wg0";
+
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments = Vec::from_iter(std::env::args().skip(1));
     let [record, uplink, pods @ ..] = arguments.as_slice() else {
@@ -17,6 +20,9 @@ fn main() -> Result<(), Box<dyn Error>> {
     cache.attach(uplink, Role::Uplink)?;
     for pod in pods {
         cache.attach(pod, Role::Pod)?;
+    }
+    if nix::net::if_::if_nametoindex(WIREGUARD).is_ok() {
+        cache.attach(WIREGUARD, Role::WireGuard)?;
     }
     cache.table().set_strict(false)?;
     for line in std::io::stdin().lines() {

@@ -17,6 +17,8 @@ const ENTER: &str = "noverlay_enter";
 const CLEAR: &str = "noverlay_clear";
 const TO_POD: &str = "noverlay_to_pod";
 const TO_NIC: &str = "noverlay_to_nic";
+const FROM_WIREGUARD: &str = "noverlay_wg_in";
+const TO_WIREGUARD: &str = "noverlay_to_wg";
 const LOAD: &str = "load the BPF programs, which on some kernels needs the capability PERFMON";
 /// The programs keep two more bits beside a device's index.
 const LAST_INDEX: u32 = u32::MAX >> 2;
@@ -31,6 +33,8 @@ pub enum Role {
     Uplink,
     /// A container whose packets are not cached. The device only removes their tickets.
     Excluded,
+    /// Like an uplink, but its packets have no link-layer header.
+    WireGuard,
 }
 
 /// The loaded programs. Dropping this value detaches them.
@@ -120,6 +124,12 @@ impl Cache {
         }
         let mut link = |which, direction| {
             let program = program(&mut self.object, which)?;
+            // Few nodes need WireGuard's programs.
+            if program.fd().is_err() {
+                program
+                    .load()
+                    .map_err(|error| Error::kernel(LOAD, &error))?;
+            }
             let last = TcAttachOptions::TcxOrder(LinkOrder::last());
             let link = program.attach_with_options(name, direction, last);
             let link = link.and_then(|id| program.take_link(id));
@@ -128,6 +138,7 @@ impl Cache {
         let (enter, leave) = match role {
             Role::Pod => (ENTER, Some(TO_POD)),
             Role::Uplink => (ENTER, Some(TO_NIC)),
+            Role::WireGuard => (FROM_WIREGUARD, Some(TO_WIREGUARD)),
             Role::Excluded => (CLEAR, None),
         };
         let mut links = vec![link(enter, TcAttachType::Ingress)?];
