@@ -79,6 +79,7 @@ nav:
     - docs/egress-firewall.md
     - docs/dns-names.md
     - Policy logs: docs/policy-logs.md
+    - docs/encryption.md
 - Operate:
   - docs/operations.md
   - docs/troubleshooting.md

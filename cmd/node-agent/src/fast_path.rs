@@ -22,11 +22,13 @@ use model::route::Hints;
 use netlink::forwarding::{PolicyWatcher, survey};
 use netlink::{Change, Watcher};
 use telemetry::{Condition, Faults};
-use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, sleep_until};
+use tokio::sync::watch;
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep_until, timeout};
 
 use self::rules::Rules;
 use self::scope::Scope;
 use crate::PlannedReceiver;
+use crate::planned::Planned;
 use crate::sources::Sources;
 
 const PACKETS: &str = "netdev noverlay-fast-path";
@@ -37,11 +39,13 @@ const POLL: Duration = Duration::from_secs(3);
 const RETRY: Duration = Duration::from_secs(30);
 const EVENT_BUFFER: usize = 1 << 20;
 
+/// Returns whether the table may exist.
 pub(crate) fn start(
     daemon: &mut Daemon,
     sources: &Sources,
     planned: &PlannedReceiver,
-) -> anyhow::Result<()> {
+) -> watch::Receiver<bool> {
+    let (is_installed, receiver) = watch::channel(false);
     let configured = sources.settings.hosts.fast_path;
     if !configured.unwrap_or(!sources.is_beside()) {
         daemon
@@ -53,16 +57,19 @@ pub(crate) fn start(
             planned: planned.clone(),
             faults: daemon.readiness.faults().clone(),
             installed: None,
+            is_installed,
         };
         daemon.spawn_source("fast path", task.run());
     }
-    Ok(())
+    receiver
 }
 
 struct FastPath {
     planned: PlannedReceiver,
     faults: Faults,
     installed: Option<(Rules, Owner)>,
+    /// True while the plan has a scope, because the table may then appear at any time.
+    is_installed: watch::Sender<bool>,
 }
 
 impl FastPath {
@@ -73,8 +80,11 @@ impl FastPath {
                 .borrow_and_update()
                 .as_ref()
                 .and_then(|all| all.fast_path.clone());
-            let Some(scope) = scope else {
+            if scope.is_none() {
                 self.remove().await;
+            }
+            self.is_installed.send_replace(scope.is_some());
+            let Some(scope) = scope else {
                 self.faults.set_conditions(FAST_PATH, Vec::new());
                 if self.planned.changed().await.is_err() {
                     return;
@@ -84,7 +94,10 @@ impl FastPath {
             if let Err(error) = self.follow(&scope).await {
                 self.refuse("FastPathUnavailable", format!("{error:#}"))
                     .await;
-                sleep(RETRY).await;
+                let has_no_scope = |plan: &Option<Arc<Planned>>| {
+                    plan.as_ref().is_none_or(|plan| plan.fast_path.is_none())
+                };
+                drop(timeout(RETRY, self.planned.wait_for(has_no_scope)).await);
             }
         }
     }

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use host::firewall::Flow;
+use model::encryption::{DEVICE_PREFIX, PORTS};
 use model::gateway::GatewayMode;
 use model::names::management_device;
 use model::network::Routing;
 use model::{Family, Prefix};
 use plan_node::{NetworkView, Snapshot};
-use settings::{Profile, Settings};
+use settings::{Config, Encryption, Profile};
 
 /// A protocol and a port.
 pub(crate) type Port = (&'static str, u16);
@@ -18,6 +19,7 @@ pub(crate) const BGP: Port = ("tcp", 179);
 const BFD: Port = ("udp", 3784);
 const GENEVE: Port = ("udp", 6081);
 pub(crate) const VXLAN: Port = ("udp", model::evpn::PORT);
+pub(crate) const WIREGUARD: [Port; 2] = [("udp", PORTS[0]), ("udp", PORTS[1])];
 /// Also those of multihop BFD and of the health checks for EgressIPs, which not every node uses.
 pub(crate) const ALL_PORTS: [Port; 5] = [BGP, BFD, ("udp", 4784), GENEVE, ("tcp", 9107)];
 
@@ -42,7 +44,7 @@ fn hosts<'a>(addresses: impl IntoIterator<Item = &'a IpAddr>) -> Vec<Prefix> {
 
 impl HostNeeds {
     /// `None` without the CNI plugin, and until the node and its networks are known.
-    pub(crate) fn of(snapshot: &Snapshot, settings: &Settings) -> Option<Self> {
+    pub(crate) fn of(snapshot: &Snapshot, settings: &Config) -> Option<Self> {
         if !settings.pod_network.cni || snapshot.unlisted || snapshot.awaits_lists() {
             return None;
         }
@@ -77,6 +79,9 @@ impl HostNeeds {
             flows,
             devices: std::iter::once("ovn-k8s-+".to_owned())
                 .chain(vrfs)
+                .chain(
+                    (settings.encryption != Encryption::None).then(|| format!("{DEVICE_PREFIX}+")),
+                )
                 .collect(),
             bridge: node.gateway.bridge.clone(),
             bridge_ranges: ranges
@@ -132,8 +137,12 @@ impl HostNeeds {
 }
 
 /// A session with a router works even if only the node can open it, so unmanaged routing needs no port.
-fn ports(views: &[NetworkView<'_>], settings: &Settings) -> BTreeSet<Port> {
-    let mut ports = BTreeSet::new();
+fn ports(views: &[NetworkView<'_>], settings: &Config) -> BTreeSet<Port> {
+    let mut ports = BTreeSet::from_iter(
+        WIREGUARD
+            .into_iter()
+            .filter(|_| settings.encryption != Encryption::None),
+    );
     for view in views {
         if view
             .no_overlay()

@@ -21,6 +21,7 @@ mod appctl;
 mod compat;
 mod connection_cache;
 pub mod databases;
+mod encryption;
 mod evpn;
 mod fabric_guard;
 mod fast_path;
@@ -204,9 +205,17 @@ fn start_components(
 ) -> anyhow::Result<()> {
     let guarded = fabric_guard::start(daemon, kube, sources, planned, world, leave)?;
     evpn::start(daemon, sources, planned, world.nodes.clone())?;
-    fast_path::start(daemon, sources, planned)?;
+    let has_fast_path = fast_path::start(daemon, sources, planned);
+    let clearance = encryption::start(daemon, kube, sources, planned, has_fast_path)?;
     host_checks::start(daemon, sources, planned, world.nodes.clone())?;
-    crate::pod_network::start(daemon, kube, sources, planned, &world.networks, guarded)
+    crate::pod_network::start(
+        daemon,
+        kube,
+        sources,
+        planned,
+        &world.networks,
+        (guarded, clearance),
+    )
 }
 
 /// Starts what only build mode has.

@@ -22,6 +22,9 @@ pub(crate) struct NodeEntry {
     pub(crate) node: Arc<Node>,
     pub(crate) addresses: Arc<model::node::addresses::NodeAddresses>,
     pub(crate) vteps: model::evpn::Addresses,
+    pub(crate) encryption: model::encryption::State,
+    /// Annotation `noverlay.io/rotate-wireguard-keys`.
+    pub(crate) rotation: Option<String>,
     pub(crate) published: BTreeMap<String, String>,
     /// Annotation `noverlay.io/release-withdrawals`.
     pub(crate) release: Option<String>,
@@ -84,6 +87,8 @@ pub(crate) struct Planned {
     pub(crate) host: Option<Arc<crate::host_needs::HostNeeds>>,
     /// The input of the EVPN component.
     pub(crate) evpn: Option<Arc<plan_node::evpn::Site>>,
+    /// The input of the encryption component.
+    pub(crate) encryption: Option<Arc<plan_node::encryption::Site>>,
     /// Build mode: the input of the tunnel probes.
     pub(crate) tunnel_probes: Option<Arc<plan_node::probing::TunnelProbes>>,
     /// Whether the node or its networks are still being read, as after every start.

@@ -20,6 +20,12 @@ use tokio::sync::watch;
 use crate::sources::Sources;
 use crate::{PlannedReceiver, databases};
 
+/// What new pods wait for: the fabric guard, and encryption.
+type Gates = (
+    Option<Guarded>,
+    Option<watch::Receiver<agent_pods::Clearance>>,
+);
+
 /// Starts the enabled components.
 pub(crate) fn start(
     daemon: &mut Daemon,
@@ -27,7 +33,7 @@ pub(crate) fn start(
     sources: &Sources,
     planned: &PlannedReceiver,
     watches: &crate::networks::Networks,
-    guarded: Option<Guarded>,
+    gates: Gates,
 ) -> anyhow::Result<()> {
     let enabled = &sources.settings.pod_network;
     if !sources.is_beside() {
@@ -66,7 +72,7 @@ pub(crate) fn start(
             daemon,
             &context,
             &sources.settings,
-            (policies.clone(), guarded),
+            (policies.clone(), gates),
             devices,
             (site, &watches.installed),
         )?)
@@ -114,7 +120,7 @@ fn start_pods(
     daemon: &mut Daemon,
     context: &Context,
     settings: &settings::Settings,
-    (policies, guarded): (Option<agent_policy::Policies>, Option<Guarded>),
+    (policies, gates): (Option<agent_policy::Policies>, Gates),
     devices: Option<watch::Sender<Option<agent_pods::Devices>>>,
     (site, definitions): (
         watch::Receiver<Option<Arc<plan_egress::Site>>>,
@@ -131,8 +137,8 @@ fn start_pods(
         policies,
     };
     let mut inputs = agent_pods::Inputs::new(options);
-    (inputs.egress, inputs.guarded) = (Some(egress.clone()), guarded);
-    inputs.devices = devices;
+    (inputs.guarded, inputs.clearance) = gates;
+    (inputs.egress, inputs.devices) = (Some(egress.clone()), devices);
     daemon.spawn_source("pods", agent_pods::run(context, inputs)?);
     daemon.spawn_source(
         "host ports",

@@ -252,6 +252,8 @@ fn decode(object: &KubeNode, published: &[&str]) -> NodeEntry {
         node: Arc::new(api::decode_node(object)),
         addresses: Arc::new(agent_policy::decode::node_addresses(object)),
         vteps: api::vtep::read_node(&object.metadata).recorded,
+        encryption: api::encryption::read(&object.metadata),
+        rotation: annotations.and_then(|all| all.get(model::encryption::ROTATE).cloned()),
         published: annotations
             .into_iter()
             .flatten()

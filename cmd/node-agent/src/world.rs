@@ -324,9 +324,11 @@ impl World {
         let states = names.map(|name| (name.clone(), built(name)));
         self.metrics.built.set(states);
         let evpn = outcome.evpn.map(Arc::new);
+        let encryption = self.encryption(snapshot);
         Planned {
             has_address_reuse: self.has_address_reuse(snapshot),
-            fast_path: crate::fast_path::scope::Scope::of(snapshot, &plan).map(Arc::new),
+            fast_path: self.fast_path(snapshot, &plan, encryption.as_deref()),
+            encryption,
             underlay: service_facts::underlay(snapshot, &plan, &self.nodes).map(Arc::new),
             tunnel_probes: self.tunnel_probes(snapshot, &unbuilt),
             awaits_lists: snapshot.node.is_none() || snapshot.unlisted || snapshot.awaits_lists(),

@@ -5,12 +5,14 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-use cni_protocol::{Code, Failure, MAX_MESSAGE, Reply, Request, encode};
+use cni_protocol::{Answer, Code, Failure, MAX_MESSAGE, Reply, Request, encode};
 
 /// One connection, for one CNI call.
 pub(crate) struct Agent {
     stream: BufReader<UnixStream>,
     timeout: Duration,
+    /// That of the last reply.
+    pub(crate) overhead: u32,
 }
 
 impl Agent {
@@ -28,7 +30,11 @@ impl Agent {
                 socket.display()
             ))
         })?;
-        Ok(Self { stream, timeout })
+        Ok(Self {
+            stream,
+            timeout,
+            overhead: 0,
+        })
     }
 
     /// Sends a request and returns the reply, or the node-agent's error.
@@ -41,8 +47,16 @@ impl Agent {
             })
         })?;
         match serde_json::from_slice(&line) {
-            Ok(Reply::Failed(failure)) => Err(failure),
-            Ok(reply) => Ok(reply),
+            Ok(Answer {
+                reply: Reply::Failed(failure),
+                ..
+            }) => Err(failure),
+            Ok(Answer {
+                reply, overhead, ..
+            }) => {
+                self.overhead = overhead;
+                Ok(reply)
+            }
             Err(error) => {
                 let message = format!("cannot decode the node-agent's reply: {error}");
                 Err(Failure::new(Code::DECODING, message))

@@ -60,8 +60,8 @@ fn add(call: &Call, sandbox: &Sandbox, netns: &str, pod: &PodArgs) -> Result<Att
             Failure::new(Code::IO, message)
         })?;
     }
-    let connected =
-        veth::create(&namespaces, &attachment).and_then(|()| agent.request(&Request::Connect));
+    let connected = veth::create(&namespaces, &attachment, agent.overhead)
+        .and_then(|()| agent.request(&Request::Connect));
     if connected.is_err() && !attachment.existing {
         // Closing the connection makes the node-agent roll back. The first error is the one to report.
         drop(veth::delete(sandbox));

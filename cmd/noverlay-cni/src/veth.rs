@@ -15,7 +15,8 @@ use netlink_packet_route::link::{
     InfoData, InfoKind, InfoVeth, LinkAttribute, LinkFlags, LinkInfo, LinkMessage,
 };
 use netlink_packet_route::route::{
-    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteProtocol, RouteType,
+    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteMetric, RouteProtocol,
+    RouteScope, RouteType,
 };
 use nix::libc::{ENODEV, RTM_DELLINK, RTM_NEWADDR, RTM_NEWLINK, RTM_NEWROUTE, RTM_SETLINK};
 use nix::net::if_::if_nametoindex;
@@ -24,6 +25,8 @@ use nix::sys::socket::SockProtocol;
 
 use crate::netlink::{Netlink, bytes};
 use crate::offload;
+
+const IPV6_MINIMUM_MTU: u32 = 1280;
 
 /// The network namespaces of the host and of a pod.
 pub(crate) struct Namespaces {
@@ -72,7 +75,11 @@ pub(crate) fn rtnetlink() -> Result<Netlink, Failure> {
 }
 
 /// Creates and configures the veth pairs. Those of an existing attachment are only configured.
-pub(crate) fn create(namespaces: &Namespaces, attachment: &Attachment) -> Result<(), Failure> {
+pub(crate) fn create(
+    namespaces: &Namespaces,
+    attachment: &Attachment,
+    overhead: u32,
+) -> Result<(), Failure> {
     let host = rtnetlink()?;
     for interface in &attachment.interfaces {
         let Interface { name, device, .. } = interface;
@@ -83,7 +90,7 @@ pub(crate) fn create(namespaces: &Namespaces, attachment: &Attachment) -> Result
             create_pair(&host, interface, &namespaces.pod).map_err(failed(&step))?;
         }
         isolate(device).map_err(failed(&format!("set the sysctls of {device}")))?;
-        namespaces.in_pod(|| configure(interface, attachment.userspace))?;
+        namespaces.in_pod(|| configure(interface, attachment.userspace, overhead))?;
     }
     Ok(())
 }
@@ -147,7 +154,7 @@ fn isolate(device: &str) -> io::Result<()> {
     if_ipv6(sysctl("ipv6", device, "disable_ipv6", "1"))
 }
 
-fn configure(interface: &Interface, userspace: bool) -> Result<(), Failure> {
+fn configure(interface: &Interface, userspace: bool, overhead: u32) -> Result<(), Failure> {
     let name = interface.name.as_str();
     let socket = rtnetlink()?;
     let index = if_nametoindex(name).map_err(failed(&format!("find {name} in the pod")))?;
@@ -166,9 +173,18 @@ fn configure(interface: &Interface, userspace: bool) -> Result<(), Failure> {
         let added = socket.request(RTM_NEWADDR, flags, &bytes(&address(index, own.address)));
         added.map_err(failed(&format!("add {} to {name}", own.address)))?;
     }
-    for wanted in &interface.routes {
-        let added = socket.request(RTM_NEWROUTE, flags, &bytes(&route(index, wanted)));
-        added.map_err(failed(&format!("add the route to {}", wanted.dst)))?;
+    let mtu = interface.mtu.saturating_sub(overhead).max(IPV6_MINIMUM_MTU);
+    let lower = (mtu < interface.mtu).then(|| RouteAttribute::Metrics(vec![RouteMetric::Mtu(mtu)]));
+    let subnets = interface.addresses.iter().filter(|_| lower.is_some());
+    let subnets = subnets.map(|own| (own.address.trunc(), on_link(index, own.address)));
+    let routes = interface
+        .routes
+        .iter()
+        .map(|own| (own.dst, route(index, own)));
+    for (to, mut message) in subnets.chain(routes) {
+        message.attributes.extend(lower.clone());
+        let added = socket.request(RTM_NEWROUTE, flags, &bytes(&message));
+        added.map_err(failed(&format!("add the route to {to}")))?;
     }
     Ok(())
 }
@@ -221,6 +237,20 @@ fn address(index: u32, address: IpNet) -> AddressMessage {
         }
         IpNet::V6(_) => message.header.flags = AddressHeaderFlags::Nodad,
     }
+    message
+}
+
+/// A route that replaces the kernel's route to an address's subnet, or precedes it in IPv6.
+fn on_link(index: u32, address: IpNet) -> RouteMessage {
+    let (dst, gw) = (address.trunc(), address.addr());
+    let mut message = route(index, &Route { dst, gw });
+    message.header.scope = RouteScope::Link;
+    message
+        .attributes
+        .retain(|attribute| !matches!(attribute, RouteAttribute::Gateway(_)));
+    message
+        .attributes
+        .push(RouteAttribute::Priority(gw.is_ipv6().into()));
     message
 }
 

@@ -8,6 +8,7 @@ mod bgp;
 mod blame;
 mod cluster;
 mod drained;
+pub(crate) mod encryption;
 mod evidence;
 mod explained;
 mod finding;
@@ -95,6 +96,7 @@ pub(crate) struct Diagnosis<'a> {
     pub(crate) evidence: Evidence<'a>,
     pub(crate) report: Report,
     pub(crate) verdict: Verdict,
+    pub(crate) encryption: Option<encryption::Encryption>,
     states: BTreeMap<&'a str, NodeState>,
     /// The nodes that are silent and that no peer reaches.
     lost: BTreeSet<&'a str>,
@@ -124,6 +126,7 @@ impl<'a> Diagnosis<'a> {
             )
         });
         Self {
+            encryption: encryption::Encryption::of(snapshot),
             verdict: verdict::of_cluster(&evidence, &report.networks, !outage.is_empty(), findings),
             evidence,
             report,

@@ -187,7 +187,11 @@ pub(crate) fn simulate(arguments: &PlanArguments, source: &Source) -> anyhow::Re
         }
         after.in_force = match configuration.replacement(&before.objects, &after.objects)? {
             Some(file) => {
-                configuration = Configuration::with_ranges(file, &after.objects, source)?;
+                let next = Configuration::with_ranges(file, &after.objects, source)?;
+                files
+                    .warnings
+                    .extend(configuration.encryption_change(&next));
+                configuration = next;
                 configuration.in_force(&after.objects, None)
             }
             None => configuration.in_force(&after.objects, Some(&before.in_force)),

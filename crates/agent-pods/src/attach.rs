@@ -45,6 +45,7 @@ pub(crate) async fn add(
         Some(uid) => uid,
         None => node.api.uid(&key).await.map_err(Ambiguous)?,
     };
+    plugin.overhead = wait_for_clearance(node).await?;
     let (ports, existing) = reserve(node, sandbox, PodId { key, uid }).await?;
     // If this fails, the plugin creates no veth pair, and the sweep removes the ports.
     let attaching = Attaching::new(node, &ports, existing)?;
@@ -121,6 +122,18 @@ async fn reserve(
     }
     let change = north::Change::Create { ports, reserved };
     Ok((node.north.apply(change).await?, false))
+}
+
+/// Returns the bytes that encryption adds to the pod's packets.
+async fn wait_for_clearance(node: &Node) -> Result<u32, Failure> {
+    /// Covers the start of the node-agent.
+    const PATIENCE: std::time::Duration = std::time::Duration::from_secs(10);
+    let Some(mut clearance) = node.clearance.clone() else {
+        return Ok(0);
+    };
+    drop(timeout(PATIENCE, clearance.wait_for(Result::is_ok)).await);
+    let current = clearance.borrow().clone();
+    current.map_err(Failure::try_again)
 }
 
 /// The guard is committed before the port is created or enabled, so ovn-northd never sees an open port without it.

@@ -84,6 +84,8 @@ pub struct Inputs {
     pub egress: Option<agent_egress::EgressIps>,
     /// If set, new pods wait for the fabric guard.
     pub guarded: Option<agent_policy::fabric::Guarded>,
+    /// If set, new pods wait for it.
+    pub clearance: Option<tokio::sync::watch::Receiver<Clearance>>,
     /// If set, it receives the pods' devices.
     pub devices: Option<tokio::sync::watch::Sender<Option<Devices>>>,
 }
@@ -96,10 +98,14 @@ impl Inputs {
             options,
             egress: None,
             guarded: None,
+            clearance: None,
             devices: None,
         }
     }
 }
+
+/// The bytes that encryption adds to a pod's packets, or why no new pod may start.
+pub type Clearance = Result<u32, String>;
 
 /// Creates the socket, and returns the task that serves it. The caller must run the task, which never ends.
 ///
@@ -115,7 +121,7 @@ pub fn run(
     let check = Check::new("pods", &context.readiness);
     let (mut node, writers) = Node::new(context, inputs.options)?;
     node.egress = inputs.egress;
-    node.guarded = inputs.guarded;
+    (node.guarded, node.clearance) = (inputs.guarded, inputs.clearance);
     let node = Arc::new(node);
     let serve = server::serve(Arc::clone(&node), listener);
     let (faults, gauge) = (node.faults.clone(), node.metrics.failing.clone());

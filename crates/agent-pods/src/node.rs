@@ -41,6 +41,7 @@ pub(crate) struct Node {
     pub(crate) policies: Option<Policies>,
     pub(crate) egress: Option<agent_egress::EgressIps>,
     pub(crate) guarded: Option<agent_policy::fabric::Guarded>,
+    pub(crate) clearance: Option<tokio::sync::watch::Receiver<Result<u32, String>>>,
     /// The OpenFlow socket of the integration bridge.
     pub(crate) openflow: PathBuf,
     pub(crate) locks: Locks,
@@ -95,6 +96,7 @@ impl Node {
             policies: options.policies,
             egress: None,
             guarded: None,
+            clearance: None,
             openflow: (options.ovs_rundir).join(format!("{INTEGRATION_BRIDGE}.mgmt")),
             locks: Locks::default(),
             metrics: Metrics::new(&context.registry)?,

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use cni_protocol::{Attachment, Code, Failure, MAX_MESSAGE, Reply, Request, encode};
+use cni_protocol::{Answer, Attachment, Code, Failure, MAX_MESSAGE, Reply, Request, encode};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::time::timeout;
@@ -12,11 +12,18 @@ use tokio::time::timeout;
 const PLUGIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The connection to one call of the plugin.
-pub(crate) struct Plugin(BufReader<UnixStream>);
+pub(crate) struct Plugin {
+    stream: BufReader<UnixStream>,
+    /// See [`Answer::overhead`].
+    pub(crate) overhead: u32,
+}
 
 impl Plugin {
     pub(crate) fn new(stream: UnixStream) -> Self {
-        Self(BufReader::new(stream))
+        Self {
+            stream: BufReader::new(stream),
+            overhead: 0,
+        }
     }
 
     /// Has the plugin create the veth pairs.
@@ -32,22 +39,24 @@ impl Plugin {
 
     /// Returns when the plugin closes the connection or sends something. It can be cancelled.
     pub(crate) async fn closed(&mut self) -> Failure {
-        drop(self.0.fill_buf().await);
+        drop(self.stream.fill_buf().await);
         disconnected()
     }
 
     /// Sends the last reply. Later replies are discarded.
     pub(crate) async fn finish(&mut self, reply: &Reply) {
         drop(self.send(reply).await);
-        drop(self.0.shutdown().await);
+        drop(self.stream.shutdown().await);
     }
 
     async fn send(&mut self, reply: &Reply) -> io::Result<()> {
-        timeout(PLUGIN_TIMEOUT, self.0.write_all(&encode(reply)?)).await?
+        let mut answer = Answer::from(reply.clone());
+        answer.overhead = self.overhead;
+        timeout(PLUGIN_TIMEOUT, self.stream.write_all(&encode(&answer)?)).await?
     }
 
     pub(crate) async fn receive(&mut self) -> Result<Request, Failure> {
-        let (mut line, mut limited) = (Vec::new(), (&mut self.0).take(MAX_MESSAGE));
+        let (mut line, mut limited) = (Vec::new(), (&mut self.stream).take(MAX_MESSAGE));
         let read = timeout(PLUGIN_TIMEOUT, limited.read_until(b'\n', &mut line)).await;
         if read.is_err() {
             let message = format!("the plugin sent nothing for {PLUGIN_TIMEOUT:?}");

@@ -26,6 +26,7 @@ pub mod egress_qos;
 pub mod egress_request;
 pub mod egress_service;
 mod encode_frr;
+pub mod encryption;
 pub mod features;
 pub mod frr_configuration;
 pub mod frr_state;

@@ -8,6 +8,7 @@ mod frr;
 pub mod host;
 mod routes;
 pub mod tunnels;
+pub mod wireguard;
 
 pub use frr::{FrrFault, frr_faults, peer_address};
 pub use routes::{Narrow, condition, gaps, narrow_paths, readiness_causes, unused_direct_path};
@@ -27,6 +28,8 @@ pub const POD_BYPASS: &str = "PodBypass";
 pub const FAST_PATH: &str = "FastPath";
 /// The NodeRoutes condition that says whether the connection cache is in use. False is not a fault.
 pub const CONNECTION_CACHE: &str = "ConnectionCache";
+/// The NodeRoutes condition of a node that takes part in encryption. If it is True, its reason is the node's step.
+pub const WIREGUARD: &str = "WireGuard";
 
 /// With a network's name appended, the type of the node condition of an EVPN network.
 pub const EVPN: &str = "EvpnReady.";

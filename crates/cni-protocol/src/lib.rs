@@ -131,6 +131,33 @@ pub enum Reply {
     Failed(Failure),
 }
 
+/// A [`Reply`] with the fields that an older plugin ignores.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Answer {
+    /// The reply.
+    #[serde(flatten)]
+    pub reply: Reply,
+    /// The routes of an attachment get an MTU that is this much smaller than their interface's. The interface itself must
+    /// still receive full-size packets.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub overhead: u32,
+}
+
+impl From<Reply> for Answer {
+    fn from(reply: Reply) -> Self {
+        Self { reply, overhead: 0 }
+    }
+}
+
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+const fn is_zero(number: &u32) -> bool {
+    *number == 0
+}
+
 /// The interfaces of a sandbox.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attachment {

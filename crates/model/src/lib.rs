@@ -14,6 +14,7 @@ pub mod discovery;
 pub mod egress;
 pub mod egress_qos;
 pub mod egress_service;
+pub mod encryption;
 pub mod evpn;
 pub mod frr;
 pub mod gap;

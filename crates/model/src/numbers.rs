@@ -18,6 +18,10 @@ pub mod mark {
     pub const DNS_RELEASED: u32 = 0x3fa;
     /// A frame which proves that the node-agent still reads DNS answers.
     pub const DNS_HEARTBEAT: u32 = 0x3fb;
+    /// Packets for another node's host that must be encrypted.
+    pub const ENCRYPT: u32 = 0x3fc;
+    /// The same for UDP replies over IPv6.
+    pub const ENCRYPT_REPLY: u32 = 0x3fd;
     /// A user-defined network's mark is this plus its ID.
     pub const NETWORKS: u32 = 0x1000;
     /// The bit with which the portmap plugin asks for masquerading.
@@ -98,6 +102,18 @@ pub mod rule {
     pub const EGRESS_DEVICE: u32 = 27;
     /// Packets with an egress device's mark.
     pub const EGRESS_MARK: u32 = 28;
+    /// Skips the next one for the default network's pods.
+    pub const ENCRYPT_ISOLATED: u32 = 980;
+    /// With loose isolation, leads from a VRF to the pods of all routed networks.
+    pub const ENCRYPT_LOOSE: u32 = 985;
+    /// Leads from a VRF into WireGuard, before the kernel's rule for VRFs.
+    pub const ENCRYPT_VRF: u32 = 990;
+    /// Skips the next one for the devices on which pods' packets may arrive.
+    pub const ENCRYPTED_INPUT: u32 = 1980;
+    /// Drops the pods' packets that have arrived in clear text.
+    pub const ENCRYPTED_DROP: u32 = 1985;
+    /// Leads everything else into WireGuard.
+    pub const ENCRYPT_HOST: u32 = 1990;
     /// The host's packets that may enter an advertised user-defined network.
     pub const HOST_GUARD_EXEMPT: u32 = 1998;
     /// Discards the others.

@@ -2,6 +2,8 @@
 //!
 //! Decision 0027 explains why it does not use `netlink-packet-netfilter`.
 
+mod masquerade;
+
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -14,6 +16,8 @@ use netlink_packet_core::{
 use netlink_sys::Socket;
 use netlink_sys::protocols::NETLINK_NETFILTER;
 use tokio::sync::watch;
+
+pub use self::masquerade::pin_sources;
 
 // From linux/netfilter/nfnetlink_conntrack.h.
 const UPDATE: u16 = 0x0100;

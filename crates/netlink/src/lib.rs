@@ -22,6 +22,7 @@ mod pod_links;
 pub mod probe;
 pub mod steering;
 pub mod watch;
+pub mod wireguard;
 pub mod write;
 
 pub use dump::DumpError;

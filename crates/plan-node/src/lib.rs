@@ -21,6 +21,7 @@ pub mod claims;
 mod compat;
 mod datapath;
 pub mod declared;
+pub mod encryption;
 pub mod evpn;
 pub mod facts;
 pub mod host_paths;

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use crate::read::{self, Keys};
 use crate::reader::{Reader, Syntax};
-use crate::{Daemon, Hosts, Resolvers, Settings, SettingsError, limits};
+use crate::{Daemon, Encryption, Hosts, Resolvers, Settings, SettingsError, limits};
 
 /// Every configuration key. A new key becomes a field here, because [`Settings`] cannot grow.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +20,8 @@ pub struct Config {
     pub resolvers: Resolvers,
     /// `[logging] acl-logging-rate-limit`.
     pub acl_log_rate: u32,
+    /// `[encryption] type`.
+    pub encryption: Encryption,
 }
 
 /// The text to parse.
@@ -91,13 +93,16 @@ impl Config {
             .daemon
             .unwrap_or(Daemon::ClusterManager)
             .metrics_default();
-        Ok(Self {
+        let config = Self {
+            encryption: Encryption::read(&mut keys.0)?,
             hosts: Hosts::read(&mut keys.0)?,
             resolvers: Resolvers::read(&mut keys.0)?,
             acl_log_rate: limits::log_rate(&mut keys.0)?,
             // This comes last, because it warns of every key that has not been read.
             settings: keys.settings(source.daemon, source.metrics.unwrap_or(default))?,
-        })
+        };
+        config.encryption.check(&keys.0, &config.settings)?;
+        Ok(config)
     }
 }
 
@@ -109,6 +114,7 @@ impl From<Settings> for Config {
             hosts: Hosts::default(),
             resolvers: Resolvers::cluster_dns(),
             acl_log_rate: limits::LOG_RATE,
+            encryption: Encryption::None,
         }
     }
 }

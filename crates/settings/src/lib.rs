@@ -6,6 +6,7 @@
 
 mod compat;
 mod config;
+mod encryption;
 mod gcfg;
 mod hosts;
 mod in_force;
@@ -31,6 +32,7 @@ use model::{Asn, LabelSelector, Network, NetworkName, ObjectKey, Prefix};
 
 pub use compat::*;
 pub use config::{Config, Source};
+pub use encryption::Encryption;
 pub use hosts::{ConnectionCache, Hosts};
 pub use in_force::{Kept, UNTIL_READY};
 pub use operator::{File, InForce};

@@ -59,7 +59,7 @@ spec:
       ['k8s.ovn.org/host-cidrs', 'k8s.ovn.org/l3-gateway-config', 'k8s.ovn.org/node-chassis-id',
       'k8s.ovn.org/node-encap-ips', 'k8s.ovn.org/node-primary-ifaddr']
   - name: administrators
-    expression: "['noverlay.io/drain', 'noverlay.io/release-withdrawals', 'noverlay.io/takeover', 'noverlay.io/uninstall']"
+    expression: "['noverlay.io/drain', 'noverlay.io/release-withdrawals', 'noverlay.io/rotate-wireguard-keys', 'noverlay.io/takeover', 'noverlay.io/uninstall']"
   - name: changedGateway
     expression: "variables.changed.filter(key, key in variables.gateway)"
   - name: denied

@@ -6,4 +6,5 @@ apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
 - agents.yaml
+- keys.yaml
 - routing.yaml

@@ -862,6 +862,25 @@ tests:
         summary: 'An EVPN network fails on 192.0.2.1:9161'
         description: 'Its pods may not reach other nodes or external hosts. Run `noverlay status` for the cause.'
   - {alertname: NoverlayEvpnNetworkFailing, eval_time: 900s, exp_alerts: []}
+- name: NoverlayWireGuardFailing
+  interval: 30s
+  input_series:
+  - series: 'noverlay_wireguard_peers_failing{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1"}'
+    values: '0+0x9 1+0x19 0+0x9'
+  alert_rule_test:
+  - {alertname: NoverlayWireGuardFailing, eval_time: 450s, exp_alerts: []}
+  - alertname: NoverlayWireGuardFailing
+    eval_time: 480s
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        severity: warning
+      exp_annotations:
+        summary: 'WireGuard carries nothing from 192.0.2.1:9161 to some nodes'
+        description: 'Pod traffic to those nodes is dropped. Run `noverlay status` for the cause.'
+  - {alertname: NoverlayWireGuardFailing, eval_time: 900s, exp_alerts: []}
 - name: NoverlayHostClientRulesMissing
   interval: 30s
   input_series:

@@ -261,6 +261,13 @@ spec:
       annotations:
         summary: 'An EVPN network fails on {{ $labels.instance }}'
         description: 'Its pods may not reach other nodes or external hosts. Run `noverlay status` for the cause.'
+    - alert: NoverlayWireGuardFailing
+      expr: 'noverlay_wireguard_peers_failing > 0'
+      for: 3m
+      labels: {severity: warning}
+      annotations:
+        summary: 'WireGuard carries nothing from {{ $labels.instance }} to some nodes'
+        description: 'Pod traffic to those nodes is dropped. Run `noverlay status` for the cause.'
     - alert: NoverlayHostClientRulesMissing
       expr: 'noverlay_host_client_rules_missing > 0'
       for: 3m

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::reports::host::abridged;
 use connection_cache::Role;
+use model::encryption::DEVICE_PREFIX;
 use netlink::devices::Device;
 use netlink::is_pod_device;
 
@@ -31,6 +32,8 @@ pub(super) fn choose(all: &[Device], pods: &BTreeSet<String>) -> Chosen {
     let chosen = all.iter().filter_map(|one| {
         // The programs run before tc filters, and would bypass them.
         let role = role(one).filter(|_| one.is_ethernet && !one.has_filters);
+        let is_own_tunnel = one.kind == "wireguard" && one.name.starts_with(DEVICE_PREFIX);
+        let role = role.or((is_own_tunnel && !one.has_filters).then_some(Role::WireGuard));
         let role = role.or(leads_to_container(one).then_some(Role::Excluded))?;
         Some((one.index, (one.name.clone(), role)))
     });
@@ -56,7 +59,7 @@ pub(super) fn coverage(all: &[Device], chosen: &Chosen, pods: &BTreeSet<String>)
         Some(Role::Excluded) => pods.contains(&device.name),
         _ => is_uplink(device) && device.has_filters,
     };
-    let uplinks = names(&|device| role(device) == Some(Role::Uplink));
+    let uplinks = names(&|device| matches!(role(device), Some(Role::Uplink | Role::WireGuard)));
     let mut text = uplinks.map_or("between this node's pods".to_owned(), |names| {
         format!("on the pods and {names}")
     });
@@ -116,6 +119,16 @@ mod tests {
     #[test]
     fn the_devices_that_route_or_switch_get_the_programs() {
         assert_eq!(names(&host(), &[POD]), ["bond0", "bond0.7", "eno2", POD]);
+    }
+
+    #[test]
+    fn only_noverlays_own_wireguard_devices_get_the_programs() {
+        let mut all = host();
+        for (device, name) in all.iter_mut().zip(["noverlay-wg1", "wg0"]) {
+            (device.name, device.kind) = (name.into(), "wireguard".into());
+            device.is_ethernet = false;
+        }
+        assert_eq!(names(&all[..2], &[]), ["noverlay-wg1"]);
     }
 
     #[test]

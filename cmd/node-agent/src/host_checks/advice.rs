@@ -6,7 +6,7 @@ use host::firewall::{Flow, Manager};
 use model::{Family, Prefix};
 use serde_json::{Value, json};
 
-use crate::host_needs::{ALL_PORTS, HostNeeds, VXLAN};
+use crate::host_needs::{ALL_PORTS, HostNeeds, VXLAN, WIREGUARD};
 
 /// The messages about forwarded traffic and about the host's ports.
 pub(super) fn messages(
@@ -99,11 +99,9 @@ fn firewalld(changes: impl IntoIterator<Item = String>) -> Vec<String> {
 }
 
 fn input_commands(manager: &Manager, needs: &HostNeeds) -> Vec<String> {
-    let vxlan = needs
-        .flows
-        .iter()
-        .find_map(|flow| flow.port.filter(|port| *port == VXLAN));
-    let ports = ALL_PORTS.into_iter().chain(vxlan);
+    let is_needed = |port: &(&str, u16)| needs.flows.iter().any(|flow| flow.port == Some(*port));
+    let optional = [VXLAN].into_iter().chain(WIREGUARD).filter(is_needed);
+    let ports = ALL_PORTS.into_iter().chain(optional);
     match manager {
         Manager::Firewalld => {
             let ports = Vec::from_iter(

@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::NetworkName;
+use model::encryption::Step;
 use plan_node::probing::TunnelProbes;
-use plan_node::{Snapshot, Unbuilt};
+use plan_node::{Plan, Snapshot, Unbuilt, encryption};
+use settings::Encryption;
 
 use super::World;
+use crate::fast_path::scope::Scope;
 
 impl World {
     pub(super) fn has_address_reuse(&self, snapshot: &Snapshot) -> bool {
@@ -32,6 +35,50 @@ impl World {
         (self.settings.pod_network.cni && !snapshot.awaits_lists())
             .then(|| plan_egress::Site::of(snapshot))?
             .map(Arc::new)
+    }
+
+    pub(super) fn encryption(&self, snapshot: &Snapshot) -> Option<Arc<encryption::Site>> {
+        if !Encryption::is_possible(&self.settings) {
+            return None;
+        }
+        let is_wanted = self.settings.encryption != Encryption::None;
+        let mut site = self.nodes.with(|all| {
+            let nodes = all.values().map(|entry| {
+                (
+                    &*entry.value.node,
+                    &*entry.value.addresses,
+                    &entry.value.encryption,
+                )
+            });
+            // Most clusters do not encrypt, and should not pay for a list of peers.
+            let is_used = is_wanted
+                || nodes
+                    .clone()
+                    .any(|(.., state)| state.step > Step::Off || state.is_wanted);
+            encryption::Site::of(
+                snapshot,
+                &Vec::from_iter(nodes.filter(|(node, ..)| is_used || node.name == self.node)),
+            )
+        })?;
+        (site.is_wanted, site.rotation) = (is_wanted, self.own()?.rotation);
+        site.node_ports = self
+            .settings
+            .paths
+            .node_port_range
+            .unwrap_or((30_000, 32_767));
+        Some(Arc::new(site))
+    }
+
+    /// The fast path would bypass encryption, so it waits until that is known to be off.
+    pub(super) fn fast_path(
+        &self,
+        snapshot: &Snapshot,
+        plan: &Plan,
+        site: Option<&encryption::Site>,
+    ) -> Option<Arc<Scope>> {
+        let is_clear =
+            !Encryption::is_possible(&self.settings) || site.is_some_and(|site| !site.is_active());
+        Scope::of(snapshot, plan).filter(|_| is_clear).map(Arc::new)
     }
 
     pub(super) fn pod_networks(&self, snapshot: &Snapshot) -> Option<Arc<pod_network::Networks>> {

@@ -89,6 +89,9 @@ impl<'e, 'a> Examination<'e, 'a> {
             self.missing_subnets();
             self.pod_network();
             self.evpn();
+            for finding in super::encryption::findings(self.node) {
+                self.push(finding, &[Effect::Traffic]);
+            }
             for (finding, effects) in super::hosts::faults(self.node) {
                 self.push(finding, effects);
             }

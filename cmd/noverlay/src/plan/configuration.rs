@@ -5,7 +5,7 @@
 use anyhow::{Context, bail};
 use offline::Objects;
 use serde_json::Value;
-use settings::{File, InForce, OvnTopology, Settings, kubeadm};
+use settings::{Config, Encryption, File, InForce, OvnTopology, Settings, kubeadm};
 
 use crate::snapshot::NAMESPACE;
 use crate::source::Source;
@@ -32,6 +32,24 @@ impl Configuration {
     /// What is in force once the default network has changed its transport.
     pub(super) fn requested(&self, objects: &Objects) -> InForce {
         offline::requested(self.as_file(), objects)
+    }
+
+    /// Describes what happens if `next` turns encryption on or off.
+    pub(super) fn encryption_change(&self, next: &Self) -> Option<String> {
+        let is_on = |own: &Self| {
+            let config = Config::parse(settings::Source::new(&own.file.name, &own.file.text, None));
+            config.is_ok_and(|config| config.encryption != Encryption::None)
+        };
+        let effect = match (is_on(self), is_on(next)) {
+            (false, true) => {
+                "encrypts pod traffic between nodes, once all node-agents have restarted; a node needs the module wireguard to start pods, and UDP ports 6082 and 6083"
+            }
+            (true, false) => {
+                "sends pod traffic between nodes in clear text again, once all node-agents have restarted"
+            }
+            _ => return None,
+        };
+        Some(format!("the new [encryption] type {effect}"))
     }
 
     fn as_file(&self) -> File<'_> {

@@ -20,6 +20,10 @@ const SHOWN: usize = 10;
 pub(super) fn render(view: &View<'_>, is_wide: bool, color: Color) -> String {
     let limit = if is_wide { usize::MAX } else { SHOWN };
     let mut text = verdict_line(&view.verdict, color) + "\n";
+    text.extend(
+        view.encryption
+            .map(|own| format!("encryption: {}\n", escape::cell(&own.message))),
+    );
     text.push_str(&findings(&view.verdict.findings, limit));
     let is_complete = is_wide || view.is_single;
     text.push_str(&nodes(&view.nodes, is_complete, color));

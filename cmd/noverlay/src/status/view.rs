@@ -16,6 +16,8 @@ use crate::diagnosis::{self, Diagnosis, NodeEvidence, NodeState, Session, Verdic
 pub(super) struct View<'a> {
     pub(super) verdict: Verdict,
     pub(super) nodes: Vec<NodeView<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) encryption: Option<&'a diagnosis::encryption::Encryption>,
     fabric: Option<&'a FabricLine>,
     networks: &'a [NetworkLine],
     route_advertisements: &'a [AdvertisementLine],
@@ -124,6 +126,7 @@ impl<'a> View<'a> {
         Ok(Self {
             verdict,
             nodes: lines.filter_map(view).collect(),
+            encryption: diagnosis.encryption.as_ref(),
             fabric: report.fabric.as_ref(),
             networks: &report.networks,
             route_advertisements: &report.route_advertisements,

@@ -13,6 +13,7 @@ use super::endpoint::{Endpoint, Place};
 use super::network::{self, Network};
 use super::walk::{Context, End, Walk};
 use crate::diagnosis::Diagnosis;
+use crate::diagnosis::encryption::Encryption;
 use crate::snapshot::Snapshot;
 
 pub(super) fn explain(
@@ -29,6 +30,12 @@ pub(super) fn explain(
     let mut notes: Vec<String> = ends.iter().filter_map(|end| end.note.clone()).collect();
     notes.dedup();
     notes.extend(super::egress::dscp_note(snapshot, source, destination));
+    notes.extend(
+        diagnosis
+            .encryption
+            .as_ref()
+            .and_then(|state| encryption_note(state, ends)),
+    );
     if ends.iter().any(|end| end.place == Place::External) && snapshot.egress_ips.is_none() {
         notes.push(external_note(snapshot).to_owned());
     }
@@ -44,6 +51,31 @@ pub(super) fn explain(
         None => walk(snapshot, diagnosis, source, destination)?,
     };
     Ok(Answer::new(directions, notes))
+}
+
+fn encryption_note(cluster: &Encryption, ends: [&Endpoint; 2]) -> Option<String> {
+    let node = |end: &Endpoint| match &end.place {
+        Place::Pod { node, .. } | Place::Node(node) | Place::Host(node) => Some(node.clone()),
+        Place::Service | Place::External | Place::Nowhere { .. } => None,
+    };
+    let is_plain = |end: &&Endpoint| matches!(&end.place, Place::Pod { network, .. } if cluster.unencrypted_networks.iter().any(|name| name == network.as_str()));
+    let text = if ends.iter().any(|end| end.place == Place::External) {
+        "Packets between a node and an external host are not encrypted."
+    } else if node(ends[0])? == node(ends[1])? {
+        return None;
+    } else if ends.iter().all(|end| matches!(end.place, Place::Host(_))) {
+        "Packets between hosts are not encrypted."
+    } else if ends.iter().any(is_plain) {
+        "The packets are not encrypted, because the network uses VRF-lite or EVPN."
+    } else if cluster.is_enforced() {
+        "WireGuard encrypts the packets between the nodes."
+    } else {
+        return Some(format!(
+            "The packets may not be encrypted: WireGuard is {}.",
+            cluster.message
+        ));
+    };
+    Some(text.to_owned())
 }
 
 fn external_note(snapshot: &Snapshot) -> &'static str {

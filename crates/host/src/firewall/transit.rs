@@ -19,13 +19,16 @@ const KUBELET: &str = "KUBE-FIREWALL";
 /// Whether an nftables table with this name belongs to the pod network.
 #[must_use]
 pub fn is_own_table(name: &str) -> bool {
-    const SUFFIXES: [&str; 10] = [
+    const SUFFIXES: [&str; 13] = [
         "",
         "-boot",
         "-dns",
         "-egress",
+        "-encryption",
+        "-encryption-owned",
         "-evpn",
         "-fast-path",
+        "-handshakes",
         "-host-clients",
         "-host-ports",
         "-services",

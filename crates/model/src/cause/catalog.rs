@@ -67,6 +67,7 @@ const UNBUILT: &str = "a-network-is-not-built-on-a-node";
 const PROBES: &str = "probes-give-no-result";
 const DIRECT: &str = "the-direct-path-is-not-used";
 const EVPN: &str = "an-evpn-network-does-not-work";
+const WIREGUARD: &str = "encrypted-traffic-does-not-pass";
 const HOST: &str = "other-software-on-a-node-interferes";
 const DAEMON: &str = "a-daemon-is-not-ready";
 
@@ -270,6 +271,14 @@ catalog! {
         "Raise the MTU between the VTEPs, or recreate the network with a smaller mtu.";
     VxlanLost = "VxlanLost", Node, Probe, Routing, EVPN,
         "Allow UDP port 4789 between the VTEPs, and let the routers pass EVPN routes between the nodes.";
+    WireGuardUnavailable = "WireGuardUnavailable", Node, Network, Routing, WIREGUARD,
+        "Install the kernel module wireguard on the node, and keep UDP ports 6082 and 6083 free.";
+    WireGuardWrongKey = "WireGuardWrongKey", Pair, Probe, Routing, WIREGUARD,
+        "Check that the node-agents of both nodes run and reach the API server. They then repair the keys.";
+    WireGuardPortBlocked = "WireGuardPortBlocked", Pair, Probe, Routing, WIREGUARD,
+        "Allow UDP ports 6082 and 6083 between all nodes.";
+    WireGuardNoHandshake = "WireGuardNoHandshake", Pair, Probe, Routing, WIREGUARD,
+        "Run noverlay status for the other node.";
     RouteMissing = "RouteMissing", Pair, KernelRoute, Routing, KERNEL,
         "Check the BGP filters of both nodes, and of the routers between them.";
     PeersUnreachable = "PeersUnreachable", Pair, Probe, Routing, LOST,

@@ -19,7 +19,7 @@ macro_rules! uses {
 fn tables() -> [(&'static str, Vec<Use>); 6] {
     let slots = Slot::LAST.number();
     let marks = uses! {
-        mark::EGRESS_EXEMPT, mark::OWN_NODE, mark::UNANSWERED, mark::DNS_RELEASED, mark::DNS_HEARTBEAT, mark::NETWORKS => 4095, mark::PORTMAP,
+        mark::EGRESS_EXEMPT, mark::OWN_NODE, mark::UNANSWERED, mark::DNS_RELEASED, mark::DNS_HEARTBEAT, mark::ENCRYPT, mark::ENCRYPT_REPLY, mark::NETWORKS => 4095, mark::PORTMAP,
         kernel::SERVICE_MARK, mark::UNTRUSTED_CLIENT, mark::TRUSTED_CLIENT, Slot::FIRST_MARK => slots,
     };
     let zones = uses! { zone::EGRESS => slots, zone::NODE, zone::HOST, zone::OVN };
@@ -34,7 +34,7 @@ fn tables() -> [(&'static str, Vec<Use>); 6] {
         acl::DIRECT_ALLOW, priority::ACL, acl::LOCKED_DROP, acl::LOCKED_ALLOW, acl::FIRST_USE, acl::EVPN_GUARD, acl::FABRIC_GUARD,
     };
     let rules = uses! {
-        rule::EGRESS_DEVICE, rule::EGRESS_MARK, kernel::SERVICE_RULE_PREFERENCE, kernel::POD_RULE_PREFERENCE,
+        rule::EGRESS_DEVICE, rule::EGRESS_MARK, rule::ENCRYPT_ISOLATED, rule::ENCRYPT_LOOSE, rule::ENCRYPT_VRF, rule::ENCRYPTED_INPUT, rule::ENCRYPTED_DROP, rule::ENCRYPT_HOST, kernel::SERVICE_RULE_PREFERENCE, kernel::POD_RULE_PREFERENCE,
         rule::HOST_GUARD_EXEMPT, rule::HOST_GUARD, kernel::VRF_RULE_PREFERENCE, preference::MIGRATED,
         preference::PODS, preference::HOST, preference::OWN, preference::TUNNEL,
     };

@@ -10,6 +10,9 @@ patches:
     $patch: delete
     kind: each-target
     metadata: {name: each-target}
-- target: {kind: ValidatingAdmissionPolicyBinding}
+- target: {kind: ValidatingAdmissionPolicyBinding, name: noverlay-agents.*}
   patch: |
     - {op: replace, path: /spec/policyName, value: noverlay-agents-cni}
+- target: {kind: ValidatingAdmissionPolicyBinding, name: noverlay-keys.*}
+  patch: |
+    - {op: replace, path: /spec/policyName, value: noverlay-keys-cni}

@@ -101,6 +101,22 @@ const READS: &str = "apiVersion: rbac.authorization.k8s.io/v1\nkind: ClusterRole
 const APPLY: [&str; 4] = ["apply", "--server-side", "-f", "-"];
 const STATUS: [&str; 5] = ["apply", "--server-side", "--subresource=status", "-f", "-"];
 
+fn only_agents_publish_keys(api: &ApiServer, own: &Account<'_>) {
+    let key = |node, value| ["annotate", "--overwrite", "node", node, value];
+    own.may(&key("n1", "noverlay.io/wireguard=1"), "");
+    until("only an agent may publish a key", 30, || {
+        let said = api.try_kubectl_with(&key("n2", "noverlay.io/wireguard=2"), "");
+        api.kubectl(&key("n2", "noverlay.io/wireguard-"));
+        match said {
+            Err(error) if error.contains("only the node-agent of Node n2 may set") => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    });
+    // Others can still edit the Node, and remove the key.
+    api.kubectl(&key("n1", "noverlay.io/x=2"));
+    api.kubectl(&key("n1", "noverlay.io/wireguard-"));
+}
+
 fn agents_write_what_is_their_nodes(api: &ApiServer) {
     let own = agent(api, "node-agent", Some("n1"));
     let annotate =
@@ -121,6 +137,7 @@ fn agents_write_what_is_their_nodes(api: &ApiServer) {
             |()| Err("another's Node was written".to_owned()),
         )
     });
+    only_agents_publish_keys(api, &own);
     let spec = "an agent may not change the spec, labels, finalizers or owners of its Node n1";
     own.may_not(&["label", "node", "n1", "role=master"], "", spec);
     own.may_not(

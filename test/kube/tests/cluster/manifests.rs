@@ -38,8 +38,8 @@ const OVERLAYS: [(&str, &[(&str, usize)]); 10] = [
         &[
             ("Deployment", 1),
             ("DaemonSet", 5),
-            ("ValidatingAdmissionPolicy", 6),
-            ("ValidatingAdmissionPolicyBinding", 6),
+            ("ValidatingAdmissionPolicy", 7),
+            ("ValidatingAdmissionPolicyBinding", 7),
         ],
     ),
     (
@@ -81,8 +81,8 @@ const OVERLAYS: [(&str, &[(&str, usize)]); 10] = [
     (
         "components/admission",
         &[
-            ("ValidatingAdmissionPolicy", 5),
-            ("ValidatingAdmissionPolicyBinding", 5),
+            ("ValidatingAdmissionPolicy", 6),
+            ("ValidatingAdmissionPolicyBinding", 6),
         ],
     ),
 ];

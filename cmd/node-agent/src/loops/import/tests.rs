@@ -74,6 +74,7 @@ fn mk_planned(missing: Option<NotYet>, both: bool) -> Arc<Planned> {
     Arc::new(Planned {
         silent_nodes: std::collections::BTreeSet::new(),
         evpn: None,
+        encryption: None,
         egress: None,
         host: None,
         fast_path: None,
