@@ -90,6 +90,7 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
         "policies": site.has_features,
         "fast-path": site.is_kernel and not site.is_adopted,
         "path-mtu": is_routed,
+        "encryption": is_routed,
         "dns-names": not site.is_adopted,
         "default-services": not site.is_adopted,
         "egress": not site.is_adopted,

@@ -3,7 +3,7 @@
 import json
 import secrets
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from random import Random
@@ -152,7 +152,7 @@ class Checker:
         self.status(states, *texts)
         self.why(6)
 
-    def table(self) -> None:
+    def table(self, send: Callable[[Sequence[Prediction]], None] | None = None) -> None:
         """Every kind of case, which must cover each supported pair of features."""
         items = cases.cover(self.candidates, partial(cases.table_keys, self.world), self.random)
         features = cases.BASIC | (cases.FROM_OBJECTS if self.site.has_features else set())
@@ -165,7 +165,7 @@ class Checker:
         missing = cases.missing_pairs(items, features) - known.unsupported_pairs(self.site)
         _require_none("supported pairs have no case", [" with ".join(pair) for pair in missing])
         host.say(f"{len(items)} of {len(self.candidates)} cases cover {len(covered)} pairs")
-        self.packets("the installation", items)
+        (send or partial(self.packets, "the installation"))(items)
         for cause, own in self.excluded.items():
             self.still_occurs(cause, own)
         self.status("Healthy")

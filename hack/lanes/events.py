@@ -16,6 +16,7 @@ from .connection_cache import downgrade, fast_path
 from .default_services import default_services
 from .deny_rounds import deny_rounds
 from .dns_names import dns_names
+from .encryption import encryption
 from .first_use import first_use
 from .flows import flows
 from .host_tools import host_tools
@@ -29,7 +30,7 @@ from .site import Site, routes
 
 ASSIGNABLE = "k8s.ovn.org/egress-assignable"
 # The table `lab` belongs to the userspace lab's wiring. A flush skips tables with an owner.
-FLUSH = "nft list tables | grep -vE 'netdev lab|dns|fast-path{}' | sed 's/^/delete /' | nft -f -"
+FLUSH = "nft list tables | grep -vE 'lab|dns|fast-path|owned{}' | sed 's/^/delete /' | nft -f -"
 ANY_STATE = "Healthy, Degraded or Broken"
 
 
@@ -199,12 +200,16 @@ def path_mtu(check: Checker) -> None:
             site.shell(node, f"ip route delete {to}")
 
 
-def restarts(check: Checker) -> None:
+def _restart_daemons(check: Checker, then: Callable[[], None] = lambda: None) -> None:
     with check.guarded("the restarts"), check.streaming("the restarts"):
         for first, second in (NODES, NODES[::-1]):
             check.site.restart({first: ("noverlay",), second: ("frr", "ovn")})
         check.converges("the restarts")
-        _streams_use(check, "underlay")
+        then()
+
+
+def restarts(check: Checker) -> None:
+    _restart_daemons(check, partial(_streams_use, check, "underlay"))
 
 
 def new_policies(check: Checker) -> None:
@@ -266,6 +271,25 @@ def fallback(check: Checker) -> None:
         with _switch_rules(check.site, "filter", "".join(rules)), _narrow_tunnels(check):
             check.converges("the switch began to drop pod addresses", "Degraded")
         _streams_use(check, "underlay")
+        check.status("Healthy")
+
+
+def _fallback_inside_wireguard(check: Checker) -> None:
+    """The switch cannot see pod addresses, so the nodes drop them."""
+    site, cause = check.site, "the tunnel's MTU"
+    drops = (f"{ip} {end} {to}" for _, ip, to in _pod_subnets(check) for end in ("saddr", "daddr"))
+    rules = "".join(f'iifname "noverlay-wg*" {match} drop;' for match in drops)
+    chain = f"chain first {{ type filter hook prerouting priority -500; {rules} }}"
+    with check.guarded("the fallback"), check.streaming("the fallback"):
+        check.faults[cause] = known.exceeds_narrow_tunnel
+        try:
+            for node in NODES:
+                site.shell(node, f"nft 'table inet fault {{ {chain}; }}'")
+            check.converges("the nodes began to drop pod addresses", "Degraded")
+        finally:
+            del check.faults[cause]
+            for node in NODES:
+                site.shell(node, "nft delete table inet fault")
         check.status("Healthy")
 
 
@@ -364,5 +388,8 @@ EVENTS: dict[str, Callable[[Checker], None]] = {
     "tunnels": tunnels,
     "transport": transport,
     "reboot": reboot,
+    "encryption": partial(
+        encryption, [flush, _restart_daemons, _fallback_inside_wireguard], reboot
+    ),
     "no-snat": no_snat,
 }

@@ -34,6 +34,7 @@ class Machines(Site):
     api_server = "192.0.2.11"
     removal = "remove it with hack/machines down"
     probes = str(host.RUN)
+    switch_ports = NODES
 
     def __init__(self, overlay: str) -> None:
         numbers = {"n1": 11, "n2": 12, "free": 210, "spare": 211}
@@ -112,6 +113,20 @@ class Machines(Site):
 
     def use_configuration(self) -> None:
         """The rollout of `configure` has restarted the daemons."""
+
+    def follow(self, page: str, heading: str, node: str = "n1") -> None:
+        """Runs a section of the manual. A transcript's commands must print its other lines."""
+        first = machine.load()[NODES.index(node)]
+        ranges = {"10.244.0.0/16": "10.32.0.0/16", "fd00:10:244::/48": "fd32::/56"}
+        lines = cluster.commands(page, heading)
+        for example, own in ranges.items():
+            lines = [line.replace(example, own) for line in lines]
+        first.upload(images.BIN / "noverlay", "/usr/local/bin/noverlay")
+        typed = [line.removeprefix("$ ") for line in lines if line.startswith("$ ")]
+        host.say(f"following {page}: {heading}")
+        printed = first.shell("\n".join([cluster.ADMIN, *(typed or lines)]), timeout=1200)
+        for line in (line for line in lines if typed and not line.startswith("$ ")):
+            host.require(line in printed.splitlines(), f"{heading} printed {printed}")
 
     def start_outside(self, name: str, command: str) -> None:
         host.start(name, "sh", "-c", f"exec {command}")

@@ -56,6 +56,8 @@ class Site(ABC):
     probes: str
     # The command for the oldest nft that a host may have.
     host_nft = "nft"
+    # The switch's ports to the nodes.
+    switch_ports = "up1", "up2"
     # That of the node-agent.
     metrics_port = 9161
     # Advice on how to remove the cluster.

@@ -11,7 +11,7 @@ PORT = 7000
 
 
 def serve(peer: Peer) -> None:
-    for address in peer.addresses:
+    for address in set(peer.addresses):
         server = peer.open("TCP", address)
         server.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         server.bind((address, PORT))

@@ -6,6 +6,7 @@ mod beside_vrf;
 mod cache;
 mod changes;
 mod dual_homed;
+mod encryption;
 mod evpn;
 mod ipv6_off;
 mod isolation;
