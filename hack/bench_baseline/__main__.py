@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import shutil
 import signal
 import sys
 
@@ -21,13 +22,22 @@ def main() -> None:
         metavar="TEXT",
         help="also profile the cases that contain TEXT, such as 'cni-routed, TCP packet'",
     )
+    parser.add_argument(
+        "--encryption",
+        action="store_true",
+        help="compare encrypted traffic with WireGuard on routed veth pairs instead",
+    )
     options = parser.parse_args()
     # Remove the labs on SIGTERM too.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     cache = f"{os.environ['CARGO_TARGET_DIR']}/debug/examples/attach"
+    wg = f"{cache}-wg"
     try:
-        clusters, versions = record.clusters()
-        job = guest.Job(clusters=clusters, profile=options.profile, cache=cache)
+        if options.encryption:
+            shutil.copy("/usr/bin/wg", wg)
+        recording = record.encrypted_clusters if options.encryption else record.clusters
+        clusters, versions = recording()
+        job = guest.Job(clusters=clusters, profile=options.profile, cache=cache, wg=wg)
         print(report.text(counting.in_machine(guest.__name__, job), versions))
     except (BenchError, OSError) as error:
         sys.exit(f"bench: {error}")

@@ -15,7 +15,9 @@ CLUSTER_IPS = {"far": "10.254.0.60", "near": "10.254.0.61", "large": "10.254.0.6
 NODE_PORTS = {"far": 30020, "near": 30021}
 PLAIN, BASELINE, FLOWTABLE = "plain routing", "baseline", "with a flowtable"
 SHARED, ROUTED, UNCACHED, IPV6 = "cni", "cni-routed", "without the cache", "IPv6"
-CACHED = SHARED, ROUTED, IPV6
+PLAIN_WIREGUARD, WIREGUARD, ENCRYPTED = "plain WireGuard", "with kube-proxy", "encrypted"
+WITH_WIREGUARD = PLAIN_WIREGUARD, WIREGUARD, ENCRYPTED
+CACHED = SHARED, ROUTED, IPV6, ENCRYPTED
 # The IPv6 prefixes that correspond to the ranges above.
 PREFIXES = {
     "172.30.0.0/24": "fd00:30::",
@@ -91,3 +93,5 @@ CASES = (
     Case(Unit.RENEWAL, POD),
     Case(Unit.RENEWAL, EGRESS),
 )
+# The goals are multiples of WireGuard on the baseline.
+ENCRYPTION_CASES = Case(Unit.PACKET, POD, 1.15), Case(Unit.WRITE, POD, 1.15)

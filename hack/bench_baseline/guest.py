@@ -19,7 +19,7 @@ from bench_paths.guest import check_clock
 from bench_paths.hosts import run
 from bench_pods.system import BenchError
 
-from . import cases, state
+from . import cases, state, wireguard
 from .cases import Case, Unit
 from .rig import Rig
 
@@ -36,6 +36,8 @@ class Job(TypedDict):
     profile: str | None
     # The program that attaches the connection cache.
     cache: str
+    # A copy of wg that is visible in the machine.
+    wg: str
 
 
 class Result(TypedDict):
@@ -130,9 +132,11 @@ def datapath(rig: Rig) -> dict[str, tuple[int, int]]:
         }
 
 
-def measure(name: str, rig: Rig, profile: str | None) -> Result:
+def measure(name: str, rig: Rig, job: Job) -> Result:
+    profile = job["profile"]
+    chosen = cases.ENCRYPTION_CASES if cases.ENCRYPTED in job["clusters"] else cases.CASES
     result = Result(kernel=os.uname().release, instructions={}, profiles={}, datapath={})
-    for case in sorted(cases.CASES, key=lambda case: case.traffic.has_policies):
+    for case in sorted(chosen, key=lambda case: case.traffic.has_policies):
         if name == cases.PLAIN and case.traffic.target:
             continue
         if case.traffic.has_policies:
@@ -162,9 +166,12 @@ def main() -> None:
                 run("modprobe", "--all", "openvswitch", "nft_fwd_netdev")
             with ExitStack() as stack:
                 rig = Rig(cluster, stack)
+                if name in cases.WITH_WIREGUARD:
+                    run("modprobe", "wireguard")
+                    wireguard.connect(cluster, rig.hosts, job["wg"])
                 if name in cases.CACHED:
                     rig.start_caches(job["cache"], stack)
-                results[name] = measure(name, rig, job["profile"])
+                results[name] = measure(name, rig, job)
     except (BenchError, OSError) as error:
         sys.exit(f"bench: {error}")
     print(json.dumps(results))

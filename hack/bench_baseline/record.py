@@ -9,7 +9,7 @@ from bench_paths.hosts import NODES, Host, run, wait_until
 from bench_paths.paths import PodPath
 from bench_pods.system import BenchError
 
-from . import cases, objects, state
+from . import cases, objects, state, wireguard
 
 LABS = {
     cases.SHARED: PodPath.BUILD_SHARED,
@@ -96,6 +96,19 @@ def _cluster(lab: labs.Lab, is_ipv6: bool) -> state.Cluster:
         nodes[name]["policies"] = snapshot.bridge_state(node, "br-int")["flows"]
     outside = snapshot.network(Host(f"nvl-{lab.name}-outside"), is_ipv6)
     return state.Cluster(nodes=nodes, pods=pods, outside=outside)
+
+
+def encrypted_clusters() -> tuple[dict[str, state.Cluster], str]:
+    """Like `clusters`, for the cost of encryption."""
+    with labs.built(labs.Setup(None, "shared", 1500), LABS[cases.ROUTED]) as lab:
+        routed, versions = _cluster(lab, is_ipv6=False), lab.versions()
+        labs.lab(lab.name, "kubectl", "delete", "service", "large")
+        return {
+            cases.ROUTED: routed,
+            cases.PLAIN_WIREGUARD: state.routed_veths(routed, None),
+            cases.WIREGUARD: state.routed_veths(routed, _kube_proxy(lab)),
+            cases.ENCRYPTED: wireguard.record(lab, _nodes(lab), routed),
+        }, versions
 
 
 def clusters() -> tuple[dict[str, state.Cluster], str]:

@@ -8,12 +8,15 @@ from bench_paths.report import aligned
 from .cases import (
     BASELINE,
     CASES,
+    ENCRYPTED,
+    ENCRYPTION_CASES,
     FLOWTABLE,
     IPV6,
     PER_PACKET,
     ROUTED,
     SHARED,
     UNCACHED,
+    WIREGUARD,
     Case,
     Unit,
 )
@@ -47,6 +50,16 @@ def _instructions(results: dict[str, Result]) -> list[list[str]]:
     return rows
 
 
+def _encryption(results: dict[str, Result]) -> list[list[str]]:
+    rows = [["Instructions per", *results, f"{ENCRYPTED} / {WIREGUARD}", "Goal"]]
+    for case in ENCRYPTION_CASES:
+        counts = {name: of["instructions"][str(case)] for name, of in results.items()}
+        ratio = counts[ENCRYPTED] / counts[WIREGUARD]
+        verdict = f"{case.goal}: {'MISSED' if case.goal and ratio > case.goal else 'met'}"
+        rows.append([str(case), *(f"{n:,.0f}" for n in counts.values()), f"{ratio:.2f}", verdict])
+    return rows
+
+
 def _datapath(results: dict[str, Result]) -> list[list[str]]:
     rows = [[f"{CONNECTIONS} new connections", "Installation", "Upcalls", "Megaflows"]]
     for name, result in results.items():
@@ -66,7 +79,8 @@ def _profile(title: str, total: float, shares: dict[str, float]) -> list[list[st
 
 
 def text(results: dict[str, Result], versions: str) -> str:
-    tables = [_instructions(results), _datapath(results)]
+    parts = [_encryption] if ENCRYPTED in results else [_instructions, _datapath]
+    tables = [part(results) for part in parts]
     for name, result in results.items():
         for case, shares in result["profiles"].items():
             tables.append(_profile(f"{name}, {case}", result["instructions"][case], shares))

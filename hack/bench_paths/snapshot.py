@@ -89,6 +89,17 @@ def sysctls(host: Host) -> dict[str, str]:
         return {str(file.relative_to(root)): file.read_text() for file in files}
 
 
+def ruleset(host: Host) -> str:
+    tables = host.run("nft", "list", "tables").splitlines()
+    nftables = "".join(host.run("nft", f"list {table}") for table in tables if table != LAB_TABLE)
+    # Such a table would end with the nft that loads it.
+    nftables = nftables.replace("flags owner", "")
+    # nft does not list this match of the fast path.
+    nftables = re.sub(r"(ip6?) daddr .* pkttype host", r"ether type \1 \g<0>", nftables)
+    names = {link["ifindex"]: link["ifname"] for link in host.ip("link")}
+    return LINK_INDEX.sub(lambda index: names[int(index[0])], nftables)
+
+
 def network(host: Host, is_ipv6: bool = False) -> Network:
     family = "-6" if is_ipv6 else "-4"
     commands = link_commands(host.ip("address"), is_ipv6)
@@ -98,19 +109,11 @@ def network(host: Host, is_ipv6: bool = False) -> Network:
     neighbors = host.ip(family, "neighbor", "show", *([] if is_ipv6 else ["nud", "permanent"]))
     for entry in (entry for entry in neighbors if "lladdr" in entry):
         commands.append(f"neighbor add {entry['dst']} lladdr {entry['lladdr']} dev {entry['dev']}")
-    tables = host.run("nft", "list", "tables").splitlines()
-    nftables = "".join(host.run("nft", f"list {table}") for table in tables if table != LAB_TABLE)
-    # Such a table would end with the nft that loads it.
-    nftables = nftables.replace("flags owner", "")
-    # nft does not list this match of the fast path.
-    nftables = re.sub(r"(ip6?) daddr .* pkttype host", r"ether type \1 \g<0>", nftables)
-    names = {link["ifindex"]: link["ifname"] for link in host.ip("link")}
-    nftables = LINK_INDEX.sub(lambda index: names[int(index[0])], nftables)
     values = sysctls(host)
     if is_ipv6:
         with host.entered():
             values = ENABLE_IPV6 | {FORWARD_IPV6: Path("/proc/sys", FORWARD_IPV6).read_text()}
-    return {"commands": commands, "sysctls": values, "nftables": nftables}
+    return {"commands": commands, "sysctls": values, "nftables": ruleset(host)}
 
 
 def port_arguments(bridge: str, interface: dict[str, Any]) -> list[str]:
