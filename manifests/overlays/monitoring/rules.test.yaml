@@ -862,6 +862,25 @@ tests:
         summary: 'An EVPN network fails on 192.0.2.1:9161'
         description: 'Its pods may not reach other nodes or external hosts. Run `noverlay status` for the cause.'
   - {alertname: NoverlayEvpnNetworkFailing, eval_time: 900s, exp_alerts: []}
+- name: NoverlayWireGuardIncomplete
+  interval: 1m
+  input_series:
+  - series: 'noverlay_wireguard_step{job="noverlay-system/node-agent", instance="192.0.2.1:9161", node="n1"}'
+    values: '0+0x39 1+0x39 3+0x39'
+  alert_rule_test:
+  - {alertname: NoverlayWireGuardIncomplete, eval_time: 4140s, exp_alerts: []}
+  - alertname: NoverlayWireGuardIncomplete
+    eval_time: 4200s
+    exp_alerts:
+    - exp_labels:
+        job: noverlay-system/node-agent
+        instance: 192.0.2.1:9161
+        node: n1
+        severity: warning
+      exp_annotations:
+        summary: '192.0.2.1:9161 is stuck between the steps of encryption'
+        description: 'Pod traffic may be in clear text. `noverlay status` names the nodes that it waits for.'
+  - {alertname: NoverlayWireGuardIncomplete, eval_time: 7000s, exp_alerts: []}
 - name: NoverlayWireGuardFailing
   interval: 30s
   input_series:

@@ -261,6 +261,13 @@ spec:
       annotations:
         summary: 'An EVPN network fails on {{ $labels.instance }}'
         description: 'Its pods may not reach other nodes or external hosts. Run `noverlay status` for the cause.'
+    - alert: NoverlayWireGuardIncomplete
+      expr: '0 < noverlay_wireguard_step < 3'
+      for: 30m
+      labels: {severity: warning}
+      annotations:
+        summary: '{{ $labels.instance }} is stuck between the steps of encryption'
+        description: 'Pod traffic may be in clear text. `noverlay status` names the nodes that it waits for.'
     - alert: NoverlayWireGuardFailing
       expr: 'noverlay_wireguard_peers_failing > 0'
       for: 3m
