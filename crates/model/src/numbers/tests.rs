@@ -34,7 +34,8 @@ fn tables() -> [(&'static str, Vec<Use>); 6] {
         acl::DIRECT_ALLOW, priority::ACL, acl::LOCKED_DROP, acl::LOCKED_ALLOW, acl::FIRST_USE, acl::EVPN_GUARD, acl::FABRIC_GUARD,
     };
     let rules = uses! {
-        rule::EGRESS_DEVICE, rule::EGRESS_MARK, rule::ENCRYPT_ISOLATED, rule::ENCRYPT_LOOSE, rule::ENCRYPT_VRF, rule::ENCRYPTED_INPUT, rule::ENCRYPTED_DROP, rule::ENCRYPT_HOST, kernel::SERVICE_RULE_PREFERENCE, kernel::POD_RULE_PREFERENCE,
+        rule::EGRESS_DEVICE, rule::EGRESS_MARK, kernel::SERVICE_RULE_PREFERENCE, kernel::POD_RULE_PREFERENCE,
+        rule::ENCRYPT_ISOLATED, rule::ENCRYPT_LOOSE, rule::ENCRYPT_VRF, rule::ENCRYPTED_INPUT, rule::ENCRYPTED_DROP, rule::ENCRYPT_HOST,
         rule::HOST_GUARD_EXEMPT, rule::HOST_GUARD, kernel::VRF_RULE_PREFERENCE, preference::MIGRATED,
         preference::PODS, preference::HOST, preference::OWN, preference::TUNNEL,
     };

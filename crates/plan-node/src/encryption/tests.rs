@@ -1,3 +1,5 @@
+//! The rules that packets in a lab do not reach: loose isolation, many networks and wide port ranges.
+
 use model::encryption::{Action, POD_TABLE, Selector};
 
 use super::steps::Sessions;

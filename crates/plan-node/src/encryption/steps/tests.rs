@@ -1,3 +1,5 @@
+//! Simulates a cluster whose agents run in a random order.
+
 use std::time::Duration;
 
 use super::*;
