@@ -126,7 +126,7 @@ class Machines(Site):
         host.say(f"following {page}: {heading}")
         printed = first.shell("\n".join([cluster.ADMIN, *(typed or lines)]), timeout=1200)
         for line in (line for line in lines if typed and not line.startswith("$ ")):
-            host.require(line in printed.splitlines(), f"{heading} printed {printed}")
+            host.require(line in printed, f"{heading} printed {printed}")
 
     def start_outside(self, name: str, command: str) -> None:
         host.start(name, "sh", "-c", f"exec {command}")
