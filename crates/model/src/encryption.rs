@@ -19,13 +19,13 @@ pub const PORTS: [u16; 2] = [6082, 6083];
 pub const POD_TABLE: TableId = 8;
 /// The routing table for other nodes' hosts.
 pub const HOST_TABLE: TableId = 9;
-/// The routing table for a host's UDP replies over IPv6. The kernel cannot learn a path MTU for a route that a mark selects, and
+/// The routing table for a host's marked UDP packets over IPv6. The kernel cannot learn a path MTU for a route that a mark selects, and
 /// the pod may be on a Geneve network, so these routes have IPv6's minimum.
-pub const REPLY_TABLE: TableId = 6;
+pub const SMALL_TABLE: TableId = 6;
 /// The MTU of its routes.
-pub const REPLY_MTU: u32 = 1280;
+pub const SMALL_MTU: u32 = 1280;
 /// All three tables.
-pub const TABLES: &[TableId] = &[POD_TABLE, HOST_TABLE, REPLY_TABLE];
+pub const TABLES: &[TableId] = &[POD_TABLE, HOST_TABLE, SMALL_TABLE];
 
 /// A public key.
 pub type Key = [u8; 32];

@@ -20,8 +20,8 @@ pub mod mark {
     pub const DNS_HEARTBEAT: u32 = 0x3fb;
     /// Packets for another node's host that must be encrypted.
     pub const ENCRYPT: u32 = 0x3fc;
-    /// The same for UDP replies over IPv6.
-    pub const ENCRYPT_REPLY: u32 = 0x3fd;
+    /// The same for a host's own UDP packets over IPv6.
+    pub const ENCRYPT_SMALL: u32 = 0x3fd;
     /// A user-defined network's mark is this plus its ID.
     pub const NETWORKS: u32 = 0x1000;
     /// The bit with which the portmap plugin asks for masquerading.

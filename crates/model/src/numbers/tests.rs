@@ -19,7 +19,7 @@ macro_rules! uses {
 fn tables() -> [(&'static str, Vec<Use>); 6] {
     let slots = Slot::LAST.number();
     let marks = uses! {
-        mark::EGRESS_EXEMPT, mark::OWN_NODE, mark::UNANSWERED, mark::DNS_RELEASED, mark::DNS_HEARTBEAT, mark::ENCRYPT, mark::ENCRYPT_REPLY, mark::NETWORKS => 4095, mark::PORTMAP,
+        mark::EGRESS_EXEMPT, mark::OWN_NODE, mark::UNANSWERED, mark::DNS_RELEASED, mark::DNS_HEARTBEAT, mark::ENCRYPT, mark::ENCRYPT_SMALL, mark::NETWORKS => 4095, mark::PORTMAP,
         kernel::SERVICE_MARK, mark::UNTRUSTED_CLIENT, mark::TRUSTED_CLIENT, Slot::FIRST_MARK => slots,
     };
     let zones = uses! { zone::EGRESS => slots, zone::NODE, zone::HOST, zone::OVN };

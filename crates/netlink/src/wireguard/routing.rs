@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use model::encryption::{Action, REPLY_MTU, REPLY_TABLE, Routing, Rule, Selector, TABLES, Target};
+use model::encryption::{Action, Routing, Rule, SMALL_MTU, SMALL_TABLE, Selector, TABLES, Target};
 use model::kernel::{LAST_METRIC, PROTOCOL};
 use model::numbers::rule::{
     ENCRYPT_HOST, ENCRYPT_ISOLATED, ENCRYPT_LOOSE, ENCRYPT_VRF, ENCRYPTED_DROP, ENCRYPTED_INPUT,
@@ -164,10 +164,10 @@ fn route(
         RouteAttribute::Priority(target.map_or(LAST_METRIC, |_| METRIC)),
     ];
     message.attributes.extend(link.map(RouteAttribute::Oif));
-    if table == REPLY_TABLE && link.is_some() {
+    if table == SMALL_TABLE && link.is_some() {
         message
             .attributes
-            .push(RouteAttribute::Metrics(vec![RouteMetric::Mtu(REPLY_MTU)]));
+            .push(RouteAttribute::Metrics(vec![RouteMetric::Mtu(SMALL_MTU)]));
     }
     if let Some(Target::Device(_, Some(source))) = target {
         message

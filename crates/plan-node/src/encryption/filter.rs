@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use model::encryption::{DEVICE_PREFIX, PORTS, Step};
-use model::numbers::mark::{ENCRYPT, ENCRYPT_REPLY};
+use model::numbers::mark::{ENCRYPT, ENCRYPT_SMALL};
 use model::{Family, Prefix};
 
 use super::Site;
@@ -203,16 +203,16 @@ impl Site {
         rules
             .marking
             .push(format!("{reply} iifname != {} {mark}", devices()));
-        rules.own_marking.extend([
-            format!("ct label {RECEIVED} {mark}"),
-            format!("{reply} meta nfproto ipv6 meta l4proto udp meta mark set {ENCRYPT_REPLY:#x}"),
-        ]);
+        rules
+            .own_marking
+            .push(format!("ct label {RECEIVED} {mark}"));
         let (first, last) = (self.node_ports.0.max(FIRST_NODE_PORT), self.node_ports.1);
         if first <= last {
             let outside =
                 Vec::from_iter(inside.iter().map(|names| format!("oifname != {names}"))).join(" ");
             rules.own_marking.push(format!("meta l4proto {{ tcp, udp, sctp }} th dport {first}-{last} meta mark 0 {outside} ct direction original {mark}"));
         }
+        rules.own_marking.push(format!("meta mark {ENCRYPT:#x} meta nfproto ipv6 meta l4proto udp meta mark set {ENCRYPT_SMALL:#x}"));
     }
 
     fn add_family(&self, rules: &mut Rules, source: IpAddr, step: Step) {
@@ -256,7 +256,7 @@ impl Site {
         let leaving = [
             format!("{ip} daddr {pods}"),
             format!("{ip} saddr {pods} {ip} daddr {hosts}"),
-            format!("meta mark {{ {ENCRYPT:#x}, {ENCRYPT_REPLY:#x} }} {ip} daddr {hosts}"),
+            format!("meta mark {{ {ENCRYPT:#x}, {ENCRYPT_SMALL:#x} }} {ip} daddr {hosts}"),
             format!("meta iifkind \"vrf\" {ip} daddr {hosts}"),
         ];
         rules.leaving.extend(leaving.map(counted));

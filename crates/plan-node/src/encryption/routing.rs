@@ -3,9 +3,9 @@
 //! The routes come from the Nodes, because BGP's next hops are on the underlay. Traffic between hosts matches no rule.
 
 use model::encryption::{
-    Action, DEVICE_PREFIX, HOST_TABLE, POD_TABLE, REPLY_TABLE, Routing, Selector, Step, Target,
+    Action, DEVICE_PREFIX, HOST_TABLE, POD_TABLE, Routing, SMALL_TABLE, Selector, Step, Target,
 };
-use model::numbers::mark::{ENCRYPT, ENCRYPT_REPLY};
+use model::numbers::mark::{ENCRYPT, ENCRYPT_SMALL};
 use model::numbers::rule::{
     ENCRYPT_HOST, ENCRYPT_ISOLATED, ENCRYPT_LOOSE, ENCRYPT_VRF, ENCRYPTED_DROP, ENCRYPTED_INPUT,
 };
@@ -25,16 +25,16 @@ impl Site {
             return routing;
         }
         for member in self.members.values() {
-            let replies = member
+            let small = member
                 .hosts
                 .iter()
                 .filter(|ip| ip.is_ipv6())
-                .map(|ip| (REPLY_TABLE, Prefix::host(*ip)));
+                .map(|ip| (SMALL_TABLE, Prefix::host(*ip)));
             let hosts = member
                 .hosts
                 .iter()
                 .map(|ip| (HOST_TABLE, Prefix::host(*ip)))
-                .chain(replies);
+                .chain(small);
             routing.unreachable.extend(hosts.clone());
             if let Some(generation) = member.generation(sessions) {
                 let all = hosts.chain(member.subnets.iter().map(|subnet| (POD_TABLE, *subnet)));
@@ -85,8 +85,8 @@ impl Site {
         if family == Family::V6 {
             rules.push((
                 ENCRYPT_HOST,
-                vec![Selector::Mark(ENCRYPT_REPLY)],
-                Action::Lookup(REPLY_TABLE),
+                vec![Selector::Mark(ENCRYPT_SMALL)],
+                Action::Lookup(SMALL_TABLE),
             ));
         }
         for network in &self.networks {
