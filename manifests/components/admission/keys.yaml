@@ -1,4 +1,4 @@
-# Nodes send their pods' traffic to whoever has a published key. The policy noverlay-agents limits an agent to its own Node.
+# A published key receives the pod traffic for its Node. The policy noverlay-agents limits an agent to its own Node.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
