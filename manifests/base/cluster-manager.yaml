@@ -48,7 +48,7 @@ spec:
         command: [cluster-manager, --config, /etc/noverlay/noverlay.conf, --identity, $(POD_NAME)]
         env:
         - name: POD_NAME
-          valueFrom: {fieldRef: {fieldPath: metadata.name}}
+          valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.name}}
         # Plans are made on whichever thread is free. With a heap for each of them glibc keeps what the largest plan needed once
         # for each: a multiple of what is used.
         - {name: MALLOC_ARENA_MAX, value: "1"}

@@ -30,7 +30,7 @@ spec:
         command: [node-agent, --config, /etc/noverlay/noverlay.conf, --node, $(NODE_NAME)]
         env:
         - name: NODE_NAME
-          valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+          valueFrom: {fieldRef: {apiVersion: v1, fieldPath: spec.nodeName}}
         # glibc keeps what is freed by the thread that asked for it; with one arena for all the agent needs 5 MiB less
         # with 50,000 routes (docs/measurements.md).
         - {name: MALLOC_ARENA_MAX, value: "1"}

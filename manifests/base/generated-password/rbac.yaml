@@ -36,11 +36,15 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [""]
       apiVersions: ["*"]
       operations: [CREATE]
       resources: [secrets]
+      scope: "*"
   matchConditions:
   - name: cluster-manager
     expression: request.userInfo.username == 'system:serviceaccount:noverlay-system:cluster-manager'

@@ -6,23 +6,30 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [""]
       apiVersions: ["*"]
       operations: [UPDATE]
       resources: [nodes]
+      scope: "*"
     - apiGroups: [noverlay.io]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE, DELETE]
       resources: [noderoutes, noderoutes/status]
+      scope: "*"
     - apiGroups: [frrk8s.metallb.io]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE, DELETE]
       resources: [frrnodestates, frrnodestates/status, bgpsessionstates, bgpsessionstates/status]
+      scope: "*"
     - apiGroups: [coordination.k8s.io]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE, DELETE]
       resources: [leases]
+      scope: "*"
   matchConditions:
   - name: agent
     expression: >-

@@ -6,11 +6,15 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [""]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE]
       resources: [nodes, nodes/status]
+      scope: "*"
   matchConditions:
   - name: not-the-agent
     expression: "request.userInfo.username != 'system:serviceaccount:noverlay-system:node-agent'"

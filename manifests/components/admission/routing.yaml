@@ -9,11 +9,15 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [k8s.ovn.org]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE]
       resources: [routeadvertisements]
+      scope: "*"
   validations:
   - expression: >-
       (oldObject != null && object.spec == oldObject.spec &&
@@ -38,11 +42,15 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [k8s.ovn.org]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE]
       resources: [clusteruserdefinednetworks]
+      scope: "*"
   variables:
   - name: value
     expression: "object.metadata.?annotations[?'noverlay.io/external-access'].orValue('disabled')"
@@ -74,11 +82,15 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [frrk8s.metallb.io]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE]
       resources: [frrconfigurations]
+      scope: "*"
   matchConditions:
   - name: lacks-verb-raw
     expression: "!authorizer.group('frrk8s.metallb.io').resource('frrconfigurations').namespace(object.metadata.namespace).check('raw').allowed()"
@@ -184,11 +196,15 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [""]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE]
       resources: [namespaces, namespaces/status, namespaces/finalize]
+      scope: "*"
   validations:
   - expression: >-
       ['noverlay.io/advertised-subnets', 'noverlay.io/no-overlay'].all(key,

@@ -6,11 +6,15 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [""]
       apiVersions: ["*"]
       operations: [UPDATE]
       resources: [pods/status]
+      scope: "*"
   matchConditions:
   - name: node-agent
     expression: "request.userInfo.username == 'system:serviceaccount:noverlay-system:node-agent'"
@@ -71,11 +75,15 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [noverlay.io]
       apiVersions: ["*"]
       operations: [CREATE, DELETE]
       resources: [layer2ports]
+      scope: "*"
   matchConditions:
   - name: node-agent
     expression: "request.userInfo.username == 'system:serviceaccount:noverlay-system:node-agent'"
@@ -102,11 +110,15 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [k8s.ovn.org]
       apiVersions: ["*"]
       operations: [CREATE, UPDATE]
       resources: [egressips]
+      scope: "*"
   validations:
   - expression: >-
       (oldObject != null && object.spec == oldObject.spec) || object.spec.namespaceSelector.?matchExpressions.orValue([])
@@ -129,11 +141,15 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
     resourceRules:
     - apiGroups: [""]
       apiVersions: ["*"]
       operations: [UPDATE]
       resources: [namespaces, namespaces/status]
+      scope: "*"
   validations:
   - expression: >-
       ('k8s.ovn.org/primary-user-defined-network' in object.metadata.?labels.orValue({}))

@@ -43,7 +43,7 @@ spec:
         command: [node-setup, install-plugin, --config, /etc/noverlay/noverlay.conf, --node-ips, $(NODE_IPS)]
         env:
         - name: NODE_IPS
-          valueFrom: {fieldRef: {fieldPath: status.hostIPs}}
+          valueFrom: {fieldRef: {apiVersion: v1, fieldPath: status.hostIPs}}
         terminationMessagePolicy: FallbackToLogsOnError
         resources:
           requests: {cpu: 1m, memory: 8Mi}

@@ -46,9 +46,9 @@ spec:
         - --guard-dir=/var/lib/noverlay-guard
         env:
         - name: NODE_NAME
-          valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+          valueFrom: {fieldRef: {apiVersion: v1, fieldPath: spec.nodeName}}
         - name: NODE_IPS
-          valueFrom: {fieldRef: {fieldPath: status.hostIPs}}
+          valueFrom: {fieldRef: {apiVersion: v1, fieldPath: status.hostIPs}}
         startupProbe:
           exec: {command: [node-setup, probe]}
           periodSeconds: 2

@@ -126,7 +126,7 @@ spec:
         command: [frr-agent, --config, /etc/noverlay/noverlay.conf, --node, $(NODE_NAME)]
         env:
         - name: NODE_NAME
-          valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+          valueFrom: {fieldRef: {apiVersion: v1, fieldPath: spec.nodeName}}
         ports:
         - {name: metrics, containerPort: 9162}
         livenessProbe:

@@ -147,6 +147,29 @@ fn every_overlay_is_taken_as_it_stands() {
     assert!(said.unwrap_err().contains("selektor"));
 }
 
+/// The quick start applies on the client side, and the guides on the server side. The API server completes atomic fields with
+/// defaults, and a manifest that omits one of them then conflicts with the stored object.
+#[test]
+fn a_server_side_apply_has_no_conflict_after_a_client_side_apply() {
+    let Some(tools) = tools() else { return };
+    let api = ApiServer::start_empty(tools);
+    let kinds = top().join("test/kube/tests/data/kinds/monitoring.yaml");
+    api.kubectl(&["apply", "--server-side", "-f", kinds.to_str().unwrap()]);
+    for overlay in [
+        "overlays/cni-routed",
+        "components/admission",
+        "overlays/monitoring-secure",
+    ] {
+        let folder = top().join("manifests").join(overlay);
+        let folder = folder.to_str().unwrap();
+        // A kind that has just been defined takes a moment to be served.
+        until("it is applied", 10, || {
+            api.try_kubectl(&["apply", "-k", folder])
+        });
+        api.kubectl(&["apply", "--server-side", "-k", folder]);
+    }
+}
+
 /// The objects of an overlay.
 fn rendered(tools: &Path, overlay: &str) -> Vec<Value> {
     let folder = top().join("manifests/overlays").join(overlay);
