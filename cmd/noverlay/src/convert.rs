@@ -3,10 +3,15 @@
 //! Not here: whether the objects can be served (`plan`).
 
 mod calico;
+mod calico_nodes;
+mod calico_pools;
 mod calico_selector;
 mod cilium;
+mod cilium_services;
 mod foreign;
+mod index;
 mod selector;
+mod service;
 mod translation;
 
 use input::{Entry, List, Object};
@@ -132,18 +137,60 @@ impl Run {
             self.foreign.push(foreign::Source::new(object));
             return None;
         }
+        self.foreign.extend(foreign_part(&object));
+        let mut notes = Vec::new();
+        if object.kind() == "Service" && foreign::group(&object).is_empty() {
+            self.well &= service::convert(&mut object.value, &mut notes);
+        }
         if !CONVERTED.contains(&object.kind())
             && let Some(map) = object.value.as_object_mut()
         {
             map.retain(|key, _| !object.inherited.contains(&key.as_str()));
         }
         let converted = current(object.value);
-        for note in &converted.notes {
+        for note in notes.iter().chain(&converted.notes) {
             self.notes.push_str(&format!("{}: {note}\n", object.place));
         }
         self.well &= converted.object.is_some();
         converted.object
     }
+}
+
+/// What Calico or Cilium reads in an object that stays in the output.
+fn foreign_part(object: &Object) -> Option<foreign::Source> {
+    let group = foreign::group(object);
+    let annotations = object
+        .value
+        .pointer("/metadata/annotations")
+        .and_then(Value::as_object);
+    let is_setting = |key: &String| {
+        calico_nodes::ANNOTATIONS.contains(&key.as_str())
+            || key.starts_with(cilium::ROUTER_ANNOTATION)
+    };
+    let is_node = group.is_empty()
+        && object.kind() == "Node"
+        && annotations.is_some_and(|all| all.keys().any(is_setting));
+    let translated = if calico::GROUPS.contains(&group) {
+        calico::KINDS.join(", ")
+    } else if group == cilium::GROUP {
+        format!("CiliumBGP*, {}", cilium::KINDS.join(", "))
+    } else if is_node {
+        String::new()
+    } else {
+        return None;
+    };
+    let fields = ["apiVersion", "kind", "metadata"]
+        .into_iter()
+        .filter_map(|key| Some((key, object.value.get(key)?.clone())));
+    let source = foreign::Source::new(Object {
+        place: object.place.clone(),
+        value: fields.collect(),
+        inherited: Vec::new(),
+    });
+    if !is_node {
+        source.field("kind").reject(&format!("the object is unchanged, and has no effect with noverlay; translated kinds: {translated}"));
+    }
+    Some(source)
 }
 
 /// An object in its current form, and what was changed; without object where there is none.

@@ -62,7 +62,7 @@ Examples:
 pub(crate) const CONVERT: &str = "\
 Examples:
   noverlay convert -f old.yaml > new.yaml
-  kubectl get bgpconfigurations,bgppeers -o yaml | noverlay convert -f -";
+  kubectl get bgpconfigurations,bgppeers,ippools,nodes -o yaml | noverlay convert -f -";
 
 pub(crate) const UNINSTALL: &str = "\
 Examples:

@@ -8,7 +8,9 @@ use std::ops::RangeInclusive;
 use input::Object;
 use serde_json::Value;
 
-pub(super) const USE_METALLB: &str = "advertise Service addresses with MetalLB (docs/metallb.md)";
+use super::index::Labels;
+
+pub(super) const USE_SERVICE_RANGES: &str = "MetalLB advertises only load-balancer IPs; advertise other ranges as in docs/service-ranges.md";
 
 pub(super) fn group(object: &Object) -> &str {
     let version = object.value.get("apiVersion").and_then(Value::as_str);
@@ -41,12 +43,25 @@ impl Source {
             .unwrap_or_default()
     }
 
-    pub(super) fn spec(&self) -> Field<'_> {
+    pub(super) fn field(&self, key: &str) -> Field<'_> {
         Field {
             source: self,
-            path: "spec".to_owned(),
-            value: self.object.value.get("spec").unwrap_or(&Value::Null),
+            path: key.to_owned(),
+            value: self.object.value.get(key).unwrap_or(&Value::Null),
         }
+    }
+
+    pub(super) fn spec(&self) -> Field<'_> {
+        self.field("spec")
+    }
+
+    pub(super) fn annotation(&self, key: &str) -> Field<'_> {
+        self.field("metadata").get("annotations").get(key)
+    }
+
+    pub(super) fn labels(&self) -> Labels {
+        serde::Deserialize::deserialize(self.field("metadata").get("labels").value)
+            .unwrap_or_default()
     }
 
     pub(super) fn is_unused(&self) -> bool {
@@ -55,7 +70,17 @@ impl Source {
 
     /// Appends the messages. Returns whether everything was translated.
     pub(super) fn report(&self, out: &mut String) -> bool {
-        self.spec().reject_unused();
+        let keys = self
+            .object
+            .value
+            .as_object()
+            .into_iter()
+            .flat_map(|map| map.keys());
+        for key in
+            keys.filter(|key| !["apiVersion", "kind", "metadata", "status"].contains(&key.as_str()))
+        {
+            self.field(key).reject_unused();
+        }
         let messages = self.messages.borrow();
         for message in messages.keys() {
             *out += &format!(
@@ -93,6 +118,15 @@ impl<'a> Field<'a> {
             path: format!("{}.{key}", self.path),
             value: self.value.get(key).unwrap_or(&Value::Null),
         }
+    }
+
+    /// Tells apart the fields of all sources.
+    pub(super) fn identity(&self) -> (&'a str, &'a str, String) {
+        (
+            self.source.name(),
+            &self.source.object.place,
+            self.path.clone(),
+        )
     }
 
     pub(super) fn items(&self) -> Vec<Self> {
@@ -164,6 +198,17 @@ impl<'a> Field<'a> {
             self.reject(&format!("{problem}; allowed: {allowed}"));
         }
         parsed
+    }
+
+    /// Reads an optional switch.
+    pub(super) fn flag(&self) -> bool {
+        self.is_set() && self.parse("true, false", Value::as_bool) == Some(true)
+    }
+
+    pub(super) fn prefix(&self) -> Option<model::Prefix> {
+        self.parse("a CIDR, such as 198.51.100.0/24", |value| {
+            value.as_str()?.parse().ok()
+        })
     }
 
     /// Reads an optional number.
