@@ -2,7 +2,7 @@
 
 import shlex
 
-from machinelab import bgp, cluster
+from machinelab import bgp, cluster, host
 
 from .population import NODES
 from .probe import KERNEL_VXLAN
@@ -12,15 +12,25 @@ GUIDE_ROUTER = "172.30.0.100"
 
 
 def connect(site: Site) -> None:
-    router, nodes = site.segment["outside"][0], [site.segment[node][0] for node in NODES]
-    lines = ["router bgp 65000", f"bgp router-id {router}", "no bgp ebgp-requires-policy"]
-    lines += [f"neighbor {node} remote-as external" for node in nodes]
-    lines += ["address-family l2vpn evpn", *(f"neighbor {node} activate" for node in nodes)]
-    words = ["unshare", "--mount", "sh", "-ec", bgp.ROUTER_SCRIPT, "router", "\n".join(lines)]
-    site.start_outside("frr", shlex.join(words))
+    router = site.segment["outside"][0]
     for node in NODES:
         directory = shlex.split(site.probe_command(node))[-1]
         site.shell(node, f"install -D /dev/null {directory}/{KERNEL_VXLAN}; sync")
     guide = cluster.commands("docs/evpn.md", "Connect the nodes to the fabric")
     objects = "\n".join(guide[1 : guide.index("END")])
     site.kubectl("apply -f -", objects.replace(GUIDE_ROUTER, router))
+
+
+def start_router(site: Site, patience: int) -> None:
+    """The router gets the output of `noverlay router-config`, which needs an EVPN network."""
+    router, text = site.segment["outside"][0], ""
+
+    def is_complete() -> None:
+        nonlocal text
+        words = ["router-config", "--format=frr", f"--router={router}", "--request-timeout=1m"]
+        text = host.run(*site.client("noverlay", words))
+        host.require(text.count("address-family l2vpn evpn") == len(NODES), text)
+
+    host.until("the router's configuration", is_complete, patience)
+    words = ["unshare", "--mount", "sh", "-ec", bgp.ROUTER_SCRIPT, "router", text]
+    site.start_outside("frr", shlex.join(words))

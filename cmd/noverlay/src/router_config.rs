@@ -14,6 +14,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, bail, ensure};
 use model::Family;
+use plan_cluster::Cluster;
 
 use self::peering::{Peering, Router};
 use crate::conf::Outcome;
@@ -21,6 +22,7 @@ use crate::diagnosis::list;
 use crate::output::printable;
 use crate::plan::{self, PlanArguments, PlanFormat};
 use crate::source::Source;
+use crate::status::escape;
 
 pub(crate) const EXAMPLES: &str = "\
 Examples:
@@ -85,41 +87,66 @@ pub(crate) fn run(arguments: Arguments, source: &Source) -> anyhow::Result<Outco
     };
     let simulation = plan::simulate(&inputs, source)?;
     let mut problems = simulation.problems();
-    let peerings = select(
-        peering::all(&simulation.documents(), &simulation.world(), &mut problems),
-        &arguments,
-    )?;
-    let mut err: String = problems
-        .iter()
-        .map(|line| format!("warning: {line}\n"))
-        .collect();
-    if arguments.format != Format::Summary && peerings.iter().any(|one| one.options.has_password) {
-        err += "note: passwords are not printed; add them at the comments\n";
-    }
-    if peerings.iter().any(|one| one.receives_all) {
-        err += "note: the nodes accept any route, but only the cluster's and the default routes are listed; add your others\n";
-    }
+    let world = simulation.world();
+    let peerings = peering::all(&simulation.documents(), &world, &mut problems);
+    let mut err = String::from_iter(
+        problems
+            .iter()
+            .map(|line| escape::line(&format!("warning: {line}"))),
+    );
+    let out = match select(peerings, &arguments)
+        .and_then(|peerings| render(&peerings, &world, &arguments, &mut err))
+    {
+        Ok(out) => printable(&out),
+        Err(error) if problems.is_empty() => return Err(error),
+        // A rejected object or node is the likely cause.
+        Err(error) => {
+            err += &escape::line(&format!("error: {error:#}"));
+            String::new()
+        }
+    };
+    Ok(Outcome {
+        out,
+        err,
+        well: problems.is_empty(),
+    })
+}
+
+fn render(
+    peerings: &[Peering],
+    world: &Cluster,
+    arguments: &Arguments,
+    notes: &mut String,
+) -> anyhow::Result<String> {
+    let vteps = Vec::from_iter(
+        peerings
+            .iter()
+            .filter(|one| one.options.has_evpn)
+            .map(|one| one.instance_as),
+    );
     let out = match arguments.format {
-        Format::Summary => summary::render(&peerings) + &evpn::describe(&simulation.world(), ""),
+        Format::Summary => summary::render(peerings) + &evpn::describe(world, &vteps, ""),
         Format::Frr | Format::Bird if peerings.is_empty() => {
             bail!(
                 "no FRRConfiguration gives a node a router as its neighbor; add one with -f, and check it with noverlay plan"
             )
         }
         Format::Frr => {
-            frr_conf::render(&one_router(&peerings, &arguments)?)?
-                + &evpn::describe(&simulation.world(), "! ")
+            frr_conf::render(&one_router(peerings, arguments)?)?
+                + &evpn::describe(world, &vteps, "! ")
         }
         Format::Bird if peerings.iter().any(|one| one.options.has_evpn) => bail!(
             "the nodes need EVPN from this router, which the format bird lacks; allowed: summary, frr"
         ),
-        Format::Bird => bird::render(&one_router(&peerings, &arguments)?)?,
+        Format::Bird => bird::render(&one_router(peerings, arguments)?)?,
     };
-    Ok(Outcome {
-        out: printable(&out),
-        err,
-        well: problems.is_empty(),
-    })
+    if arguments.format != Format::Summary && peerings.iter().any(|one| one.options.has_password) {
+        *notes += "note: passwords are not printed; add them at the comments\n";
+    }
+    if peerings.iter().any(|one| one.receives_all) {
+        *notes += "note: the nodes accept any route, but only the cluster's and the default routes are listed; add your others\n";
+    }
+    Ok(out)
 }
 
 fn names(peerings: &[Peering]) -> String {

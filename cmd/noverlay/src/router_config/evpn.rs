@@ -1,9 +1,13 @@
 //! What EVPN networks need from the routers.
 
+use std::collections::BTreeSet;
+
 use frr::{NeighborConfig, NodeConfig, RouterConfig};
 use model::address::ClusterSubnet;
 use model::evpn::OVERHEAD;
 use plan_cluster::Cluster;
+
+use crate::status::escape;
 
 /// Whether the node offers the EVPN family to this neighbor.
 pub(super) fn is_active(
@@ -32,22 +36,36 @@ pub(super) fn vtep_ranges(world: &Cluster) -> impl Iterator<Item = ClusterSubnet
 }
 
 /// The settings of the VTEPs outside the cluster, with `start` before each line.
-pub(super) fn describe(world: &Cluster, start: &str) -> String {
+/// `nodes` has the AS numbers of their BGP instances.
+pub(super) fn describe(world: &Cluster, nodes: &[u32], start: &str) -> String {
+    // FRR derives a route target from the lower 16 bits of the AS number.
+    let numbers = BTreeSet::from_iter(nodes.iter().map(|asn| asn & 0xffff));
     let mut out = String::new();
     for (name, evpn) in world.evpn_networks() {
-        out += &format!("\n{start}EVPN network {name}, for its other VTEPs\n");
+        let mut lines = vec![format!("EVPN network {name}, for its other VTEPs")];
         for (kind, vrf) in [("IP-VRF", &evpn.ip_vrf), ("MAC-VRF", &evpn.mac_vrf)] {
-            out.extend(vrf.iter().map(|vrf| {
-                format!(
-                    "{start}  {kind:18}VNI {}, route target {}\n",
-                    vrf.vni,
-                    vrf.import()
-                )
-            }));
+            let Some(vrf) = vrf else { continue };
+            let target = vrf.import();
+            lines.push(format!("  {kind:18}VNI {}, route target {target}", vrf.vni));
+            if target.starts_with('*') && !numbers.is_empty() {
+                let exported =
+                    Vec::from_iter(numbers.iter().map(|asn| format!("{asn}:{}", vrf.vni)));
+                lines.push(format!(
+                    "  {:18}the nodes export {}",
+                    "",
+                    exported.join(", ")
+                ));
+            }
         }
-        out += &format!(
-            "{start}  {:18}the pod MTU plus {OVERHEAD} bytes\n",
+        lines.push(format!(
+            "  {:18}the pod MTU plus {OVERHEAD} bytes",
             "Underlay MTU"
+        ));
+        out.push('\n');
+        out.extend(
+            lines
+                .iter()
+                .map(|line| escape::line(&format!("{start}{line}"))),
         );
     }
     out

@@ -31,6 +31,10 @@ pub(super) fn render(router: &Router<'_>) -> anyhow::Result<String> {
             bfd.multiplier
         );
     }
+    // FRR discards all routes of an eBGP address family that has no policy.
+    if router.peerings.iter().any(|one| one.options.has_evpn) {
+        out += "route-map noverlay-evpn permit 10\nexit\n";
+    }
     out += &format!("router bgp {}\n", router.asn);
     for one in router.peerings {
         out += &neighbor(one, one.known_neighbor()?, filters.limit);
@@ -106,8 +110,13 @@ fn neighbor(one: &Peering, name: &str, limit: usize) -> String {
 }
 
 fn evpn(one: &Peering, name: &str) -> String {
-    let lines =
-        std::iter::once("activate").chain(one.is_internal().then_some("route-reflector-client"));
+    let lines = [
+        "activate",
+        "route-map noverlay-evpn in",
+        "route-map noverlay-evpn out",
+    ]
+    .into_iter()
+    .chain(one.is_internal().then_some("route-reflector-client"));
     let lines = String::from_iter(lines.map(|line| format!("  neighbor {name} {line}\n")));
     format!(" address-family l2vpn evpn\n{lines} exit-address-family\n")
 }

@@ -7,7 +7,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use frr::{NeighborConfig, NodeConfig, RouterConfig};
 use model::address::ClusterSubnet;
 use model::frr::{PrefixRange, RemoteAs};
@@ -110,6 +110,8 @@ pub(super) struct Peering {
     /// The node's address or the router's interface, if it is known.
     pub(super) neighbor: Option<String>,
     pub(super) node_as: u32,
+    /// The AS number of the node's BGP instance, which `localASN` does not change.
+    pub(super) instance_as: u32,
     pub(super) options: Options,
     advertised: BTreeSet<Range>,
     received: BTreeSet<Range>,
@@ -129,6 +131,10 @@ impl Peering {
 
     pub(super) fn known_neighbor(&self) -> anyhow::Result<&str> {
         let (node, router) = (&self.node, &self.router);
+        ensure!(
+            !self.router_ip().is_some_and(is_link_local),
+            "node {node} peers with the link-local address {router}, so the router's interface is unknown; give the neighbor an interface instead of an address"
+        );
         self.neighbor.as_deref().with_context(|| match self.router_ip() {
             Some(_) => format!("the address of node {node} towards {router} is unknown; set the neighbor's sourceaddress to an IP address"),
             None => format!("the session on {router} of node {node} is unnumbered; name the router's end with --interface {node}=NAME"),
@@ -299,6 +305,7 @@ fn peering(
         node: node.name.as_str().escape_default().to_string(),
         neighbor: own.map(|own| own.to_string()),
         node_as,
+        instance_as: router.asn.get(),
         options: Options {
             router_as,
             vrf: router.vrf.clone(),
@@ -367,7 +374,16 @@ fn own_address(
         .internal_ips
         .iter()
         .find(|own| router.vrf.is_empty() && ip.map(Family::of) == Some(Family::of(**own)));
-    let source = session.source.as_ref().and_then(|text| text.parse().ok());
+    let own = match &session.source {
+        // The Node object does not say which address an interface has.
+        Some(text) => text.parse().ok(),
+        None if ip.is_some_and(is_link_local) => None,
+        None => on_link.or(internal.copied()),
+    };
     let is_remote = ip.is_some() && on_link.is_none() && interfaces.count() > 0;
-    (ip.and(source.or(on_link).or(internal.copied())), is_remote)
+    (ip.and(own), is_remote)
+}
+
+fn is_link_local(ip: IpAddr) -> bool {
+    matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())
 }

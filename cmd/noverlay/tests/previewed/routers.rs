@@ -93,6 +93,87 @@ fn what_the_cluster_cannot_know_is_asked_for() {
     }
 }
 
+#[test]
+fn an_unknown_source_address_is_not_guessed() {
+    for (neighbor, status, part) in [
+        (peer(", sourceaddress: lo"), 2, "sourceaddress"),
+        (
+            peer("").replace("192.0.2.254", "'fe80::1'"),
+            1,
+            "link-local",
+        ),
+    ] {
+        for format in ["--format frr", "--format bird"] {
+            assert_has(
+                &router_config(&format!("{neighbor}---\n{ADVERTISEMENT}"), format, status),
+                &[part],
+            );
+        }
+    }
+}
+
+#[test]
+fn a_rejected_object_is_named_before_the_error_that_it_causes() {
+    let objects = peer(", holdTimme: 9s") + "---\n" + ADVERTISEMENT;
+    for flags in ["--format frr", "--router 192.0.2.254"] {
+        assert_has(
+            &router_config(&objects, flags, 1),
+            &["holdTimme", "error: "],
+        );
+    }
+}
+
+#[test]
+fn evpn_has_a_policy_and_the_exported_route_target() {
+    let objects = format!(
+        "{}---\n{}---
+{{apiVersion: k8s.ovn.org/v1, kind: VTEP, metadata: {{name: fabric}}, spec: {{cidrs: [198.18.0.0/24]}}}}
+---
+{{apiVersion: v1, kind: Namespace, metadata: {{name: a, labels: {{k8s.ovn.org/primary-user-defined-network: ''}}}}}}
+---
+{{apiVersion: k8s.ovn.org/v1, kind: ClusterUserDefinedNetwork, metadata: {{name: NAME, uid: a, resourceVersion: '1'}}, spec: {{namespaceSelector: {{}},
+ network: {{transport: EVPN, topology: Layer3, layer3: {{role: Primary, subnets: [{{cidr: 10.9.0.0/16}}]}}, evpn: {{vtep: fabric, ipVRF: {{vni: 77}}}}}}}}}}",
+        peer(""),
+        ADVERTISEMENT.replace("DefaultNetwork}]", "ClusterUserDefinedNetworks, clusterUserDefinedNetworkSelector: {networkSelector: {}}}], targetVRF: auto"),
+    );
+    let print = |name: &str| {
+        let folder = Folder::new();
+        let config = format!(
+            "{FABRIC}[pod-network]\ncni = true\n[gateway]\nmode = local\nallow-no-uplink = true\n"
+        );
+        let world = format!("{}\n---\n{}", node(1), objects.replace("NAME", name));
+        let (config, world) = (
+            folder.write("c.conf", config),
+            folder.write("w.yaml", world),
+        );
+        let ran = noverlay(
+            &[
+                "router-config",
+                "--format=frr",
+                "--config",
+                &config,
+                "--world",
+                &world,
+            ],
+            "",
+        );
+        ran.out + &ran.err
+    };
+    assert_has(
+        &print("red"),
+        &[
+            "route-map noverlay-evpn permit",
+            "route-map noverlay-evpn in\n",
+            "route-map noverlay-evpn out\n",
+            "export 64512:77",
+        ],
+    );
+    assert_has(
+        &print(r#""red\nno router bgp""#),
+        &[r"! EVPN network cluster_udn_red\nno router bgp"],
+    );
+}
+
 const CALICO: &str = "
 {apiVersion: projectcalico.org/v3, kind: BGPConfiguration, metadata: {name: default}, spec: {asNumber: 64700, nodeToNodeMeshEnabled: false}}
 ---
