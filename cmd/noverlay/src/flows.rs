@@ -3,14 +3,14 @@
 //! It reads ovn-controller's logs through the API server, with the user's own permissions.
 
 mod directory;
+mod file;
 mod flow;
 mod logs;
 mod owner;
 mod record;
 
 use std::collections::BTreeSet;
-use std::io::BufRead;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
@@ -89,9 +89,8 @@ pub(crate) fn run(arguments: &Arguments, source: &Source) -> anyhow::Result<bool
         };
         session.warn(session.directory.warnings(arguments.filter.namespace()));
         if let Some((path, node)) = arguments.log_file.as_ref().zip(arguments.node.as_ref()) {
-            session.print(
-                read_file(path, node).with_context(|| format!("cannot read {}", path.display()))?,
-            )?;
+            let records = file::read(path, node, |record| session.flow(record).is_some());
+            session.print(records.with_context(|| format!("cannot read {}", path.display()))?)?;
             session.warn_of_drops().await;
             return Ok(true);
         }
@@ -110,14 +109,6 @@ pub(crate) fn run(arguments: &Arguments, source: &Source) -> anyhow::Result<bool
             session.once().await
         }
     })
-}
-
-fn read_file(path: &Path, node: &str) -> std::io::Result<Vec<Record>> {
-    let mut records = Vec::new();
-    for line in std::io::BufReader::new(std::fs::File::open(path)?).split(b'\n') {
-        records.extend(Record::parse(node, &String::from_utf8_lossy(&line?)));
-    }
-    Ok(records)
 }
 
 struct Session<'a> {

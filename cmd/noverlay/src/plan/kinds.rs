@@ -19,6 +19,8 @@ use settings::{OvnTopology, Settings};
 use super::services;
 use crate::kinds::{Kind, Preview};
 
+const NOT_IN_BUILD_MODE: &str = "build mode does not implement this kind, so it has no effect";
+
 impl Preview {
     fn under(self, settings: &Settings) -> Self {
         if matches!(self, Self::EgressService)
@@ -47,6 +49,9 @@ pub(super) fn review(
     let mut has_policies = false;
     for ((kind, name), object) in objects.iter() {
         let is_new = unchanged.is_none_or(|old| old.get(kind, name) != Some(object));
+        if let Some(why) = without_effect(kind, object, settings).filter(|_| is_new) {
+            out.warnings.push(format!("{kind} {name}: {why}"));
+        }
         let Some(preview) = preview_of(kind, object).filter(|_| is_new) else {
             continue;
         };
@@ -61,9 +66,9 @@ pub(super) fn review(
             (Preview::Report, _) if unchanged.is_some() => out.warnings.push(line(
                 "the daemons own this kind, and may overwrite the object",
             )),
-            (Preview::Overlay(..), OvnTopology::Build) => out.warnings.push(line(
-                "build mode does not implement this kind, so it has no effect",
-            )),
+            (Preview::Overlay(..), OvnTopology::Build) => {
+                out.warnings.push(line(NOT_IN_BUILD_MODE))
+            }
             (Preview::Overlay(feature, decode), _) => drop(
                 world
                     .features_used
@@ -118,6 +123,23 @@ fn logging_problem(kind: &str, preview: Preview, object: &Value) -> Option<Strin
         "annotation {} has no effect on this kind; annotate the Namespace",
         logging::ANNOTATION
     ))
+}
+
+/// Why a kind of another pod network's API group has no effect.
+fn without_effect(kind: &str, object: &Value, settings: &Settings) -> Option<&'static str> {
+    let own = group(object.get("apiVersion")?.as_str()?);
+    let has_row = Kind::all()
+        .map(Kind::row)
+        .any(|row| row.name == kind && group(row.version) == own);
+    match own {
+        "k8s.ovn.org" if !has_row && settings.ovn.topology == OvnTopology::Build => {
+            Some(NOT_IN_BUILD_MODE)
+        }
+        "projectcalico.org" | "crd.projectcalico.org" | "cilium.io" => Some(
+            "this kind of another pod network has no effect; noverlay convert translates its BGP objects",
+        ),
+        _ => None,
+    }
 }
 
 fn preview_of(kind: &str, object: &Value) -> Option<Preview> {

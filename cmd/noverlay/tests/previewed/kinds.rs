@@ -152,6 +152,17 @@ fn ignored_addresses_and_kinds_are_named() {
 }
 
 #[test]
+fn every_kind_of_another_pod_network_gets_a_warning() {
+    for (version, kind) in [
+        ("k8s.ovn.org/v1alpha1", "NetworkQoS"),
+        ("k8s.ovn.org/v1", "Uplink"),
+        ("cilium.io/v2", "CiliumNetworkPolicy"),
+    ] {
+        shows(&object(version, kind, &json!({})), 0, &[kind, "no effect"]);
+    }
+}
+
+#[test]
 fn a_change_that_conflicts_with_a_bootstrap_file_fails() {
     for (asn, status, part) in [(64512, 0, "192.0.2.254"), (64999, 1, "64999")] {
         let file = json!([{"metadata": {"name": "boot", "namespace": "/etc/boot.yaml"}, "spec": {"bgp": {"routers": [{"asn": asn}]}}}]);
