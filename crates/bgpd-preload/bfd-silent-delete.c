@@ -1,7 +1,8 @@
 /* Keeps a peer's BFD session Up while bfdd deletes and recreates its own end (RFC 5880).
  *
  * 1. bfdd announces a deletion with the state Down, the diagnostic "Neighbor Signaled Session Down" and the peer's discriminator.
- *    After a real Down, it clears that discriminator. The announcement becomes an Up with a long detection time.
+ *    After a real Down, it clears that discriminator, unless the peer keeps sending AdminDown. The announcement becomes an Up
+ *    with a long detection time.
  * 2. The next session's first Down packets are held back, because they would end the peer's session.
  * 3. The peer's packets for the deleted session reach bfdd as those of a new peer. bfdd answers with Init and its new
  *    discriminator, which a session in the state Up accepts.
@@ -18,6 +19,7 @@
 #include <net/if.h>
 #include <netinet/in.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -41,6 +43,7 @@ struct packet {
 
 /* A deleted session that is still Up at the peer. */
 struct pause {
+	/* The scope is the interface of a link-local address, and otherwise the VRF. */
 	struct sockaddr_in6 peer;
 	uint32_t discriminator;
 	/* How long the next session waits for a packet. The peer may have deleted its end too. */
@@ -61,21 +64,29 @@ static struct interval {
 	uint32_t discriminator, us;
 } peer_intervals[MAX_PAUSES];
 
+/* The peers whose last packet was an AdminDown. */
+static struct remote {
+	struct sockaddr_in6 address;
+	uint32_t discriminator;
+} disabled[MAX_PAUSES];
+static size_t disabled_count;
+
 /* The file lets the next bfdd resume the sessions. It must not survive a reboot. */
 __attribute__((constructor)) static void map_table(void)
 {
 	const char *path = getenv("NOVERLAY_BFD_STATE");
 	int file = path ? open(path, O_RDWR | O_CREAT | O_NOFOLLOW, 0600) : -1;
 
-	if (file < 0)
-		return;
-	if (posix_fallocate(file, 0, sizeof(*table)) == 0) {
+	if (file >= 0 && posix_fallocate(file, 0, sizeof(*table)) == 0) {
 		struct table *mapped = mmap(NULL, sizeof(*table), PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
 
 		if (mapped != MAP_FAILED && mapped->used <= MAX_PAUSES)
 			table = mapped;
 	}
-	close(file);
+	if (path && table == &in_memory)
+		dprintf(STDERR_FILENO, "warning: bfdd cannot use %s, so its restart may end BGP sessions; check AppArmor's log\n", path);
+	if (file >= 0)
+		close(file);
 }
 
 static int64_t now_ms(void)
@@ -119,6 +130,70 @@ static bool is_bound(int socket)
 	return getsockopt(socket, SOL_SOCKET, SO_BINDTODEVICE, name, &length) == 0 && length > 0;
 }
 
+static bool read_attribute(const char *device, const char *name, char *text, size_t size)
+{
+	char path[64];
+	ssize_t length;
+	int file;
+
+	snprintf(path, sizeof(path), "/sys/class/net/%s/%s", device, name);
+	file = open(path, O_RDONLY | O_CLOEXEC);
+	if (file < 0)
+		return false;
+	length = read(file, text, size - 1);
+	close(file);
+	text[length > 0 ? length : 0] = 0;
+	return length > 0;
+}
+
+/* The index of the socket's VRF, or 0. bfdd binds a socket to its VRF first, and later to one of the VRF's interfaces. */
+static uint32_t vrf_of(int socket)
+{
+	char name[IF_NAMESIZE + 1] = "", text[256];
+	socklen_t length = IF_NAMESIZE;
+	const char *index;
+
+	if (getsockopt(socket, SOL_SOCKET, SO_BINDTODEVICE, name, &length) != 0 || !name[0])
+		return 0;
+	if (!read_attribute(name, "master/uevent", text, sizeof(text)) && !read_attribute(name, "uevent", text, sizeof(text)))
+		return 0;
+	index = strstr(text, "IFINDEX=");
+	return index && strstr(text, "DEVTYPE=vrf") ? atoi(index + strlen("IFINDEX=")) : 0;
+}
+
+/* The port does not count, because a peer sends from another one than it listens on. */
+static struct remote remote_of(const void *address, size_t length, uint32_t discriminator)
+{
+	struct remote remote = {.discriminator = discriminator};
+
+	if (address && length <= sizeof(remote.address))
+		memcpy(&remote.address, address, length);
+	remote.address.sin6_port = 0;
+	remote.address.sin6_scope_id = 0;
+	return remote;
+}
+
+static struct remote *find_disabled(struct remote remote)
+{
+	for (size_t index = 0; index < disabled_count; index++)
+		if (!memcmp(&disabled[index], &remote, sizeof(remote)))
+			return &disabled[index];
+	return NULL;
+}
+
+static void note_state(struct remote remote, bool is_disabled)
+{
+	struct remote *known = find_disabled(remote);
+
+	if (known && !is_disabled) {
+		*known = disabled[--disabled_count];
+	} else if (!known && is_disabled) {
+		/* A peer that is still disabled repeats its packet. */
+		disabled_count %= MAX_PAUSES;
+		disabled[disabled_count++] = remote;
+	}
+}
+
 static bool is_unknown(uint32_t discriminator)
 {
 	return bfd_id_lookup && !bfd_id_lookup(discriminator) && !(sbfd_discr_lookup && sbfd_discr_lookup(discriminator));
@@ -150,6 +225,8 @@ static bool rewrite_outgoing(int socket, struct packet *packet, const struct soc
 	bool is_down = (packet->flags & STATE) == DOWN;
 	bool is_deleted = is_down && packet->diagnostic == (VERSION_1 | NEIGHBOR_DOWN);
 
+	if (is_deleted && find_disabled(remote_of(peer, sizeof(*peer), packet->receiver)))
+		return true;
 	if (is_deleted && packet->receiver) {
 		uint32_t wait_ms = next_packet_ms(packet);
 
@@ -188,7 +265,7 @@ ssize_t sendto(int socket, const void *data, size_t length, int flags, const str
 		memcpy(&peer, to, to_length);
 		/* bfdd learns the interface of a global address only after BGP has connected. */
 		if (!IN6_IS_ADDR_LINKLOCAL(&peer.sin6_addr))
-			peer.sin6_scope_id = 0;
+			peer.sin6_scope_id = table->used || (packet.flags & STATE) == DOWN ? vrf_of(socket) : 0;
 		if (!rewrite_outgoing(socket, &packet, &peer))
 			return length;
 		data = &packet;
@@ -203,8 +280,10 @@ ssize_t recvmsg(int socket, struct msghdr *message, int flags)
 	struct interval *interval;
 	struct packet packet;
 
-	if (length <= 0 || message->msg_iovlen != 1 || part->iov_len < sizeof(packet) || !decode(&packet, part->iov_base, length) ||
-	    !(packet.flags & STATE) || !packet.receiver)
+	if (length <= 0 || message->msg_iovlen != 1 || part->iov_len < sizeof(packet) || !decode(&packet, part->iov_base, length))
+		return length;
+	note_state(remote_of(message->msg_name, message->msg_namelen, packet.sender), !(packet.flags & STATE));
+	if (!(packet.flags & STATE) || !packet.receiver)
 		return length;
 	interval = &peer_intervals[ntohl(packet.receiver) % MAX_PAUSES];
 	if (interval->discriminator == packet.receiver || interval->us < ntohl(packet.transmit_us))

@@ -10,6 +10,21 @@ pub const PATH: &str = concat!(env!("OUT_DIR"), "/bfd-silent-delete.so");
 /// Its content.
 pub const BYTES: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/bfd-silent-delete.so"));
 
+/// Whether the installed bfdd deletes its sessions in the way that the library expects, and has the functions that it calls.
+#[must_use]
+pub fn is_supported() -> bool {
+    matches(&crate::version::banner_of("bfdd"))
+}
+
+fn matches(banner: &str) -> bool {
+    let version = banner.split_whitespace().nth(2).unwrap_or_default();
+    let mut numbers = version
+        .split(['.', '-'])
+        .map(|number| number.parse::<u32>().ok());
+    let release = numbers.next().flatten().zip(numbers.next().flatten());
+    release.is_some_and(|release| ((8, 4)..=(10, 7)).contains(&release))
+}
+
 #[cfg(test)]
 mod tests {
     use std::process::Command;
@@ -43,10 +58,66 @@ def received(*fields):
     }
 
     #[test]
+    fn only_the_tested_releases_get_the_library() {
+        let matches = |version| super::matches(&format!("bfdd version {version}\nmore"));
+        assert!(["8.4.4", "10.3", "10.7.1"].into_iter().all(matches));
+        assert!(
+            !["8.1", "10.8-dev", "10.70", "11.0", ""]
+                .into_iter()
+                .any(matches)
+        );
+    }
+
+    #[test]
+    fn a_state_file_that_cannot_be_used_is_logged() {
+        let directory = env!("OUT_DIR");
+        let output = Command::new("true")
+            .env("LD_PRELOAD", super::PATH)
+            .env("NOVERLAY_BFD_STATE", directory)
+            .output()
+            .unwrap();
+        assert!(
+            String::from_utf8_lossy(&output.stderr).contains(&format!("cannot use {directory}")),
+            "{output:?}"
+        );
+    }
+
+    #[test]
     fn real_failures_and_other_packets_are_unchanged() {
         run("
 for fields in (3, DOWN, 9, 0), (1, DOWN, 9, 5), (3, INIT, 9, 5), (3, UP, 9, 5), (7, ADMIN_DOWN, 9, 7):
     assert sent(*fields) == received(*fields) == packet(*fields)
+");
+    }
+
+    #[test]
+    fn a_disabled_peer_gets_down_packets_until_it_returns() {
+        run("
+received(7, ADMIN_DOWN, 7, 0)
+assert sent(3, DOWN, 5, 7) == packet(3, DOWN, 5, 7)
+received(0, UP, 7, 5)
+assert sent(3, DOWN, 5, 7)[1] >> 6 == UP
+");
+    }
+
+    #[test]
+    fn sessions_to_one_address_in_two_vrfs_pause_separately() {
+        run(r"
+import os, tempfile
+def bind(name):
+    (ctypes.c_char * 16).in_dll(ctypes.CDLL(None), 'device').value = name.encode()
+with tempfile.TemporaryDirectory() as directory:
+    os.chdir(directory)
+    for path in 'red', 'eth1/master':
+        os.makedirs(path)
+        with open(path + '/uevent', 'w') as file:
+            file.write('DEVTYPE=vrf\nIFINDEX=7\n')
+    bind('eth1')
+    assert sent(3, DOWN, 9, 7)
+    bind('eth0')
+    assert sent(0, UP, 5, 8) and sent(1, DOWN, 5, 0)
+    bind('red')
+    assert not sent(0, DOWN, 10, 0)
 ");
     }
 

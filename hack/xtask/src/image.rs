@@ -166,7 +166,7 @@ fn root_of(image: &Image, programs: &Path, to: &Path) -> Result<Root> {
     for (place, text) in image.texts {
         root.text(place, text)?;
     }
-    if image.name == "frr" {
+    if image.name == "frr" && bgpd_preload::bfdd::is_supported() {
         root.text(
             "usr/lib/frr/bfd-silent-delete.so",
             bgpd_preload::bfdd::BYTES,

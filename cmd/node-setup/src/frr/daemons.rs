@@ -155,6 +155,10 @@ fn start(children: &mut Children, old_routes: OldRoutes) -> Result<()> {
         if name == "bfdd" && Path::new(BFDD_PRELOAD).exists() {
             daemon.env("LD_PRELOAD", BFDD_PRELOAD);
             daemon.env("NOVERLAY_BFD_STATE", format!("{RUN_DIRECTORY}/bfd-paused"));
+        } else if name == "bfdd" {
+            system::log(
+                "warning: bfd-silent-delete.so does not support this bfdd, so BFD may cancel a graceful restart",
+            );
         }
         children.start(&mut daemon)?;
         let socket = format!("{RUN_DIRECTORY}/{name}.vty");

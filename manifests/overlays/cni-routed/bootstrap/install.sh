@@ -31,6 +31,13 @@ for image in "$2" "$1"; do
     $copied || die "cannot copy $image to $root.new"
 done
 
+# Ubuntu's AppArmor profile confines any bfdd by its path, and does not know the file that keeps BFD sessions up.
+profile=/etc/apparmor.d/bfdd
+if [ -f $profile ] && ! grep -qs bfd-paused /etc/apparmor.d/local/bfdd; then
+    echo '/{,var/}run/frr/bfd-paused rw,' >>/etc/apparmor.d/local/bfdd
+    apparmor_parser --replace $profile || echo "install.sh: cannot reload $profile" >&2
+fi
+
 # The restart can interrupt the login that runs this script.
 trap '' HUP
 [ ! -e $root ] || mv $root $root.old
