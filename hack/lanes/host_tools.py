@@ -2,10 +2,12 @@
 
 import json
 import shlex
+from dataclasses import replace
 
 from machinelab import host
 
 from .checks import Checker
+from .oracle import PASS
 from .population import NODES
 from .site import Site
 
@@ -77,8 +79,21 @@ def _names_stay_data(check: Checker, node: str) -> None:
     host.say("ok: tables and chains with any name are read, and the printed commands work")
 
 
+def _node_ports_on_localhost(check: Checker) -> None:
+    items = [
+        replace(item, address="127.0.0.1")
+        for item in check.candidates
+        if (item.verdict, item.case.protocol, item.case.family) == (PASS, "TCP", 0)
+        and item.case.entry == f"NodePort:{item.case.client}:primary"
+    ]
+    wrong = [text for _, text in check.mismatches(check.random.sample(items, 12))]
+    host.require(not wrong, "\n  ".join(["connections to 127.0.0.1 are wrong:", *wrong]))
+    host.say("ok: node ports answer on 127.0.0.1")
+
+
 def host_tools(check: Checker) -> None:
     for node in NODES:
         oldest_nft_works(check.site, node)
     if not check.site.is_adopted:
+        _node_ports_on_localhost(check)
         _names_stay_data(check, check.random.choice(NODES))

@@ -26,6 +26,7 @@ mod health;
 mod host_port_guard;
 mod host_ports;
 mod ingress;
+mod localhost;
 mod management_port;
 mod meters;
 mod metrics;
