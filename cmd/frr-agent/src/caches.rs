@@ -102,6 +102,9 @@ fn decode_state(object: &DynamicObject) -> State {
             conversion: text("lastConversionResult").unwrap_or_default(),
             reload: text("lastReloadResult"),
             running: text("runningConfig"),
+            loaded: kube::ResourceExt::annotations(object)
+                .get(api::frr_state::loaded::ANNOTATION)
+                .cloned(),
             bootstrap_copy: Some(
                 kube::ResourceExt::annotations(object)
                     .get(api::frr_state::bootstrap::ANNOTATION)

@@ -112,6 +112,8 @@ impl ConfigurationReconciler {
             self.reports.enqueue(Report);
             return self.last_good().await;
         };
+        // It is read first, so that it is never newer than what is loaded.
+        let loaded = Some(self.digest(&node));
         let (conversion, outcome) = match self.wanted(&node) {
             Wanted::NotYet => {
                 self.last_good().await;
@@ -147,12 +149,9 @@ impl ConfigurationReconciler {
             conversion,
             reload: outcome.map(|outcome| self.evaluate(outcome)),
             running: None,
+            loaded,
             bootstrap_copy: self.bootstrap_copy(),
-            bootstrap_peers: self
-                .bootstrap
-                .as_ref()
-                .ok()
-                .map(|file| file.iter().flat_map(|file| &file.peers).copied().collect()),
+            bootstrap_peers: self.bootstrap_peers(),
         });
         self.reports.enqueue(Report);
         Action::Done
@@ -183,6 +182,11 @@ impl ConfigurationReconciler {
             self.queue.enqueue(Configuration);
         }
         outcome
+    }
+
+    fn bootstrap_peers(&self) -> Option<std::collections::BTreeSet<api::frr_state::peers::Peer>> {
+        let file = self.bootstrap.as_ref().ok()?;
+        Some(file.iter().flat_map(|file| &file.peers).copied().collect())
     }
 
     fn bootstrap_copy(&self) -> Option<String> {
@@ -288,7 +292,20 @@ impl ConfigurationReconciler {
 
     fn selected(&self, node: &Node) -> frr::Selected {
         let sources = self.caches.sources.for_node(&node.labels);
-        sources.with(|map| frr::select(map.values().map(|e| &e.value), &node.labels))
+        sources.with(|map| frr::select(map.values().map(|e| &e.value.0), &node.labels))
+    }
+
+    fn digest(&self, node: &Node) -> String {
+        self.caches.sources.for_node(&node.labels).with(|all| {
+            let selecting = all.values().filter(|e| {
+                e.value
+                    .0
+                    .node_selector
+                    .as_ref()
+                    .is_none_or(|one| one.matches(&node.labels))
+            });
+            api::frr_state::loaded::digest(selecting.map(|e| (e.uid.as_str(), e.value.1)))
+        })
     }
 
     fn wanted(&mut self, node: &Node) -> Wanted {

@@ -19,6 +19,8 @@ pub(crate) struct Said {
     pub(crate) conversion: String,
     pub(crate) reload: Option<String>,
     pub(crate) running: Option<String>,
+    /// The digest of the objects that these results are for.
+    pub(crate) loaded: Option<String>,
     /// For the fabric guard. Unknown while the bootstrap file is invalid.
     pub(crate) bootstrap_peers: Option<BTreeSet<Peer>>,
     /// The file's objects, for the commands. Empty without a file.

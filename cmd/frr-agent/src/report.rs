@@ -208,6 +208,7 @@ impl ReportReconciler {
             }),
             running: (running.map(|text| fitting(text, LONGEST_RUNNING)))
                 .or(before.running.clone()),
+            loaded: said.loaded,
             bootstrap_copy: said.bootstrap_copy.or(before.bootstrap_copy.clone()),
             bootstrap_peers: said.bootstrap_peers.or(before.bootstrap_peers.clone()),
         };
@@ -222,20 +223,44 @@ impl ReportReconciler {
             self.enqueue_at(*at + ECHO);
             return Ok(());
         }
-        if !exists || metadata(&before) != metadata(&wanted) {
-            let body = json!({"metadata": metadata(&wanted), "spec": {}});
-            self.writer.apply::<FRRNodeState>(key, None, body).await?;
-        }
-        let status = json!({
-            "lastConversionResult": wanted.conversion,
-            "lastReloadResult": wanted.reload.clone().unwrap_or_default(),
-            "runningConfig": wanted.running.clone().unwrap_or_default(),
-        });
-        self.writer
-            .apply_status::<FRRNodeState>(key, status)
-            .await?;
+        self.store(key, exists.then_some(&before), &wanted).await?;
         self.written = Some((wanted, Instant::now()));
         self.readiness.set("first pass", true);
+        Ok(())
+    }
+
+    async fn store(
+        &self,
+        key: &ObjectKey,
+        before: Option<&Said>,
+        wanted: &Said,
+    ) -> Result<(), WriteError> {
+        // The digest must not appear before the results that it vouches for.
+        let first = Said {
+            loaded: before.and_then(|said| said.loaded.clone()),
+            ..wanted.clone()
+        };
+        let body = |said| json!({"metadata": metadata(said), "spec": {}});
+        if before.map(metadata) != Some(metadata(&first)) {
+            self.writer
+                .apply::<FRRNodeState>(key, None, body(&first))
+                .await?;
+        }
+        if before != Some(&first) {
+            let status = json!({
+                "lastConversionResult": wanted.conversion,
+                "lastReloadResult": wanted.reload.clone().unwrap_or_default(),
+                "runningConfig": wanted.running.clone().unwrap_or_default(),
+            });
+            self.writer
+                .apply_status::<FRRNodeState>(key, status)
+                .await?;
+        }
+        if first != *wanted {
+            self.writer
+                .apply::<FRRNodeState>(key, None, body(wanted))
+                .await?;
+        }
         Ok(())
     }
 }
@@ -271,6 +296,12 @@ fn metadata(report: &Said) -> serde_json::Value {
     {
         annotations.insert(api::frr_state::bootstrap::ANNOTATION, copy);
     }
+    annotations.extend(
+        report
+            .loaded
+            .clone()
+            .map(|digest| (api::frr_state::loaded::ANNOTATION, digest)),
+    );
     json!({"labels": labels, "annotations": annotations})
 }
 

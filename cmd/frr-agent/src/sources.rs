@@ -14,10 +14,13 @@ use reconcile::WorkQueue;
 
 use crate::key::Configuration;
 
+/// An object and its generation.
+pub(crate) type Versioned = (Source, Option<i64>);
+
 #[derive(Debug)]
 struct Watch {
     selector: String,
-    cache: Cache<Source>,
+    cache: Cache<Versioned>,
 }
 
 /// Clones share the watch.
@@ -44,17 +47,18 @@ impl Sources {
     }
 
     /// The objects for a Node with these labels. A new hostname or role starts a new watch, which is not ready at first.
-    pub(crate) fn for_node(&self, labels: &Labels) -> Cache<Source> {
+    pub(crate) fn for_node(&self, labels: &Labels) -> Cache<Versioned> {
         let selector = api::audience::selector(labels);
         let mut watch = self.watch.lock().unwrap_or_else(PoisonError::into_inner);
         watch.take_if(|watch| watch.selector != selector);
         let start = || {
             let queue = self.queue.clone();
-            let cache =
-                self.installed
-                    .watch_labeled(self.api.clone(), &selector, decode, move |_| {
-                        queue.enqueue(Configuration)
-                    });
+            let cache = self.installed.watch_labeled(
+                self.api.clone(),
+                &selector,
+                |object: &DynamicObject| (decode(object), object.metadata.generation),
+                move |_| queue.enqueue(Configuration),
+            );
             Watch { selector, cache }
         };
         watch.get_or_insert_with(start).cache.clone()
@@ -62,7 +66,7 @@ impl Sources {
 
     pub(crate) fn get(&self, key: &ObjectKey) -> Option<Source> {
         let watch = self.watch.lock().unwrap_or_else(PoisonError::into_inner);
-        Some(watch.as_ref()?.cache.get(key)?.value)
+        Some(watch.as_ref()?.cache.get(key)?.value.0)
     }
 }
 

@@ -6,6 +6,7 @@
 mod command;
 mod dot;
 pub(crate) mod escape;
+mod pending;
 mod poll;
 pub(crate) mod repeats;
 mod table;

@@ -4,6 +4,7 @@
 
 pub mod bootstrap;
 pub mod evidence;
+pub mod loaded;
 pub mod peers;
 
 use kube::{CustomResource, KubeSchema};

@@ -52,7 +52,7 @@ pub struct StatusArguments {
     /// Output format.
     #[arg(short, long, value_enum, default_value_t = Format::Table)]
     pub output: Format,
-    /// Wait until the verdict is Healthy.
+    /// Wait until the verdict is Healthy, and the nodes have loaded their FRRConfigurations.
     #[arg(long, group = "repeat")]
     wait: bool,
     /// Print the report again whenever it changes.
@@ -105,11 +105,13 @@ pub(crate) fn run(arguments: &StatusArguments, source: &Source) -> anyhow::Resul
     let scope = Scope {
         frr_namespace: arguments.frr_namespace.clone(),
         settings: settings.transpose()?,
+        frr_configurations: arguments.wait,
         ..Scope::default()
     };
     let color = Color::detect();
     let read = || {
-        let snapshot = source.snapshot(&scope)?;
+        let mut snapshot = source.snapshot(&scope)?;
+        let objects = std::mem::take(&mut snapshot.frr_configurations);
         if let Err(error) = snapshot.require(&REQUIRED) {
             // A missing CRD is seldom the only one.
             for line in &snapshot.definitions {
@@ -117,7 +119,14 @@ pub(crate) fn run(arguments: &StatusArguments, source: &Source) -> anyhow::Resul
             }
             return Err(error);
         }
-        arguments.frame(&snapshot, color)
+        let mut frame = arguments.frame(&snapshot, color)?;
+        if frame.is_healthy
+            && arguments.wait
+            && let Some(why) = super::pending::describe(&snapshot, &objects)
+        {
+            (frame.is_healthy, frame.summary) = (false, why);
+        }
+        Ok(frame)
     };
     let polling = Polling {
         wait: arguments.wait,
