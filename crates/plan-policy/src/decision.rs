@@ -112,13 +112,14 @@ pub(crate) fn filters_hairpin(policy: &ObjectKey) -> bool {
     policy.name.starts_with("ClusterNetworkPolicy:")
 }
 
-/// `is_isolated`: a NetworkPolicy isolates the pod in this direction.
+/// `is_isolated`: a NetworkPolicy isolates the pod in this direction. `passes` gets the rules that leave the verdict to later tiers.
 pub(crate) fn decide_admin(
     index: &PeerIndex,
     ranking: &Ranking,
     connection: &Connection<'_>,
     is_isolated: bool,
     has_name: &dyn Fn(&crate::dns::Pattern, bool) -> bool,
+    passes: &mut Vec<(ObjectKey, usize)>,
 ) -> Option<AdminDecision> {
     let Connection { pod, network, .. } = *connection;
     let mut policies = Vec::from_iter(ranking.candidates(&pod.namespace));
@@ -149,6 +150,7 @@ pub(crate) fn decide_admin(
                 (Match::SomeAddresses, _) => None,
                 (Match::Full, Action::Pass) => {
                     skipped.push(policy.tier);
+                    passes.push((key.clone(), rule.index));
                     break;
                 }
                 (Match::Full, action) => Some(action == Action::Accept),

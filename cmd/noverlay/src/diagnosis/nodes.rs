@@ -162,8 +162,15 @@ impl<'e, 'a> Examination<'e, 'a> {
             self.add(Cause::AgentNotReporting, message, &[Effect::Traffic]);
         }
         if let Some(condition) = self.ovn_failure() {
-            let effects = [Effect::Traffic, Effect::Tunnels];
-            self.push(Finding::reported(condition), &effects);
+            // Installed tunnels keep working without ovn-northd and OVN's databases.
+            let is_switch = [Cause::ControllerStalled, Cause::SwitchDatabaseDown]
+                .contains(&Cause::named(&condition.reason));
+            let effects: &[Effect] = if is_switch {
+                &[Effect::Traffic, Effect::Tunnels]
+            } else {
+                &[Effect::Traffic]
+            };
+            self.push(Finding::reported(condition), effects);
         }
     }
 

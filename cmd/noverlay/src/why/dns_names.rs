@@ -81,6 +81,21 @@ impl Lookup {
         planner.decide_with_names(connection, &|pattern, _| self.matches(connection, pattern))
     }
 
+    /// Names the rules that the connection has passed before its verdict. `field` is `ingress` or `egress`.
+    pub(super) fn passed(
+        &self,
+        planner: &Planner,
+        connection: &Connection<'_>,
+        field: &str,
+    ) -> String {
+        let rules =
+            planner.passing_rules(connection, &|pattern, _| self.matches(connection, pattern));
+        rules
+            .iter()
+            .map(|(key, rule)| format!("; {key} ({field}[{rule}]) lets it pass"))
+            .collect()
+    }
+
     /// Why the verdict may be the opposite. `fault` is that of the client's node.
     pub(super) fn doubt(&self, case: &Case<'_>, fault: Option<&str>) -> Option<String> {
         let verdict = case.allows(&|pattern, _| self.matches(case.connection, pattern));

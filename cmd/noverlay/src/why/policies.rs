@@ -181,6 +181,10 @@ impl<'a> Policies<'a> {
             connection,
             otherwise: decision.allows(),
         };
+        check.evidence +=
+            &self
+                .lookup
+                .passed(case.planner, connection, words(connection.direction).1);
         let notes = self.lookup.qualify(&mut check, &case, self.snapshot, node);
         self.notes.borrow_mut().extend(notes);
         let fault = fault.map(|condition| condition.message.as_str());

@@ -52,6 +52,29 @@ impl Planner {
             connection,
             is_isolated,
             has_name,
+            &mut Vec::new(),
         )
+    }
+
+    /// The rules that leave a connection to the later tiers, as a firewall's Allow does. A rule is its policy and its index.
+    #[must_use]
+    pub fn passing_rules(
+        &self,
+        connection: &Connection<'_>,
+        has_name: &dyn Fn(&Pattern, bool) -> bool,
+    ) -> Vec<(ObjectKey, usize)> {
+        let is_isolated = self
+            .decide(connection)
+            .is_some_and(|decision| !decision.isolating.is_empty());
+        let mut passes = Vec::new();
+        decision::decide_admin(
+            &self.index,
+            &self.ranking,
+            connection,
+            is_isolated,
+            has_name,
+            &mut passes,
+        );
+        passes
     }
 }

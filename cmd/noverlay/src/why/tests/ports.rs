@@ -413,6 +413,26 @@ fn administrator_policies_decide_before_and_after_network_policies() {
 }
 
 #[test]
+fn a_firewalls_allowing_rule_is_named() {
+    let mut cluster = cluster("build");
+    let rule = |action, cidr| json!({"type": action, "to": {"cidrSelector": cidr}});
+    let rules = [
+        rule("Deny", "192.0.2.0/24"),
+        rule("Allow", "198.51.100.0/24"),
+        rule("Deny", "0.0.0.0/0"),
+    ];
+    cluster.objects.push(json!({"kind": "EgressFirewall", "metadata": {"namespace": "app", "name": "default"}, "spec": {"egress": rules}}));
+    let text = "app/EgressFirewall:default (egress[1]) lets it pass";
+    expect(
+        &cluster,
+        ["app/p1", "198.51.100.1"],
+        80,
+        crate::diagnosis::State::Unknown,
+        text,
+    );
+}
+
+#[test]
 fn a_firewall_with_a_dns_name_denies_only_external_addresses() {
     let mut cluster = cluster("build");
     cluster.objects.push(
