@@ -67,6 +67,7 @@ nav:
   - Services:
     - docs/service-ranges.md
     - MetalLB: docs/metallb.md
+    - docs/other-plugins.md
     - docs/api-server-address.md
   - Tenants and egress:
     - docs/user-networks.md
@@ -91,6 +92,7 @@ nav:
   - docs/reference/configuration.md
   - docs/reference/api.md
   - docs/reference/status.md
+  - docs/reference/annotations.md
   - docs/reference/metrics.md
   - docs/reference/cli.md
   - docs/reference/input.md

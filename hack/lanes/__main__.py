@@ -23,7 +23,7 @@ from .population import Population
 from .site import RELEASE, Site
 
 IN_VM = "NOVERLAY_LANE_IN_VM"
-SHORT = "password first-use idle egress dns-names host-tools recreate southbound"
+SHORT = "password first-use idle egress dns-names host-tools mesh recreate southbound"
 SAMPLED = ("default-services", "rollout", "fast-path", "flows", "flush", "restarts", "policies")
 
 
@@ -91,6 +91,7 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
         "fast-path": site.is_kernel and not site.is_adopted,
         "path-mtu": is_routed,
         "encryption": is_routed,
+        "mesh": is_routed,
         "dns-names": not site.is_adopted,
         "default-services": not site.is_adopted,
         "egress": not site.is_adopted,

@@ -21,6 +21,7 @@ from .first_use import first_use
 from .flows import flows
 from .host_tools import host_tools
 from .lab import Lab
+from .mesh import mesh
 from .oracle import PASS, SPEAKER_LABEL, Prediction
 from .population import BALANCERS, NEWER_KINDS, NODES, Population, crd, document, egress_ip, having
 from .probe import LARGE, SMALL, VXLAN
@@ -45,6 +46,8 @@ def populate(site: Site, population: Population, is_released: bool) -> None:
     if population.has_evpn:
         evpn.connect(site)
     site.apply([*population.networks(), *population.policies(0)])
+    if population.has_evpn:
+        evpn.start_router(site, 300)
     # OVN-Kubernetes gives a node only one address of an object.
     site.kubectl(f"label node n2 {'n1' if site.is_adopted else ''} {ASSIGNABLE}=")
     steered = [name for name in population.namespaces if name not in ("flat", "evpn")]
@@ -377,6 +380,7 @@ EVENTS: dict[str, Callable[[Checker], None]] = {
     "dns-names": dns_names,
     "flows": flows,
     "host-tools": host_tools,
+    "mesh": mesh,
     "recreate": recreate,
     "southbound": southbound,
     "deny-rounds": deny_rounds,

@@ -100,8 +100,6 @@ class Machine:
         core = cores[(self.number + zlib.crc32(host.NAME.encode())) % len(cores)]
         words = ["env", "TMPDIR=/dev/shm", "taskset", "-c", str(core), f"{self.kernel}/linux"]
         words += [f"ubd0={self.disk}", f"uml_dir={host.RUN}", f"mem={MEMORY_MIB}M", "seccomp=on"]
-        # The NIC allocates megabytes of receive buffers at once, and hangs if that fails.
-        words += ["sysctl.vm.min_free_kbytes=131072"]
         words += ["root=/dev/ubda", "rw", "con=null", "con0=null,fd:1"]
         for number, (tap, mac) in enumerate(self._nics()):
             words.append(f"vec{number}:transport=tap,ifname={tap},mac={mac},depth=128,gro=1")

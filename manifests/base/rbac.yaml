@@ -329,6 +329,13 @@ rules:
 - apiGroups: [k8s.ovn.org]
   resources: [egressfirewalls, egressqoses, egressservices, vteps]
   verbs: [list]
+# noverlay check: the policies of Calico and Cilium.
+- apiGroups: [crd.projectcalico.org, projectcalico.org]
+  resources: [globalnetworkpolicies, networkpolicies]
+  verbs: [list]
+- apiGroups: [cilium.io]
+  resources: [ciliumclusterwidenetworkpolicies, ciliumnetworkpolicies, ciliumegressgatewaypolicies, ciliumlocalredirectpolicies]
+  verbs: [list]
 # noverlay check --pre and bundle: how OVN-Kubernetes and frr-k8s are configured.
 - apiGroups: [apps]
   resources: [daemonsets, deployments]

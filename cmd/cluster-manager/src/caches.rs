@@ -32,7 +32,6 @@ use reconcile::WorkQueue;
 use settings::{OvnTopology, Settings};
 
 use crate::key::Key;
-use crate::network_available::Unavailable;
 pub(crate) use decode::frr as decode_frr;
 pub(crate) use decode::session as decode_session;
 use decode::{advertisement as decode_advertisement, cudn as decode_cudn};
@@ -71,6 +70,8 @@ pub(crate) struct UserNetwork {
     pub(crate) generation: i64,
 }
 
+pub(crate) const NETWORK_UNAVAILABLE: &str = "NetworkUnavailable";
+
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct NodeEntry {
     pub(crate) node: Node,
@@ -79,6 +80,8 @@ pub(crate) struct NodeEntry {
     pub(crate) boot: String,
     /// It has the annotation `noverlay.io/agent-silent`.
     pub(crate) is_marked_silent: bool,
+    /// The reason of its condition `NetworkUnavailable`, if that is True.
+    pub(crate) unavailable: Option<String>,
 }
 
 /// One BGPSessionState.
@@ -99,7 +102,6 @@ pub(crate) struct Caches {
     pub(crate) nodes: Cache<NodeEntry>,
     /// Only if noverlay attaches the pods.
     pub(crate) vteps: Option<Cache<vteps::Object>>,
-    pub(crate) unavailable: Unavailable,
     pub(crate) advertisements: Cache<Advertisement>,
     pub(crate) frr: Cache<Source>,
     pub(crate) attachments: Cache<Attachment>,
@@ -135,17 +137,15 @@ impl Caches {
         };
         let nodes: kube::Api<KubeNode> = kube::Api::all(client.clone());
         let namespaces: kube::Api<KubeNamespace> = kube::Api::all(client.clone());
-        let (installed, unavailable) = (Installed::start(client), Unavailable::default());
-        let decode_node = decode::node(unavailable.decoder());
+        let installed = Installed::start(client);
         let of_openshift = settings.openshift.as_ref();
         let beside = settings.ovn.topology == OvnTopology::Adopt;
         Self {
             operator: of_openshift.map(|_| Operator::start(client, &installed, queue)),
             sessions: sessions(client, &installed, settings, queue),
             features: features::watched(client, &installed, queue),
-            nodes: watch(nodes, None, decode_node, node_changed),
+            nodes: watch(nodes, None, decode::node, node_changed),
             vteps: vteps::watch(client, &installed, settings, queue),
-            unavailable,
             frr: installed.watch(
                 untyped::<FRRConfiguration>(client.clone(), None),
                 None,

@@ -14,7 +14,6 @@ mod egress_health;
 mod egress_watch;
 mod key;
 mod metrics;
-mod network_available;
 mod node_relay;
 mod policy_status;
 mod reconcilers;
@@ -121,7 +120,7 @@ pub async fn serve(
 
     let clients = (&client, gated.clone());
     let reports = RoutesReconciler::new(clients, &caches, &routes, &leadership, &metrics);
-    reports.spawn(&mut daemon, settings.ovn.topology);
+    reports.spawn(&mut daemon, &configuration.config());
     let relay = node_relay::run(gated.clone(), caches.nodes.clone(), leadership.clone());
     daemon.spawn_source("Node relay", relay);
     let writer = Writer::new(gated, FIELD_MANAGER).gated(leadership.clone());
@@ -179,17 +178,6 @@ fn spawn_pod_network(
             leadership.clone(),
             settings,
         );
-    }
-    if settings.pod_network.cni {
-        let (is_migrating, nodes) = (settings.hosts.migrate, caches.nodes.clone());
-        caches
-            .unavailable
-            .spawn(daemon, writer.clone(), move |name| {
-                let node = nodes.get(&model::ObjectKey::new("", name.as_str()));
-                !is_migrating
-                    || node
-                        .is_none_or(|node| api::reports::host::is_migrated(&node.value.node.labels))
-            });
     }
 }
 

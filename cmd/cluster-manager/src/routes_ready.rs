@@ -1,8 +1,10 @@
 //! The loop that writes the condition `RoutesReady`. It is separate from the main loop, whose passes can take many seconds.
-//! In: the main loop's targets, Nodes, NodeRoutes and heartbeats. Out: that condition, under its own field manager, and `marks`.
+//! In: the main loop's targets, Nodes, NodeRoutes and heartbeats. Out: that condition, under its own field manager, `marks` and `availability`.
 //! Invariant: rounds of writes are at least a second apart, and a quiet cluster causes none.
 //! Not here: what the condition says (`plan_cluster::routes_ready`).
 
+mod availability;
+mod forwarding;
 pub(crate) mod heartbeats;
 mod marks;
 mod reports;
@@ -23,12 +25,13 @@ use model::{NodeName, ObjectKey};
 use plan_cluster::routes_ready::pacing::Turns;
 use plan_cluster::routes_ready::{self, Evaluator, Member, Object, Targets};
 use reconcile::{Action, Pace, Reconciler, Timing, WorkQueue};
-use settings::OvnTopology;
+use settings::{Config, OvnTopology};
 use telemetry::Chain;
 use tokio::sync::watch;
 
 use crate::caches::{Caches, Generations, Planned};
 use crate::metrics::Metrics;
+use availability::Availability;
 use heartbeats::Heartbeats;
 use marks::Marks;
 use stored::{Conditions, Update};
@@ -86,6 +89,8 @@ pub(crate) struct RoutesReconciler {
     heartbeats: Heartbeats,
     /// Only in adopt mode.
     marks: Option<Marks>,
+    /// Only with noverlay's CNI plugin.
+    availability: Option<Availability>,
     conditions: Conditions,
     evaluator: Evaluator,
     turns: Turns,
@@ -109,6 +114,7 @@ impl RoutesReconciler {
             nodes: caches.nodes.clone(),
             heartbeats: Heartbeats::start(client, &queue),
             marks: None,
+            availability: None,
             conditions: Conditions::start(client, &caches.installed, &queue, caches.udns.is_some()),
             reports: caches.installed.watch(
                 untyped::<NodeRoutes>(client.clone(), None),
@@ -143,9 +149,26 @@ impl RoutesReconciler {
         }
     }
 
+    async fn update_availability(&mut self) {
+        let is_due = self.leadership.may_write()
+            && self.nodes.ready()
+            && (self.reports.ready() || self.reports.refused().is_some());
+        if let Some(availability) = self.availability.as_mut().filter(|_| is_due)
+            && availability
+                .pass(&self.nodes, &self.reports, &self.writer)
+                .await
+        {
+            self.handle.queue.enqueue(());
+        }
+    }
+
     /// Runs the loop until the daemon stops. In adopt mode, it also marks the Nodes.
-    pub(crate) fn spawn(mut self, daemon: &mut Daemon, topology: OvnTopology) {
-        self.marks = (topology == OvnTopology::Adopt).then(Marks::new);
+    pub(crate) fn spawn(mut self, daemon: &mut Daemon, settings: &Config) {
+        self.availability = settings
+            .pod_network
+            .cni
+            .then(|| Availability::new(settings.hosts.migrate));
+        self.marks = (settings.ovn.topology == OvnTopology::Adopt).then(Marks::new);
         let (queue, stopped) = (self.handle.queue.clone(), daemon.stopped());
         daemon.spawn_loop("routes ready", reconcile::run(self, queue, TIMING, stopped));
     }
@@ -230,6 +253,7 @@ impl Reconciler for RoutesReconciler {
 
     async fn reconcile(&mut self, (): &()) -> Action {
         self.mark_nodes().await;
+        self.update_availability().await;
         let assignment = self.handle.assignment.borrow().clone();
         let term = self.leadership.term();
         let Some(assignment) = assignment.filter(|a| term.is_some() && a.term == term) else {

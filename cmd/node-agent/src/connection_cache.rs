@@ -122,7 +122,7 @@ impl Supervisor {
     /// Decides about the host, and returns when that is due again.
     async fn follow(&mut self) -> anyhow::Result<()> {
         if self.devices().is_userspace {
-            let message = "Open vSwitch uses the userspace datapath".to_owned();
+            let message = "Open vSwitch uses the much slower userspace datapath; it needs the kernel module openvswitch".to_owned();
             self.refuse(("UserspaceDatapath", message)).await;
             let is_kernel = |pods: &Option<Devices>| pods.as_ref().is_some_and(|p| !p.is_userspace);
             drop(self.pods.wait_for(is_kernel).await);

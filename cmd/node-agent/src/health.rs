@@ -185,6 +185,20 @@ async fn observe(
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tick.tick().await;
+        let is_stopped = observer
+            .daemons
+            .as_ref()
+            .is_some_and(Daemons::is_switch_stopped);
+        let message =
+            "ovs-vswitchd is not running, so new connections of this node's pods and Services fail";
+        let message = monitor
+            .has_lost_switch(is_stopped)
+            .then(|| message.to_owned());
+        agent_core::faults::report(
+            observer.readiness.faults(),
+            api::reports::host::SWITCH,
+            message,
+        );
         let health = Health {
             has_ipsec: has_ipsec(&observer.north.probe),
             missing_rules: missing_rules.borrow().clone(),

@@ -4,6 +4,7 @@ mod advice;
 mod cni_files;
 mod firewall;
 mod kernel;
+mod migration;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,7 +12,8 @@ use std::time::Duration;
 
 use agent_core::faults::report;
 use api::reports::host::{
-    ALL, ATTACHES_NEW_PODS, BGP_PORT, CNI, CONNTRACK, DURING_MIGRATION, MIGRATION, is_migrated,
+    ALL, ATTACHES_NEW_PODS, BGP_PORT, CNI, CONNTRACK, DURING_MIGRATION, FOREIGN_POLICIES,
+    MIGRATION, is_migrated,
 };
 use daemon::Daemon;
 use kube_edge::Cache;
@@ -35,12 +37,14 @@ struct Checks {
     hosts: Hosts,
     nodes: Cache<NodeEntry>,
     faults: Faults,
+    policies: migration::ForeignPolicies,
     warned: WarnOnce<&'static str>,
     is_conntrack_full: bool,
 }
 
 pub(crate) fn start(
     daemon: &mut Daemon,
+    kube: &kube::Client,
     sources: &Sources,
     planned: &PlannedReceiver,
     nodes: Cache<NodeEntry>,
@@ -67,6 +71,7 @@ pub(crate) fn start(
         hosts,
         nodes,
         faults,
+        policies: migration::ForeignPolicies::new(kube.clone()),
         warned: WarnOnce::default(),
         is_conntrack_full: false,
     };
@@ -81,7 +86,7 @@ fn needs(planned: &PlannedReceiver) -> Option<Arc<HostNeeds>> {
 impl Checks {
     async fn run(mut self, planned: PlannedReceiver, gauge: IntGaugeVec) {
         loop {
-            self.check_plugin();
+            self.check_plugin().await;
             if let Some(needs) = needs(&planned) {
                 self.check_kernel(&needs).await;
                 self.move_tunnels(&needs).await;
@@ -98,7 +103,7 @@ impl Checks {
         }
     }
 
-    fn check_plugin(&mut self) {
+    async fn check_plugin(&mut self) {
         let files = cni_files::read(Path::new(CNI_DIRECTORY));
         report(&self.faults, CNI, cni_files::shadowing(&files));
         report(
@@ -115,11 +120,19 @@ impl Checks {
         let Some(own) = own.filter(|_| self.hosts.migrate) else {
             return;
         };
-        // The plugin's installer has no access to the API server.
         let is_labeled = is_migrated(&own.value.node.labels);
+        let obstacle = if is_labeled && !self.hosts.drop_foreign_policies {
+            self.policies.obstacle().await
+        } else {
+            None
+        };
+        let (may_move, message) = migration::decide(cni_files::has_own(&files), obstacle);
+        report(&self.faults, FOREIGN_POLICIES, message);
+        // The plugin's installer has no access to the API server.
         let path = pod_network::migration_file(&self.sources.settings.pod_network.cni_socket);
-        if std::fs::read_to_string(&path).ok() != Some(is_labeled.to_string())
-            && let Err(error) = std::fs::write(&path, is_labeled.to_string())
+        let text = (is_labeled && may_move).to_string();
+        if std::fs::read_to_string(&path).ok().as_ref() != Some(&text)
+            && let Err(error) = std::fs::write(&path, text)
         {
             self.warned.warn(
                 "migration",

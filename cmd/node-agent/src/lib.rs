@@ -207,7 +207,7 @@ fn start_components(
     evpn::start(daemon, sources, planned, world.nodes.clone())?;
     let has_fast_path = fast_path::start(daemon, sources, planned);
     let clearance = encryption::start(daemon, kube, sources, planned, has_fast_path)?;
-    host_checks::start(daemon, sources, planned, world.nodes.clone())?;
+    host_checks::start(daemon, kube, sources, planned, world.nodes.clone())?;
     crate::pod_network::start(
         daemon,
         kube,

@@ -3,6 +3,7 @@
 mod egress_site;
 mod host_ports;
 mod host_tables;
+mod mesh;
 mod services;
 
 use std::collections::BTreeMap;
@@ -58,6 +59,10 @@ pub(crate) fn start(
         readiness: daemon.readiness.clone(),
         transactions: sources.metrics.transactions.clone(),
     };
+    let probe_sources = sources.settings.hosts.probe_sources();
+    if !probe_sources.is_empty() {
+        daemon.spawn_source("mesh probes", mesh::run(&context, probe_sources));
+    }
     let policies = if enabled.network_policy {
         Some(start_policies(daemon, &context, sources, planned)?)
     } else {
@@ -95,6 +100,7 @@ fn start_policies(
     inputs.south = Some(databases::south(&sources.settings)?);
     let (sender, unbuilt) = watch::channel(None);
     inputs.unbuilt = unbuilt;
+    inputs.mesh_sources = sources.settings.hosts.probe_sources();
     let subnets = publish(planned.clone(), sender, |plan| plan.unbuilt_subnets.clone());
     daemon.spawn_source("unbuilt networks", subnets);
     let (policies, task) = agent_policy::run(context, inputs)?;
@@ -159,7 +165,8 @@ fn remove_disabled(sources: &Sources) -> anyhow::Result<()> {
         let switch = databases::switch(&sources.settings)?;
         tokio::spawn(agent_egress::remove(north()?, switch, transactions.clone()));
     }
-    tokio::spawn(host_tables::remove(enabled.cni, enabled.services));
+    let has_mesh = !sources.settings.hosts.probe_sources().is_empty();
+    tokio::spawn(host_tables::remove(enabled.cni, enabled.services, has_mesh));
     if !enabled.services {
         tokio::spawn(agent_services::remove(north()?, transactions.clone()));
     }

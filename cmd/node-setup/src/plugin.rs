@@ -3,6 +3,7 @@
 //! Both files stay when the pod stops, so that the runtime can still delete pods.
 
 mod network_list;
+mod results;
 
 use std::io::Write;
 use std::net::IpAddr;
@@ -33,6 +34,9 @@ pub(crate) struct Options {
     /// The container runtime's network configuration directory.
     #[arg(long, default_value = "/etc/cni/net.d")]
     conf_dir: PathBuf,
+    /// The container runtime's cache of CNI results.
+    #[arg(long, default_value = "/host/var/lib/cni/results")]
+    results_dir: PathBuf,
 }
 
 pub(crate) fn install(options: &Options) -> Result<()> {
@@ -45,6 +49,10 @@ pub(crate) fn install(options: &Options) -> Result<()> {
         options.config.display()
     );
     let hosts = settings.hosts;
+    if let Err(error) = results::remove_damaged(&options.results_dir, std::time::SystemTime::now())
+    {
+        system::log(&format!("warning: {error:#}"));
+    }
     copy(&options.plugin, &options.bin_dir.join(PLUGIN))?;
     add_missing_programs(options)?;
     let portmap = options.bin_dir.join("portmap").symlink_metadata().is_ok();

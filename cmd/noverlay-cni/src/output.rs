@@ -31,9 +31,19 @@ pub(crate) fn result(call: &Call, netns: &str, attachment: &Attachment) -> Value
         let pod = json!({"name": interface.name, "mac": mac, "sandbox": netns});
         let mtu = (version >= "1.1.0").then_some(interface.mtu);
         interfaces.extend([host, pod].map(|entry| with(entry, "mtu", mtu)));
+        // Multus reports the first interface with a gateway as the pod's default one.
+        let has_default_route = interface
+            .routes
+            .iter()
+            .any(|route| route.dst.prefix_len() == 0);
         for own in &interface.addresses {
             let family = if own.gateway.is_ipv4() { "4" } else { "6" };
-            let ip = json!({"address": own.address, "gateway": own.gateway, "interface": interfaces.len() - 1});
+            let ip = json!({"address": own.address, "interface": interfaces.len() - 1});
+            let ip = with(
+                ip,
+                "gateway",
+                has_default_route.then(|| own.gateway.to_string()),
+            );
             ips.push(with(ip, "version", (version < "1.0.0").then_some(family)));
         }
         routes.extend(interface.routes.iter().map(|route| json!(route)));
@@ -58,10 +68,14 @@ mod tests {
     use crate::call::Command;
 
     fn result_in(version: &str, previous: &Value) -> Value {
+        result_with(version, previous, "0.0.0.0/0")
+    }
+
+    fn result_with(version: &str, previous: &Value, destination: &str) -> Value {
         let attachment = json!({"userspace": false, "existing": false, "interfaces": [{
             "name": "eth0", "device": "pod0", "mac": [10, 88, 10, 0, 0, 3], "mtu": 1500,
             "addresses": [{"address": "10.0.0.3/24", "gateway": "10.0.0.1"}, {"address": "fd00::3/64", "gateway": "fd00::1"}],
-            "routes": [{"dst": "0.0.0.0/0", "gw": "10.0.0.1"}],
+            "routes": [{"dst": destination, "gw": "10.0.0.1"}],
         }]});
         let call = Call {
             version: version.to_owned(),
@@ -94,6 +108,15 @@ mod tests {
             expected["cniVersion"] = version.into();
             assert_eq!(result_in(version, &Value::Null), expected);
         }
+    }
+
+    #[test]
+    fn an_interface_without_a_default_route_has_no_gateway() {
+        let result = result_with("1.0.0", &Value::Null, "10.0.0.0/16");
+        assert_eq!(
+            result["ips"][0],
+            json!({"address": "10.0.0.3/24", "interface": 1})
+        );
     }
 
     #[test]

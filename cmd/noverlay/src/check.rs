@@ -6,6 +6,7 @@
 mod before;
 mod definitions;
 mod installation;
+mod load_balancers;
 mod other_networks;
 mod ovn_kubernetes;
 mod report;
@@ -78,6 +79,8 @@ fn report(snapshot: &Snapshot, pre: bool) -> Report {
     let mut checks = installation::checks(snapshot, &diagnosis.verdict.findings);
     let is_installed = installation::is_installed(snapshot);
     checks.extend(requests::checks(snapshot));
+    checks.extend(other_networks::foreign_policies(snapshot, false));
+    checks.extend(load_balancers::checks(snapshot));
     checks.extend(shared_frr::checks(snapshot));
     checks.extend(routing::checks(snapshot, &diagnosis, is_installed));
     Report::new(checks)

@@ -130,6 +130,9 @@ pub(crate) struct Environment {
     pub(crate) bgpd_port: Option<u16>,
     /// OpenShift's operator object, reduced to the network type and the settings for routing and IPsec.
     pub(crate) operator_network: Option<serde_json::Value>,
+    /// Calico's and Cilium's own policy objects, or why they are unknown. Absent in older bundles.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) foreign_policies: Option<Result<Vec<String>, String>>,
 }
 
 /// A DaemonSet or Deployment.

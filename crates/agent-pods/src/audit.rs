@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::api::reports::host::{ADDRESSES, PODS, abridged};
+use ::api::reports::host::{ADDRESSES, MACS, PODS, abridged};
 use agent_core::faults::report;
 use agent_core::{Context, attached};
 use k8s_openapi::api::core::v1::Pod;
@@ -13,6 +13,7 @@ use kube::Api;
 use kube_edge::Cache;
 use model::{ObjectKey, Prefix};
 
+use crate::macs;
 use crate::node::Node;
 use crate::port::Port;
 
@@ -23,6 +24,7 @@ const PERIOD: Duration = Duration::from_secs(5);
 enum Fault {
     NotAttached,
     OutsideSubnet,
+    MacChanged,
 }
 
 type Differences = BTreeSet<(Fault, String)>;
@@ -37,8 +39,13 @@ pub(crate) fn run(node: Arc<Node>, context: &Context) -> impl Future<Output = ()
     );
     async move {
         let mut previous: Option<Differences> = None;
+        let mut checked = macs::Checked::default();
         loop {
-            let current = differences(&node, &pods);
+            let mut current = differences(&node, &pods);
+            if let Some(current) = &mut current {
+                let changed = checked.changed(&started(&node, &pods)).await;
+                current.extend(changed.into_iter().map(|pod| (Fault::MacChanged, pod)));
+            }
             if let (Some(previous), Some(current)) = (&previous, &current) {
                 publish(&node, &(previous & current));
             }
@@ -80,6 +87,23 @@ fn differences(node: &Node, pods: &Cache<Vec<IpAddr>>) -> Option<Differences> {
     pods.ready().then_some(found)
 }
 
+/// The ports of the pods that have an address.
+fn started(node: &Node, pods: &Cache<Vec<IpAddr>>) -> Vec<Port> {
+    let Ok(switch) = node.switch.now() else {
+        return Vec::new();
+    };
+    let ports = switch.ports.values().map(|row| &row.port);
+    pods.with(|all| {
+        ports
+            .filter(|port| {
+                all.get(&port.pod.key)
+                    .is_some_and(|pod| !pod.value.is_empty())
+            })
+            .cloned()
+            .collect()
+    })
+}
+
 fn unattached(pod: &ObjectKey, addresses: &[IpAddr], ports: &[&Port]) -> Option<(Fault, String)> {
     let own = || {
         ports
@@ -109,6 +133,11 @@ fn publish(node: &Node, lasting: &Differences) {
             Fault::OutsideSubnet,
             ADDRESSES,
             "these pods have addresses outside the node's subnets",
+        ),
+        (
+            Fault::MacChanged,
+            MACS,
+            "another plugin has changed the MAC address of these pods, so their packets are dropped",
         ),
     ] {
         let pods = lasting.iter().filter(|(of, _)| *of == fault);

@@ -23,6 +23,7 @@ mod layer2_sync;
 mod layout;
 mod listed;
 mod locks;
+mod macs;
 mod metrics;
 mod node;
 mod north;

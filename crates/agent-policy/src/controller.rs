@@ -83,6 +83,7 @@ impl Controller {
     pub(crate) fn new(
         context: &Context,
         south: Option<ClientConfig>,
+        mesh_sources: Vec<std::net::IpAddr>,
         subnets: Known,
         requests: mpsc::UnboundedReceiver<Request>,
     ) -> Result<Self, prometheus::Error> {
@@ -99,7 +100,10 @@ impl Controller {
             wake,
             dns: Arc::default(),
             requests,
-            planner: Planner::default().with_turns(TURN).with_shared_rules(),
+            planner: Planner::default()
+                .with_turns(TURN)
+                .with_shared_rules()
+                .with_mesh_sources(mesh_sources),
             has_probe_sources: false,
             subnets,
             has_planned: false,

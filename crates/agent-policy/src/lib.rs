@@ -42,12 +42,15 @@ pub struct Inputs {
     /// The subnets of the networks that [`Context::networks`] lacks. Their pods keep running across a restart of the agent.
     /// Nothing is written while it holds `None`.
     pub unbuilt: watch::Receiver<Option<Arc<Unbuilt>>>,
+    /// See [`plan_policy::Planner::with_mesh_sources`].
+    pub mesh_sources: Vec<std::net::IpAddr>,
 }
 
 impl Default for Inputs {
     fn default() -> Self {
         Self {
             south: None,
+            mesh_sources: Vec::new(),
             unbuilt: watch::channel(Some(Arc::default())).1,
         }
     }
@@ -63,7 +66,13 @@ pub fn run(
 ) -> Result<(Policies, impl Future<Output = ()> + Send + use<>), prometheus::Error> {
     let (requests, receiver) = tokio::sync::mpsc::unbounded_channel();
     let subnets = subnets::Known::new(inputs.unbuilt);
-    let controller = controller::Controller::new(context, inputs.south, subnets, receiver)?;
+    let controller = controller::Controller::new(
+        context,
+        inputs.south,
+        inputs.mesh_sources,
+        subnets,
+        receiver,
+    )?;
     let existing = controller.inputs.admin.existing.clone();
     let check = Check::new("network-policy", &context.readiness);
     let address_reuse = controller.inputs.address_reuse.clone();

@@ -7,6 +7,7 @@
 pub mod cache;
 pub mod client;
 pub mod events;
+pub mod foreign_policies;
 mod gate;
 pub mod heartbeat;
 mod installed;

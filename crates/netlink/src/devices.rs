@@ -1,6 +1,6 @@
 //! Lists all links, including pods' devices, with what decides whether packets may bypass them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::dump::{self, DumpError};
 use crate::message::{attributes, number};
@@ -10,11 +10,14 @@ const GET_QDISC: u16 = 38;
 /// The sizes of `struct ifinfomsg` and `struct tcmsg`.
 const LINK_HEADER: usize = 16;
 const QDISC_HEADER: usize = 20;
+const IFLA_ADDRESS: u16 = 1;
 const IFLA_IFNAME: u16 = 3;
+const IFLA_LINK: u16 = 5;
 const IFLA_QDISC: u16 = 6;
 const IFLA_MASTER: u16 = 10;
 const IFLA_LINKINFO: u16 = 18;
 const IFLA_LINK_NETNSID: u16 = 37;
+const IFLA_TARGET_NETNSID: u16 = 46;
 const IFLA_INFO_KIND: u16 = 1;
 const ARPHRD_ETHER: u16 = 1;
 /// The parent of the qdiscs `ingress` and `clsact`.
@@ -57,6 +60,43 @@ pub fn list() -> Result<Vec<Device>, DumpError> {
         device.has_filters = filtered.contains(&device.index);
         Some(device)
     })
+}
+
+/// The MAC addresses of these veth devices' peers in other network namespaces. A peer that cannot be read is left out. It blocks.
+///
+/// # Errors
+/// If the kernel does not list this namespace's links.
+pub fn peer_macs(names: &BTreeSet<String>) -> Result<BTreeMap<String, [u8; 6]>, DumpError> {
+    fn find(link: &[u8], wanted: u16) -> Option<&[u8]> {
+        let mut all = attributes(link.get(LINK_HEADER..)?).flatten();
+        all.find(|(kind, _)| *kind == wanted)
+            .map(|(_, value)| value)
+    }
+    let peers = dump::collect(GET_LINK, &[0; LINK_HEADER], "links", |link| {
+        let name = Some(text(find(link, IFLA_IFNAME)?)).filter(|name| names.contains(name))?;
+        Some((
+            name,
+            number(find(link, IFLA_LINK_NETNSID)?)?,
+            number(find(link, IFLA_LINK)?)?,
+        ))
+    })?;
+    let macs = peers.into_iter().filter_map(|(name, namespace, index)| {
+        let request = [
+            &[0; LINK_HEADER][..],
+            &8_u16.to_ne_bytes(),
+            &IFLA_TARGET_NETNSID.to_ne_bytes(),
+            &namespace.to_ne_bytes(),
+        ]
+        .concat();
+        let found = dump::collect(GET_LINK, &request, "links", |link| {
+            find(link, IFLA_ADDRESS)
+                .filter(|_| link.get(4..8).and_then(number) == Some(index))?
+                .try_into()
+                .ok()
+        });
+        Some((name, found.ok()?.pop()?))
+    });
+    Ok(macs.collect())
 }
 
 fn text(value: &[u8]) -> String {

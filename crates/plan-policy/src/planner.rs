@@ -30,6 +30,7 @@ pub struct Planner {
     policies: BTreeMap<ObjectKey, Arc<Policy>>,
     ports: BTreeMap<ObjectKey, BTreeMap<PortId, SwitchPort>>,
     probe_sources: Vec<IpAddr>,
+    mesh_sources: Vec<IpAddr>,
     stale: BTreeSet<ObjectKey>,
     /// The local pods whose connections to themselves must be decided again.
     hairpins: BTreeSet<ObjectKey>,
@@ -140,6 +141,13 @@ impl Planner {
             self.probe_sources = addresses;
             self.stale.extend(self.applied.keys().cloned());
         }
+    }
+
+    /// Also admits these sources, to which a service mesh translates the probes, if the host has marked the packet as its own.
+    #[must_use]
+    pub fn with_mesh_sources(mut self, addresses: Vec<IpAddr>) -> Self {
+        self.mesh_sources = addresses;
+        self
     }
 
     fn invalidate_policies_of(&mut self, pod: &ObjectKey) {

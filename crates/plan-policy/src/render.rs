@@ -46,6 +46,7 @@ pub(crate) struct Renderer<'a> {
     pub(crate) network: &'a NetworkName,
     pub(crate) members: &'a [Member<'a>],
     pub(crate) probe_sources: &'a [IpAddr],
+    pub(crate) mesh_sources: &'a [IpAddr],
     pub(crate) ranking: &'a Ranking,
     pub(crate) index: &'a mut PeerIndex,
     /// Collects the address sets that the ACLs use.
@@ -265,6 +266,13 @@ impl Renderer<'_> {
         if self.network.is_default() {
             terms.extend(self.probe_sources.iter().map(|address| {
                 format!("{}.src == {address}", Family::of(*address).ovn_protocol())
+            }));
+            terms.extend(self.mesh_sources.iter().map(|address| {
+                let bit = model::numbers::mark::TRUSTED_CLIENT.trailing_zeros();
+                format!(
+                    "{}.src == {address} && pkt.mark[{bit}] == 1",
+                    Family::of(*address).ovn_protocol()
+                )
             }));
             terms.push(format!("ip && pkt.mark == {OWN_NODE_MARK}"));
         }

@@ -102,6 +102,7 @@ impl Config {
             settings: keys.settings(source.daemon, source.metrics.unwrap_or(default))?,
         };
         config.encryption.check(&keys.0, &config.settings)?;
+        config.hosts.check(&keys.0, &config.settings)?;
         Ok(config)
     }
 }

@@ -10,7 +10,7 @@ use crate::top;
 
 /// Words in camel case that are no reasons, beside those that end in `List` and `Status`: kinds, operators and states of other programs,
 /// names of rows and of types, a word that every object replaces by its own.
-const NO_REASONS: [&str; 66] = [
+const NO_REASONS: [&str; 77] = [
     "NodePortFirstUse",
     "EgressQoS",
     "LoadBalancerIP",
@@ -24,6 +24,17 @@ const NO_REASONS: [&str; 66] = [
     "CiliumBGPNodeConfig",
     "CiliumBGPPeerConfig",
     "CiliumBGPPeeringPolicy",
+    "CiliumClusterwideNetworkPolicy",
+    "CiliumEgressGatewayPolicy",
+    "CiliumL2AnnouncementPolicy",
+    "CiliumLoadBalancerIPPool",
+    "CiliumLocalRedirectPolicy",
+    "CiliumNetworkPolicy",
+    "GlobalNetworkPolicy",
+    "BGPAdvertisement",
+    "IPAddressPool",
+    "IPPool",
+    "L2Advertisement",
     "CustomResourceDefinition",
     "PodCIDR",
     "ServiceCIDR",
@@ -166,7 +177,11 @@ fn code(page: &str) -> BTreeSet<String> {
 #[test]
 fn reasons_are_documented_and_what_is_documented_exists() {
     let said = literals(&["crates", "cmd"]);
-    let documented = code(&(page("status.md") + &page("frr.md") + &page("cli.md")));
+    let documented = code(
+        &["status.md", "annotations.md", "frr.md", "cli.md"]
+            .map(page)
+            .concat(),
+    );
     let is_type = |word: &str| word.ends_with("List") || word.ends_with("Status");
     let missing: Vec<&String> = (said.iter())
         .filter(|word| is_camel(word) && !is_type(word) && !documented.contains(*word))
@@ -267,10 +282,7 @@ fn annotations_and_labels_are_documented_and_what_is_documented_exists() {
                 && !NO_METADATA.contains(&word.as_str())
         })
     };
-    let page = page("status.md");
-    let mut sections = page.split("\n## ");
-    let section = sections.find(|text| text.starts_with("Annotations and labels"));
-    let (said, documented) = (literals(&["crates", "cmd"]), code(section.unwrap()));
+    let (said, documented) = (literals(&["crates", "cmd"]), code(&page("annotations.md")));
     assert!(said.iter().any(is_key));
     let alone: Vec<&String> = said
         .symmetric_difference(&documented)
@@ -278,7 +290,7 @@ fn annotations_and_labels_are_documented_and_what_is_documented_exists() {
         .collect();
     assert!(
         alone.is_empty(),
-        "only in the sources or only in docs/reference/status.md: {alone:?}"
+        "only in the sources or only in docs/reference/annotations.md: {alone:?}"
     );
 }
 

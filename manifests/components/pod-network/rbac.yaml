@@ -38,6 +38,13 @@ rules:
 - apiGroups: [noverlay.io]
   resources: [layer2ports]
   verbs: [list, watch, create, delete]
+# During a migration, a node does not move while these exist.
+- apiGroups: [crd.projectcalico.org, projectcalico.org]
+  resources: [globalnetworkpolicies, networkpolicies]
+  verbs: [list]
+- apiGroups: [cilium.io]
+  resources: [ciliumclusterwidenetworkpolicies, ciliumnetworkpolicies, ciliumegressgatewaypolicies, ciliumlocalredirectpolicies]
+  verbs: [list]
 # The ClusterRole noverlay-node-agent already allows events in every namespace.
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -59,6 +59,7 @@ spec:
         - {name: cni-socket, mountPath: /run/noverlay, readOnly: true}
         - {name: cni-bin, mountPath: /opt/cni/bin}
         - {name: cni-conf, mountPath: /etc/cni/net.d}
+        - {name: cni-results, mountPath: /host/var/lib/cni/results}
       volumes:
       - name: node-config
         emptyDir: {}
@@ -69,6 +70,9 @@ spec:
         hostPath: {path: /opt/cni/bin, type: DirectoryOrCreate}
       - name: cni-conf
         hostPath: {path: /etc/cni/net.d, type: DirectoryOrCreate}
+      # After a power cut, a truncated file here keeps its pod from restarting.
+      - name: cni-results
+        hostPath: {path: /var/lib/cni/results, type: DirectoryOrCreate}
       - name: ovn
         hostPath: {path: /var/run/ovn, type: DirectoryOrCreate}
       - name: ovs

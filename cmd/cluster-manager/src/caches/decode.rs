@@ -48,19 +48,25 @@ pub(crate) fn frr(object: &DynamicObject) -> Source {
     source
 }
 
-pub(super) fn node(
-    decode: impl Fn(&KubeNode) -> model::node::Node,
-) -> impl Fn(&KubeNode) -> NodeEntry {
-    move |object| {
-        let info = object.status.as_ref().and_then(|s| s.node_info.as_ref());
-        let annotations = object.metadata.annotations.as_ref();
-        NodeEntry {
-            node: decode(object),
-            vteps: api::vtep::read_node(&object.metadata),
-            boot: info.map(|info| info.boot_id.clone()).unwrap_or_default(),
-            is_marked_silent: annotations.is_some_and(|all| all.contains_key(AGENT_SILENT)),
-        }
+pub(super) fn node(object: &KubeNode) -> NodeEntry {
+    let info = object.status.as_ref().and_then(|s| s.node_info.as_ref());
+    let annotations = object.metadata.annotations.as_ref();
+    NodeEntry {
+        node: api::decode_node(object),
+        vteps: api::vtep::read_node(&object.metadata),
+        boot: info.map(|info| info.boot_id.clone()).unwrap_or_default(),
+        is_marked_silent: annotations.is_some_and(|all| all.contains_key(AGENT_SILENT)),
+        unavailable: unavailable(object),
     }
+}
+
+/// The reason of the condition `NetworkUnavailable`, if it is True.
+fn unavailable(node: &KubeNode) -> Option<String> {
+    let mut conditions = node.status.as_ref()?.conditions.iter().flatten();
+    let set = conditions.find(|condition| {
+        condition.type_ == super::NETWORK_UNAVAILABLE && condition.status == "True"
+    })?;
+    Some(set.reason.clone().unwrap_or_default())
 }
 
 fn key_of(object: &DynamicObject) -> ObjectKey {

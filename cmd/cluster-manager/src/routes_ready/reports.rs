@@ -18,6 +18,8 @@ use plan_cluster::routes_ready::{
     Fault, NETWORK_NOT_BUILT, OVN_NOT_APPLIED, PEERS_UNREACHABLE, Peers, Report, Routes,
 };
 
+use super::forwarding::Forwarding;
+
 const LONGEST_TEXT: usize = 600;
 
 /// What the cache keeps of a NodeRoutes object.
@@ -26,18 +28,22 @@ pub(super) struct Cached {
     pub(super) report: Option<Arc<Report>>,
     /// Its writer reports no version, and renews no Lease. Any Lease is left over from before a downgrade.
     pub(super) is_older: bool,
+    pub(super) forwarding: Forwarding,
 }
 
 pub(super) fn cached(object: &DynamicObject) -> Cached {
-    let report = decode(object);
-    let is_older = report.is_some() && object.data.pointer("/status/version").is_none();
-    Cached { report, is_older }
+    let status = object
+        .data
+        .get("status")
+        .and_then(|value| serde_json::from_value(value.clone()).ok());
+    Cached {
+        report: status.as_ref().map(decode),
+        is_older: status.is_some() && object.data.pointer("/status/version").is_none(),
+        forwarding: status.as_ref().map(Forwarding::of).unwrap_or_default(),
+    }
 }
 
-/// `None` if the object has no readable status.
-fn decode(object: &DynamicObject) -> Option<Arc<Report>> {
-    let status: NodeRoutesStatus =
-        serde_json::from_value(object.data.get("status")?.clone()).ok()?;
+fn decode(status: &NodeRoutesStatus) -> Arc<Report> {
     let find = |kind, word| reports::condition(&status.conditions, kind, word);
     // A node-agent without its databases cannot know whether its report is still true.
     let faults = [
@@ -47,12 +53,12 @@ fn decode(object: &DynamicObject) -> Option<Arc<Report>> {
     ];
     let mut faults = faults.into_iter();
     let networks = status.networks.iter();
-    Some(Arc::new(Report {
+    Arc::new(Report {
         fault: faults.find_map(|(condition, reason)| Some(fault(condition?, reason))),
         networks: networks
             .map(|network| (NetworkName::from(network.name.as_str()), routes(network)))
             .collect(),
-    }))
+    })
 }
 
 /// Whether a reason is known to have its cause on the reporting node.
@@ -136,7 +142,9 @@ mod tests {
         network.as_object_mut().unwrap().extend(changes);
         let object =
             json!({"metadata": {}, "status": {"networks": [network], "conditions": conditions}});
-        decode(&serde_json::from_value(object).unwrap()).unwrap()
+        cached(&serde_json::from_value(object).unwrap())
+            .report
+            .unwrap()
     }
 
     fn network(changes: &Value) -> Routes {

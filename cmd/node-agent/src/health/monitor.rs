@@ -132,6 +132,7 @@ pub(super) struct Monitor {
     waiting: Streak<Option<i64>>,
     /// A daemon is missing.
     gone: Streak<()>,
+    switch_stopped: Streak<()>,
 }
 
 impl Monitor {
@@ -172,6 +173,11 @@ impl Monitor {
             Some(_) | None => self.health.ovn = Some(OvnState::Applied),
         }
         self.health.clone()
+    }
+
+    /// Whether ovs-vswitchd has been stopped for longer than a restart takes.
+    pub(super) fn has_lost_switch(&mut self, is_stopped: bool) -> bool {
+        self.switch_stopped.count(is_stopped.then_some(())) >= DATABASE_GRACE
     }
 
     /// Whether work may explain a lag. Only progress ends a reported stall.

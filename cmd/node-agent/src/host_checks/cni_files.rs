@@ -50,6 +50,10 @@ pub(super) fn shadowing(files: &Files) -> Option<String> {
     ))
 }
 
+pub(super) fn has_own(files: &Files) -> bool {
+    files.values().any(|text| text.contains("noverlay"))
+}
+
 pub(super) fn selection(files: &Files) -> Condition {
     let first = files.first_key_value();
     let is_selected = first.is_some_and(|(_, text)| text.contains("noverlay"));

@@ -7,7 +7,7 @@ use telemetry::Chain;
 const HOST_CLIENTS: &str = "noverlay-host-clients";
 
 /// The `hostPort` rules that node-setup writes for another Service proxy stay.
-pub(super) async fn remove(has_cni: bool, has_services: bool) {
+pub(super) async fn remove(has_cni: bool, has_services: bool, has_mesh: bool) {
     let table = |name| ElementTable {
         name,
         sets: Vec::new(),
@@ -24,6 +24,9 @@ pub(super) async fn remove(has_cni: bool, has_services: bool) {
     }
     if !has_cni {
         result = result.and(table(HOST_CLIENTS).delete().await);
+    }
+    if !has_mesh {
+        result = result.and(table(super::mesh::TABLE).delete().await);
     }
     if let Err(error) = result {
         tracing::warn!("cannot remove the pod network's rules: {}", Chain(&error));

@@ -1,5 +1,6 @@
 //! `noverlay check --pre`: kube-proxy and other CNI plugins, which compete with noverlay's pod network.
 
+use api::reports::host::abridged;
 use kube::ResourceExt;
 use model::{Cause, Prefix};
 
@@ -22,6 +23,7 @@ pub(super) fn checks(snapshot: &Snapshot) -> Vec<Check> {
             [("other-cni", absent(snapshot, PLUGINS, overlap(snapshot)))],
         ));
     }
+    checks.extend(foreign_policies(snapshot, true));
     if enabled.is_none_or(|enabled| enabled.services) {
         checks.extend(group(
             "kubernetes",
@@ -29,6 +31,32 @@ pub(super) fn checks(snapshot: &Snapshot) -> Vec<Check> {
         ));
     }
     checks
+}
+
+/// There is no check if the cluster has no such policies. After the installation, they are a warning.
+pub(super) fn foreign_policies(snapshot: &Snapshot, is_before: bool) -> Vec<Check> {
+    let settings = snapshot.settings.as_ref();
+    let found = snapshot.environment.foreign_policies.as_ref();
+    let outcome = match found.filter(|_| settings.is_none_or(|settings| settings.pod_network.cni)) {
+        Some(Err(why)) => {
+            Outcome::not_checked(format!("cannot list Calico's and Cilium's policies: {why}"))
+        }
+        Some(Ok(names)) if !names.is_empty() => {
+            let (cause, message) = (
+                Cause::ForeignPolicies,
+                format!("noverlay does not enforce {}", abridged(names)),
+            );
+            let outcome =
+                Outcome::failed(message, cause.entry().fix, Section::of_cause(cause.name()));
+            if is_before {
+                outcome
+            } else {
+                outcome.warning()
+            }
+        }
+        Some(Ok(_)) | None => return Vec::new(),
+    };
+    group("kubernetes", [("foreign-policies", outcome)])
 }
 
 /// A warning, because both run during a migration.

@@ -22,6 +22,8 @@ pub(super) fn faults(node: &NodeEvidence<'_>) -> Vec<(Finding, &'static [Effect]
     let effects = |cause| -> &'static [Effect] {
         if cause == Cause::FirewallDropsPodTraffic && !has_drops {
             &[Effect::Traffic]
+        } else if cause == Cause::SwitchStopped {
+            &[Effect::Traffic, Effect::Tunnels]
         } else if [Cause::FirewallClosesPorts, Cause::BgpPortInUse].contains(&cause) {
             &[Effect::Routing]
         } else {

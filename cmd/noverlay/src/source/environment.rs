@@ -67,7 +67,11 @@ pub(super) async fn read(cluster: &Cluster) -> anyhow::Result<Survey> {
     let startup = record(Kind::FrrStartup, startup_map(cluster, &daemon_sets).await?);
     let daemon_sets = daemon_sets.iter().map(|o| workload(Kind::DaemonSet, o));
     let deployments = deployments.iter().map(|o| workload(Kind::Deployment, o));
+    let policies = cluster
+        .call(kube_edge::foreign_policies::list(&cluster.client))
+        .await;
     let environment = Environment {
+        foreign_policies: Some(policies.map_err(|error| super::one_line(&error))),
         workloads: daemon_sets.chain(deployments).collect(),
         frr_webhooks: webhooks.iter().flat_map(frr_webhooks).collect(),
         bgpd_port: startup

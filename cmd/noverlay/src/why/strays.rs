@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use api::reports::host::{ADDRESSES, Check, MIGRATION, PODS};
+use api::reports::host::{ADDRESSES, Check, MACS, MIGRATION, PODS};
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use model::{Cause, NetworkName};
@@ -38,6 +38,14 @@ pub(super) fn fault(
             cause,
             format!(
                 "noverlay has not attached pod {name} on {node}, so it neither routes its traffic nor enforces its policies"
+            ),
+        ));
+    }
+    if failed(MACS).is_some_and(|condition| is_named(&condition.message)) {
+        return Some((
+            MACS.1,
+            format!(
+                "another plugin has changed the MAC address of pod {name}, so its packets are dropped"
             ),
         ));
     }

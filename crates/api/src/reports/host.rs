@@ -27,10 +27,28 @@ pub const PROTOCOLS: Check = ("UdpPasses", Cause::OnlyIcmpPasses);
 pub const BGP_PORT: Check = ("BgpPortAvailable", Cause::BgpPortInUse);
 /// The conntrack table is almost full.
 pub const CONNTRACK: Check = ("ConntrackAvailable", Cause::ConntrackTableFull);
+/// ovs-vswitchd does not run.
+pub const SWITCH: Check = ("SwitchRunning", Cause::SwitchStopped);
+/// Another plugin has changed the MAC address of a pod's interface.
+pub const MACS: Check = ("PodMacsCurrent", Cause::PodMacChanged);
+/// During a migration, Calico or Cilium has policy objects of its own.
+pub const FOREIGN_POLICIES: Check = ("PoliciesCarriedOver", Cause::ForeignPolicies);
 /// All faults.
 pub const ALL: &[Check] = &[
-    PODS, ADDRESSES, CNI, PROXY, FORWARD, INPUT, PROTOCOLS, BGP_PORT, CONNTRACK, READABLE,
+    PODS,
+    ADDRESSES,
+    CNI,
+    PROXY,
+    FORWARD,
+    INPUT,
+    PROTOCOLS,
+    BGP_PORT,
+    CONNTRACK,
+    READABLE,
     LINK_NAMES,
+    SWITCH,
+    MACS,
+    FOREIGN_POLICIES,
 ];
 
 /// `[pod-network] migrate` is on. The message has the other plugin's files.

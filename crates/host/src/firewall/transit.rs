@@ -19,7 +19,7 @@ const KUBELET: &str = "KUBE-FIREWALL";
 /// Whether an nftables table with this name belongs to the pod network.
 #[must_use]
 pub fn is_own_table(name: &str) -> bool {
-    const SUFFIXES: [&str; 13] = [
+    const SUFFIXES: [&str; 14] = [
         "",
         "-boot",
         "-dns",
@@ -31,6 +31,7 @@ pub fn is_own_table(name: &str) -> bool {
         "-handshakes",
         "-host-clients",
         "-host-ports",
+        "-mesh",
         "-services",
         "-uplink",
     ];

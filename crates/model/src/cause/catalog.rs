@@ -95,6 +95,8 @@ catalog! {
         "Restart the node's OVN Southbound database, or correct [ovnsouth] address.";
     NorthdStalled = "NorthdStalled", Node, OvnRoute, Routing, OVN,
         "Read the log of ovn-northd on the node, and restart it.";
+    SwitchStopped = "SwitchStopped", Node, OvnRoute, Routing, OVN,
+        "Read the log of the node's openvswitch pod, and restart it.";
     ControllerStalled = "ControllerStalled", Node, OvnRoute, Routing, OVN,
         "Read the log of ovn-controller on the node, and restart it.";
     OvnBusy = "OvnBusy", Node, OvnRoute, Routing, "ovn-is-busy",
@@ -305,6 +307,8 @@ catalog! {
         "Delete these pods, so that they are recreated in noverlay's network.";
     PodAddressesStale = "PodAddressesStale", NewPods, Network, PodNetwork, HOST,
         "Delete these pods, so that they are recreated with addresses from the node's subnet.";
+    PodMacChanged = "PodMacChanged", NewPods, Network, PodNetwork, HOST,
+        "Remove mac from the chained plugin's configuration or the pod's request, and delete these pods.";
     KubeProxyRules = "KubeProxyRules", Node, Network, PodNetwork, HOST,
         "Delete or disable kube-proxy. Then run the commands in the message as root, or reboot the node.";
     PodsNotServed = "PodsNotServed", Node, Network, PodNetwork, "the-node-agent-cannot-serve-pods",
@@ -343,6 +347,8 @@ catalog! {
         "Run kubectl describe pod on a pending pod of the node, and look up its CNI error.";
     PolicyFailsClosed = "PolicyFailsClosed", NewPods, Network, PodNetwork, "networkpolicies-are-not-programmed",
         "Correct the field that the message names. Until then, the policy denies more than it specifies.";
+    ForeignPolicies = "ForeignPolicies", NewPods, Network, PodNetwork, HOST,
+        "Replace these objects with Kubernetes policies. Then delete them, or set [pod-network] drop-foreign-policies = true.";
     MigrationInProgress = "MigrationInProgress", NewPods, Network, PodNetwork, HOST,
         "Continue with docs/migrate-cni.md.";
     ServiceRangeOverlap = "ServiceRangeOverlap", NewPods, Network, PodNetwork, "a-service-or-networkpolicy-does-not-work",

@@ -113,6 +113,7 @@ impl Planner {
                 network,
                 members: &members,
                 probe_sources: &self.probe_sources,
+                mesh_sources: &self.mesh_sources,
                 ranking: &self.ranking,
                 index: &mut self.index,
                 used: &mut applied.sets,
