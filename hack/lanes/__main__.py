@@ -23,7 +23,7 @@ from .population import Population
 from .site import RELEASE, Site
 
 IN_VM = "NOVERLAY_LANE_IN_VM"
-SHORT = "password first-use idle egress dns-names host-tools mesh recreate southbound"
+SHORT = "password first-use mesh idle egress dns-names host-tools recreate southbound"
 SAMPLED = ("default-services", "rollout", "fast-path", "flows", "flush", "restarts", "policies")
 
 

@@ -14,7 +14,7 @@ from .site import Site, assign
 from .world import Pair
 
 NAMESPACE, NODE = "mesh", "n2"
-POD = f"{NAMESPACE}/web"
+POD = f"{NAMESPACE}.web"
 SOURCES = ("169.254.7.127", "fd16:9254:7127:1337:ffff:ffff:ffff:ffff")
 
 
@@ -56,8 +56,9 @@ def mesh(check: Checker) -> None:
         host.say(f"ok: {what}")
 
     site.apply([document("Namespace", NAMESPACE), document("ServiceAccount", "mesh/default")])
-    site.add_pods([plain_pod(POD, NODE)])
-    addresses = site.world().ends[POD].addresses["primary"]
+    site.add_pods([plain_pod(f"{NAMESPACE}/web", NODE)])
+    host.until("the pod's address", partial(check.current, []), check.patience)
+    addresses = check.world.ends[POD].addresses["primary"]
     try:
         _imitate(site, addresses)
         reaches("without a policy, the probe addresses pass from everywhere", SOURCES, SOURCES)

@@ -1,5 +1,6 @@
 """Moves a cluster with Flannel and kube-proxy to noverlay, by the commands of the guide."""
 
+import json
 import threading
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -106,6 +107,30 @@ def install_noverlay(machines: Machines) -> None:
         _are_connected(machines, "10.244", "10.244")
 
 
+def foreign_policy_holds_a_node(machines: Machines) -> None:
+    group, kind, plural = "crd.projectcalico.org", "GlobalNetworkPolicy", "globalnetworkpolicies"
+    schema = {"openAPIV3Schema": {"type": "object"}}
+    version = {"name": "v1", "served": True, "storage": True, "schema": schema}
+    names = {"kind": kind, "plural": plural}
+    definition = {
+        "apiVersion": "apiextensions.k8s.io/v1",
+        "kind": "CustomResourceDefinition",
+        "metadata": {"name": f"{plural}.{group}"},
+        "spec": {"group": group, "scope": "Cluster", "names": names, "versions": [version]},
+    }
+    kubectl("create -f -", stdin=json.dumps(definition))
+    kubectl(f"wait --for=condition=Established crd/{plural}.{group}")
+    policy = {"apiVersion": f"{group}/v1", "kind": kind, "metadata": {"name": "deny"}}
+    kubectl("create -f -", stdin=json.dumps(policy))
+    kubectl("label node n2 noverlay.io/migrated=true")
+    findings.named(
+        machines[1], "ForeignPolicies", f"does not move: noverlay does not enforce {kind}"
+    )
+    machines[1].shell("grep -x false /run/noverlay/migrated")
+    kubectl("label node n2 noverlay.io/migrated-")
+    kubectl(f"delete crd {plural}.{group}")
+
+
 def move_nodes(machines: Machines) -> None:
     for heading, index, ranges in (
         ("Move a node", 1, ("10.244", "10.245")),
@@ -133,5 +158,11 @@ def finish(machines: Machines) -> None:
 
 
 def scenario(machines: Machines) -> None:
-    for step in (install_flannel, install_noverlay, move_nodes, finish):
+    for step in (
+        install_flannel,
+        install_noverlay,
+        foreign_policy_holds_a_node,
+        move_nodes,
+        finish,
+    ):
         step(machines)

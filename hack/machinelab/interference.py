@@ -85,6 +85,35 @@ def calico_condition(_: Machines) -> None:
     kubectl(f"taint node n2 {taint}-")
 
 
+def stopped_switch(machines: Machines) -> None:
+    """Without the kubelet, Open vSwitch stays down."""
+    kubectl("label node n1 node.kubernetes.io/exclude-from-external-load-balancers-")
+    machines[1].shell("systemctl stop kubelet; kill -KILL $(pidof ovs-vswitchd)")
+    kubectl("wait node n2 --for=condition=NetworkUnavailable --timeout=1m")
+    machines[1].shell("systemctl start kubelet")
+    kubectl("wait node n2 --for=condition=NetworkUnavailable=False --timeout=5m")
+
+
+def changed_mac(machines: Machines) -> None:
+    node = machines[1]
+    original = node.shell(f"cp /usr/lib/cni/tuning /opt/cni/bin; cat {LIST}")
+    chained = json.loads(original)
+    chained["plugins"].append({"type": "tuning", "mac": "02:00:00:00:00:55"})
+    node.shell(f"cat >{LIST}.new; mv {LIST}.new {LIST}", json.dumps(chained))
+    kubectl("""run tuned --image=nginx --overrides='{"spec": {"nodeName": "n2"}}'""")
+    findings.named(node, "PodMacChanged", "default/tuned (02:00:00:00:00:55")
+    _why_names("tuned", "PodMacChanged")
+    kubectl("delete pod tuned --grace-period=1")
+    node.shell(f"cat >{LIST}.new; mv {LIST}.new {LIST}", original)
+
+
+def truncated_results(machines: Machines) -> None:
+    """A power cut leaves these files empty if their pods have just started."""
+    machines[1].shell("truncate --size=0 /var/lib/cni/results/*; sync")
+    machines[1].power_cut()
+    checks.everything_works(machines, "a power cut that truncated the CNI results")
+
+
 def host_settings(machines: Machines) -> None:
     node = machines[1]
     node.shell("sysctl net.ipv4.ip_forward=0 net.ipv4.conf.all.rp_filter=1")
@@ -164,6 +193,9 @@ STEPS = (
     forward_policies,
     icmp_only_underlay,
     calico_condition,
+    stopped_switch,
+    changed_mac,
+    truncated_results,
     host_settings,
     full_conntrack_table,
     damaged_files,

@@ -438,3 +438,61 @@ fn uninstall_reports_remaining_objects_and_fails_if_ovn_kubernetes_uses_them() {
         r"n1: not done after 0 s: network default: StillSteered: a\u{1b}[2J\nb",
     );
 }
+
+#[test]
+fn the_policies_of_other_pod_networks_fail_the_check_before_an_installation() {
+    let Some(tools) = tools() else { return };
+    let api = ApiServer::start(tools);
+    let kubeconfig = api.kubeconfig("noverlay-view");
+    let check = || {
+        noverlay(
+            &[
+                "check",
+                "--pre",
+                "--kubeconfig",
+                kubeconfig.to_str().unwrap(),
+            ],
+            "",
+        )
+    };
+    assert!(!check().out.contains("foreign-policies"));
+    for (group, version, kind, scope, named) in [
+        (
+            "crd.projectcalico.org",
+            "v1",
+            "GlobalNetworkPolicy",
+            "Cluster",
+            "deny",
+        ),
+        (
+            "cilium.io",
+            "v2",
+            "CiliumNetworkPolicy",
+            "Namespaced",
+            "default/deny",
+        ),
+    ] {
+        let plural = kind.to_lowercase().replace("policy", "policies");
+        api.apply(&format!(
+            "{{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {{name: {plural}.{group}}}, \
+             spec: {{group: {group}, scope: {scope}, names: {{kind: {kind}, plural: {plural}}}, \
+             versions: [{{name: {version}, served: true, storage: true, schema: {{openAPIV3Schema: {{type: object}}}}}}]}}}}"
+        ));
+        let object =
+            format!("{{apiVersion: {group}/{version}, kind: {kind}, metadata: {{name: deny}}}}");
+        until("the kind is served", 10, || {
+            api.try_kubectl_with(&["create", "-f", "-"], &object)
+        });
+        let ran = check();
+        let line = ran
+            .out
+            .lines()
+            .find(|line| line.contains("foreign-policies"))
+            .unwrap();
+        assert!(
+            line.contains("FAILED") && line.contains(&format!("{kind}.{group} {named}")),
+            "{line}"
+        );
+        assert_eq!(ran.status, Some(1));
+    }
+}

@@ -151,6 +151,23 @@ impl Caches {
             .with(|services| services.keys().cloned().collect())
     }
 
+    /// The node ports to serve on 127.0.0.1. A host-network endpoint that listens on its own node port must be able to bind it.
+    pub(crate) fn relayed_ports(&self, key: &ObjectKey) -> Vec<u16> {
+        let mut ports = self.services.with(|all| {
+            let ports = all
+                .get(key)
+                .into_iter()
+                .flat_map(|entry| &entry.value.ports);
+            Vec::from_iter(ports.filter_map(|port| port.node_port))
+        });
+        self.slices.with(|all| {
+            for slice in self.slice_index.of(key).filter_map(|slice| all.get(&slice)) {
+                ports.retain(|port| slice.value.ports.iter().all(|own| own.port != *port));
+            }
+        });
+        ports
+    }
+
     /// The endpoints of Service `default/kubernetes`.
     pub(crate) fn api_endpoints(&self) -> BTreeSet<SocketAddr> {
         let key = ObjectKey::new("default", "kubernetes");

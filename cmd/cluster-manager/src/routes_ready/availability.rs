@@ -30,6 +30,19 @@ struct Member {
     forwarding: Forwarding,
 }
 
+impl Member {
+    /// A node that has returned to another pod network only loses the condition that noverlay has set.
+    fn considered(self, is_served: bool) -> Option<Self> {
+        if is_served {
+            return Some(self);
+        }
+        is_ours(self.stored.as_deref()).then(|| Self {
+            stored: self.stored,
+            ..Self::default()
+        })
+    }
+}
+
 type Members = BTreeMap<NodeName, Member>;
 
 /// The nodes that should have the condition, with its reason.
@@ -111,7 +124,7 @@ impl Availability {
                       NodeEntry {
                           node, unavailable, ..
                       }: &NodeEntry| {
-            let is_ours = !self.is_migrating || reports::host::is_migrated(&node.labels);
+            let is_served = !self.is_migrating || reports::host::is_migrated(&node.labels);
             let has_started = node.subnets.known().is_some() && node.chassis.known().is_some();
             let member = Member {
                 is_running: node.ready != Some(false),
@@ -121,7 +134,10 @@ impl Availability {
                     .with(|all| Some(all.get(key)?.value.forwarding.clone()))
                     .unwrap_or_default(),
             };
-            (is_ours && has_started).then(|| (node.name.clone(), member))
+            Some((
+                node.name.clone(),
+                member.considered(is_served && has_started)?,
+            ))
         };
         nodes.with(|all| {
             all.iter()
@@ -178,7 +194,8 @@ impl Availability {
 mod tests {
     use super::*;
 
-    /// A word per node. `f`: a fault, `s`: we have set the condition, `c`: Calico has, `x`: excluded, `d`: down, a digit: that
+    /// A word per node. `f`: a fault, `s`: we have set the condition, `c`: Calico has, `x`: excluded, `d`: down, `o`: on another pod network,
+    /// a digit: that
     /// node is unreachable. The result has `+N` for a node that gets the condition, and `-N` for one that loses it.
     fn changed(words: &str) -> String {
         let member = |word: &str| Member {
@@ -193,9 +210,12 @@ mod tests {
                 unreachable: word.matches(char::is_numeric).map(Into::into).collect(),
             },
         };
-        let members = (1..)
-            .zip(words.split(' '))
-            .map(|(n, word)| (n.to_string().as_str().into(), member(word)));
+        let members = (1..).zip(words.split(' ')).filter_map(|(n, word)| {
+            Some((
+                n.to_string().as_str().into(),
+                member(word).considered(!word.contains('o'))?,
+            ))
+        });
         changes(&members.collect())
             .iter()
             .map(|(name, cause)| format!("{}{name}", if cause.is_some() { '+' } else { '-' }))
@@ -213,6 +233,8 @@ mod tests {
             ("fc .", "+1"),
             ("fsd .", ""),
             ("cd .", "-1"),
+            ("fso .", "-1"),
+            ("co .", ""),
         ] {
             assert_eq!(changed(nodes), expected, "{nodes}");
         }

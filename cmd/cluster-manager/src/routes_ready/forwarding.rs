@@ -1,14 +1,13 @@
 //! Reduces a NodeRoutes object to what the condition `NetworkUnavailable` needs.
 
-use api::node_routes::{NodeRoutesStatus, PATHS_VERIFIED};
+use api::node_routes::{NetworkRoutes, NodeRoutesStatus, PATHS_VERIFIED};
 use api::reports;
 use model::{Cause, NetworkName, NodeName};
 
 /// After these faults, a node loses new connections. Without the other parts of OVN, its flows keep working.
-pub(super) const FAULTS: [Cause; 5] = [
+pub(super) const FAULTS: [Cause; 4] = [
     Cause::SwitchStopped,
     Cause::ControllerStalled,
-    Cause::FirewallDropsPodTraffic,
     Cause::HostDoesNotForward,
     Cause::DroppedOnHost,
 ];
@@ -26,7 +25,15 @@ impl Forwarding {
             .networks
             .iter()
             .find(|network| NetworkName::from(network.name.as_str()).is_default());
+        // A fault of one IP family must not withdraw the other's routes.
+        let is_total = |network: &&NetworkRoutes| {
+            network
+                .paths
+                .as_ref()
+                .is_some_and(|paths| paths.unreachable >= network.expected)
+        };
         let probes = default
+            .filter(is_total)
             .and_then(|network| reports::condition(&network.conditions, PATHS_VERIFIED, "False"));
         let failed = status
             .conditions

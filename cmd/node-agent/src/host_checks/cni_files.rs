@@ -51,7 +51,9 @@ pub(super) fn shadowing(files: &Files) -> Option<String> {
 }
 
 pub(super) fn has_own(files: &Files) -> bool {
-    files.values().any(|text| text.contains("noverlay"))
+    files
+        .keys()
+        .any(|name| name.ends_with("-noverlay.conflist"))
 }
 
 pub(super) fn selection(files: &Files) -> Condition {

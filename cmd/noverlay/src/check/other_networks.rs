@@ -37,24 +37,28 @@ pub(super) fn checks(snapshot: &Snapshot) -> Vec<Check> {
 pub(super) fn foreign_policies(snapshot: &Snapshot, is_before: bool) -> Vec<Check> {
     let settings = snapshot.settings.as_ref();
     let found = snapshot.environment.foreign_policies.as_ref();
+    let failed = |message, fix| {
+        Outcome::failed(
+            message,
+            fix,
+            Section::of_cause(Cause::ForeignPolicies.name()),
+        )
+    };
     let outcome = match found.filter(|_| settings.is_none_or(|settings| settings.pod_network.cni)) {
-        Some(Err(why)) => {
-            Outcome::not_checked(format!("cannot list Calico's and Cilium's policies: {why}"))
-        }
-        Some(Ok(names)) if !names.is_empty() => {
-            let (cause, message) = (
-                Cause::ForeignPolicies,
-                format!("noverlay does not enforce {}", abridged(names)),
-            );
-            let outcome =
-                Outcome::failed(message, cause.entry().fix, Section::of_cause(cause.name()));
-            if is_before {
-                outcome
-            } else {
-                outcome.warning()
-            }
-        }
+        Some(Err(why)) => failed(
+            format!("cannot list Calico's and Cilium's policies: {why}"),
+            "Run the check as a user who may list them, while their API is available.",
+        ),
+        Some(Ok(names)) if !names.is_empty() => failed(
+            format!("noverlay does not enforce {}", abridged(names)),
+            "Replace them with Kubernetes policies, and delete them. To migrate while they exist and this check fails, set [pod-network] drop-foreign-policies = true.",
+        ),
         Some(Ok(_)) | None => return Vec::new(),
+    };
+    let outcome = if is_before {
+        outcome
+    } else {
+        outcome.warning()
     };
     group("kubernetes", [("foreign-policies", outcome)])
 }

@@ -46,7 +46,10 @@ pub(super) fn translate(sources: &[Source]) -> Vec<Value> {
         sources,
         &ranges.as_ref().map(Field::items).unwrap_or_default(),
     );
-    let (has_pods, mut speakers) = (calico_pools::exports_pods(sources), Vec::new());
+    let (has_pods, mut speakers) = (
+        calico_pools::exports_pods(sources),
+        calico_pools::Speakers::default(),
+    );
     for source in of_kind(sources, "BGPPeer") {
         let spec = source.spec();
         if spec.get("peerSelector").is_set() {
@@ -73,13 +76,11 @@ pub(super) fn translate(sources: &[Source]) -> Vec<Value> {
             for selector in &selectors {
                 out.add(&spec, source.name(), selector, &router, has_pods);
             }
-            if !pools.is_empty() {
-                speakers.extend(out.add_peer(&spec, source.name(), (asn, &selectors), &neighbor));
-            }
+            speakers.add(&spec, source.name(), (asn, selectors), &neighbor);
         }
     }
     if let Some(field) = ranges.filter(|_| !pools.is_empty()) {
-        calico_pools::advertise(&mut out, &field, &pools, &speakers);
+        speakers.advertise(&mut out, &field, &pools);
     }
     nodes.finish();
     out.finish()

@@ -1,10 +1,12 @@
 //! Translates Calico's IPPools, and the Service ranges of its BGPConfiguration.
 
+use std::collections::BTreeMap;
+
 use model::Prefix;
 use serde_json::{Value, json};
 
 use super::foreign::{Field, Source, of_kind};
-use super::translation::Translation;
+use super::translation::{Neighbor, Translation};
 
 fn is_for(spec: &Field<'_>, purpose: &str) -> bool {
     let uses = spec
@@ -133,19 +135,66 @@ fn add_pools(out: &mut Translation, sources: &[Source]) -> Vec<(Prefix, String, 
     known
 }
 
-pub(super) fn advertise(
-    out: &mut Translation,
-    field: &Field<'_>,
-    pools: &[String],
-    peers: &[String],
-) {
-    if peers.is_empty() {
-        return field.reject("the input has no BGPPeer to advertise them to");
+/// One session of the nodes with one AS number.
+struct Session<'a> {
+    source: Field<'a>,
+    name: &'a str,
+    neighbor: Neighbor,
+    nodes: Vec<Value>,
+}
+
+/// The peers that get Service addresses, by the router's address and the nodes' AS number.
+/// MetalLB refuses two BGPPeers for one router on a node, so equal sessions are merged.
+#[derive(Default)]
+pub(super) struct Speakers<'a>(BTreeMap<(String, u32), Vec<Session<'a>>>);
+
+impl<'a> Speakers<'a> {
+    pub(super) fn add(
+        &mut self,
+        source: &Field<'a>,
+        name: &'a str,
+        (asn, nodes): (u32, Vec<Value>),
+        neighbor: &Neighbor,
+    ) {
+        // A filter may withhold these addresses.
+        if !source.get("filters").items().is_empty() {
+            return;
+        }
+        let address = neighbor
+            .0
+            .get("address")
+            .map(Value::to_string)
+            .unwrap_or_default();
+        let sessions = self.0.entry((address, asn)).or_default();
+        match sessions.iter_mut().find(|one| one.neighbor.0 == neighbor.0) {
+            Some(equal) => equal.nodes.extend(nodes),
+            None => sessions.push(Session {
+                source: source.clone(),
+                name,
+                neighbor: Neighbor(neighbor.0.clone()),
+                nodes,
+            }),
+        }
     }
-    out.add_metallb(
-        field,
-        "BGPAdvertisement",
-        "services",
-        json!({"ipAddressPools": pools, "peers": peers}),
-    );
+
+    pub(super) fn advertise(self, out: &mut Translation, field: &Field<'_>, pools: &[String]) {
+        let mut peers = Vec::new();
+        for ((_, asn), sessions) in self.0 {
+            for one in &sessions {
+                if sessions.len() > 1 {
+                    one.source.get("peerIP").reject("another BGPPeer has other settings for this router; let only one of them select each node");
+                }
+                peers.extend(out.add_peer(&one.source, one.name, (asn, &one.nodes), &one.neighbor));
+            }
+        }
+        if peers.is_empty() {
+            return field.reject("the input has no BGPPeer without filters to advertise them to");
+        }
+        out.add_metallb(
+            field,
+            "BGPAdvertisement",
+            "services",
+            json!({"ipAddressPools": pools, "peers": peers}),
+        );
+    }
 }

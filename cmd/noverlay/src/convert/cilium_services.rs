@@ -83,11 +83,15 @@ pub(super) fn pools(out: &mut Translation, sources: &[Source]) {
             spec.reject("the pool has no valid block");
             continue;
         }
-        let allocation = services(&spec.get("serviceSelector"));
-        let is_automatic = !spec.get("disabled").flag() && allocation.is_some();
-        let allocation = allocation
-            .filter(|fields| !fields.is_empty())
-            .map_or(Value::Null, Value::from);
+        // No Service matches this, not even one that asks for an address of the pool.
+        let terms = ["Exists", "DoesNotExist"]
+            .map(|operator| json!({"key": "untranslated", "operator": operator}));
+        let allocation = match services(&spec.get("serviceSelector")) {
+            Some(fields) if fields.is_empty() => Value::Null,
+            Some(fields) => fields.into(),
+            None => json!({"serviceSelectors": [{"matchExpressions": terms}]}),
+        };
+        let is_automatic = !spec.get("disabled").flag();
         out.add_pool(&spec, source.name(), &addresses, is_automatic, &allocation);
     }
 }
@@ -126,17 +130,18 @@ pub(super) fn layer2(out: &mut Translation, sources: &[Source]) {
         }
         let (nodes, patterns) = (from.get("nodeSelector"), from.get("interfaces").items());
         let interfaces = Vec::from_iter(patterns.iter().filter_map(interface));
-        let is_valid =
-            !nodes.is_set() || nodes.parse("a label selector", index::selector).is_some();
+        let is_valid = (!nodes.is_set()
+            || nodes.parse("a label selector", index::selector).is_some())
+            && patterns.is_empty() == interfaces.is_empty();
         let spec = announced(&from.get("serviceSelector"));
         let Some(mut spec) = spec.filter(|_| from.get("loadBalancerIPs").flag() && is_valid) else {
-            from.reject("the policy is left out, because it announces no load-balancer IPs or a selector has no equivalent");
+            from.reject("the policy is left out, because it announces no load-balancer IPs or its selectors or interfaces have no equivalent");
             continue;
         };
         if nodes.is_set() {
             spec.insert("nodeSelectors".to_owned(), json!([nodes.value]));
         }
-        if !interfaces.is_empty() && interfaces.len() == patterns.len() {
+        if !interfaces.is_empty() {
             spec.insert("interfaces".to_owned(), interfaces.into());
         }
         out.add_metallb(&from, "L2Advertisement", source.name(), spec.into());
@@ -145,39 +150,33 @@ pub(super) fn layer2(out: &mut Translation, sources: &[Source]) {
 
 /// Cilium takes regular expressions, and MetalLB takes names.
 fn interface(pattern: &Field<'_>) -> Option<String> {
-    pattern.parse(
-        "one interface's name; list them in the L2Advertisement, which otherwise uses all",
-        |value| {
-            let name = value
-                .as_str()?
-                .trim_start_matches('^')
-                .trim_end_matches('$');
-            let is_plain = name
-                .replace("\\.", "")
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
-            (is_plain && !name.is_empty()).then(|| name.replace('\\', ""))
-        },
-    )
+    pattern.parse("the name of one interface", |value| {
+        let name = value
+            .as_str()?
+            .trim_start_matches('^')
+            .trim_end_matches('$');
+        let is_plain = name
+            .replace("\\.", "")
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
+        (is_plain && !name.is_empty()).then(|| name.replace('\\', ""))
+    })
 }
 
 /// The BGPAdvertisement's spec without its peers, for an entry of a CiliumBGPAdvertisement.
 pub(super) fn advertisement(entry: &Field<'_>) -> Option<Map<String, Value>> {
     let (service, attributes) = (entry.get("service"), entry.get("attributes"));
     let mut spec = selected(&entry.get("selector"), &service.get("addresses"))?;
-    for (from, to, longest) in [
-        ("aggregationLengthIPv4", "aggregationLength", 32),
-        ("aggregationLengthIPv6", "aggregationLengthV6", 128),
+    for (key, longest) in [
+        ("aggregationLengthIPv4", 32),
+        ("aggregationLengthIPv6", 128),
     ] {
-        match service
-            .get(from)
+        if service
+            .get(key)
             .number(0..=longest)
-            .filter(|length| *length != longest)
+            .is_some_and(|length| length != longest)
         {
-            Some(_) if spec.contains_key("serviceSelectors") => service
-                .get(from)
-                .reject("MetalLB cannot aggregate the addresses of selected Services"),
-            length => spec.extend(length.map(|length| (to.to_owned(), length.into()))),
+            service.get(key).reject("MetalLB aggregates only within a pool's prefixes; give the BGPAdvertisement ipAddressPools and an aggregationLength that fits them");
         }
     }
     let preference = attributes

@@ -48,8 +48,11 @@ pub(super) fn describe(world: &Cluster, nodes: &[u32], start: &str) -> String {
             let target = vrf.import();
             lines.push(format!("  {kind:18}VNI {}, route target {target}", vrf.vni));
             if target.starts_with('*') && !numbers.is_empty() {
-                let exported =
-                    Vec::from_iter(numbers.iter().map(|asn| format!("{asn}:{}", vrf.vni)));
+                let exported = Vec::from_iter(
+                    numbers
+                        .iter()
+                        .map(|asn| target.replace('*', &asn.to_string())),
+                );
                 lines.push(format!(
                     "  {:18}the nodes export {}",
                     "",

@@ -308,6 +308,8 @@ fn ciliums_pools_and_layer_2_policies_select_no_more_than_before() {
             json!({"blocks": blocks, "allowFirstLastIPs": "No", "serviceSelector": {"matchLabels": {key: "shop"}}}),
         )
     };
+    let never = ["Exists", "DoesNotExist"]
+        .map(|operator| json!({"key": "untranslated", "operator": operator}));
     let addresses = ["198.51.100.1-198.51.100.6", "2001:db8::5-2001:db8::9"];
     let policy = |interface| {
         cilium(
@@ -333,9 +335,12 @@ fn ciliums_pools_and_layer_2_policies_select_no_more_than_before() {
     );
     assert_eq!(
         converted.specs("IPAddressPool"),
-        [&json!({"addresses": addresses, "autoAssign": false})]
+        [
+            &json!({"addresses": addresses, "serviceAllocation": {"serviceSelectors": [{"matchExpressions": never}]}})
+        ]
     );
     assert_has(&converted.notes, &["spec.interfaces[0] is not translated"]);
+    assert!(converted.specs("L2Advertisement").is_empty());
 }
 
 #[test]
@@ -358,4 +363,42 @@ fn a_service_keeps_its_requested_address() {
             &["loadBalancerClass is not translated"],
         );
     }
+}
+
+#[test]
+fn a_services_other_requests_are_named() {
+    for (key, value, spec) in [
+        ("service.cilium.io/src-ranges-policy", "deny", json!({})),
+        (
+            "lbipam.cilium.io/ips",
+            "198.51.100.1,198.51.100.2",
+            json!({}),
+        ),
+        (
+            "lbipam.cilium.io/ips",
+            "198.51.100.1",
+            json!({"loadBalancerIP": "198.51.100.1"}),
+        ),
+    ] {
+        let mut service = object("v1", "Service", "web", spec);
+        service["metadata"]["annotations"] = json!({key: value});
+        let converted = convert(std::slice::from_ref(&service), 1);
+        assert_has(&converted.notes, &[&format!("{key} is not translated")]);
+        assert_eq!(converted.objects, [service]);
+    }
+}
+
+#[test]
+fn a_router_gets_service_addresses_once_and_only_without_filters() {
+    let mut configuration = configuration();
+    configuration["spec"]["serviceLoadBalancerIPs"] = json!([{"cidr": "198.51.100.0/24"}]);
+    let (mut again, mut filtered) = (peer(1), peer(2));
+    again["spec"]["node"] = "n1".into();
+    filtered["spec"]["filters"] = json!(["private"]);
+    let converted = convert(&[configuration, peer(1), again, filtered], 1);
+    let peers = converted.specs("BGPPeer").into_iter();
+    assert_eq!(
+        Vec::from_iter(peers.map(|spec| &spec["peerAddress"])),
+        ["192.0.2.1"]
+    );
 }

@@ -74,7 +74,9 @@ impl Controller {
                 self.on_client_ports
                     .extend(on_host.needs_client_ports.then(|| key.clone()));
                 self.health.update(&key, host.health_check);
-                self.relay_localhost(&key, &host.exposures);
+                let relayed =
+                    crate::localhost::targets(&self.caches.relayed_ports(&key), &host.exposures);
+                self.localhost.update(&key, &relayed);
                 self.held.remove(&key);
                 hosts.push((key, host, on_host));
             } else {
@@ -91,18 +93,6 @@ impl Controller {
             self.guard_deferred(&mut batch, networks)?;
         }
         self.commit(batch).await
-    }
-
-    fn relay_localhost(&mut self, key: &ObjectKey, exposures: &[plan_services::Exposure]) {
-        let node_ports = self.caches.services.with(|all| {
-            let ports = all
-                .get(key)
-                .into_iter()
-                .flat_map(|entry| &entry.value.ports);
-            Vec::from_iter(ports.filter_map(|port| port.node_port))
-        });
-        self.localhost
-            .update(key, &crate::localhost::targets(&node_ports, exposures));
     }
 
     async fn sync_host_ports(&mut self, networks: &Networks) -> Result<(), Error> {
