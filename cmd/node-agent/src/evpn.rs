@@ -4,6 +4,7 @@
 
 mod databases;
 mod diagnosis;
+mod floods;
 mod health;
 mod pings;
 mod rules;
@@ -56,6 +57,10 @@ pub(crate) fn start(
     );
     let monitor = health::Monitor::new(daemon, sources, nodes)?;
     daemon.spawn_source("EVPN health", monitor.run(sites.clone(), failures));
+    daemon.spawn_source(
+        "EVPN flood lists",
+        floods::run(sources.frr(), sites.clone()),
+    );
     let writer = Writer {
         databases: Databases::new(sources)?,
         keeper: None,
@@ -140,6 +145,11 @@ impl Writer {
         if site.is_empty() && self.keeper.is_none() && !kernel.has_devices() {
             return Ok(Failures::new());
         }
+        let mut site = Arc::clone(site);
+        if !site.waiting.is_empty() {
+            Arc::make_mut(&mut site).identify_waiting(|vni| kernel.id_of(vni));
+        }
+        let site = &site;
         let wanted = Vec::from_iter(site.tenants.values().flat_map(vnis));
         kernel
             .prune(|id, link| {
@@ -200,5 +210,52 @@ impl Writer {
             kernel.set_stations(tenant.id, &stations).await?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Problem;
+    use model::evpn::{ANNOTATION, Addresses};
+    use model::transport::NetworkTransport;
+    use plan_node::declared::Trouble;
+    use plan_node::{Declared, Request, plan_node};
+
+    use super::*;
+
+    /// The plan of a new node-agent that cannot use the only definition of an EVPN network.
+    fn site(trouble: fn(Problem) -> Trouble) -> Site {
+        let (name, view) = (NetworkName::from("cluster_udn_red"), testkit::mk_view(1));
+        let snapshot = testkit::mk_snapshot(&view.node, std::slice::from_ref(&view.share));
+        let mut declared = Declared::default();
+        let problem = Problem::new("red", "AttachmentMalformed", "no spec.config");
+        declared.troubles.insert(name.clone(), trouble(problem));
+        let stored = "vtep=fabric mac-vrf=171 managed cidr=192.0.2.0/24".to_owned();
+        let transport = NetworkTransport::from_annotations(&[(ANNOTATION.into(), stored)].into());
+        let transports = [(name, transport.unwrap())].into();
+        let vteps = Addresses::from([("fabric".to_owned(), [192, 0, 2, 1].into())]);
+        let mut request = Request::new(&snapshot);
+        (request.declared, request.vteps) = (Some(&declared), Some(&vteps));
+        request.transports = &transports;
+        plan_node(request).evpn.unwrap()
+    }
+
+    #[test]
+    fn an_unreadable_network_keeps_its_devices_address_and_tables_after_a_restart() {
+        let mut site = site(Trouble::Waits);
+        site.identify_waiting(|vni| (vni == 171).then_some(7));
+        assert!(site.unknown.keys().eq(&[7]));
+        assert_eq!(site.managed, [[192, 0, 2, 1].into()].into());
+        assert!(
+            rules::tables(&site)
+                .into_iter()
+                .all(|(_, table)| table.is_some())
+        );
+    }
+
+    #[test]
+    fn a_rejected_network_keeps_nothing() {
+        let site = site(Trouble::Refused);
+        assert!(site.is_empty() && site.managed.is_empty());
     }
 }

@@ -344,7 +344,17 @@ fn decode_attachment(object: &NetworkAttachmentDefinition) -> m::Attachment {
     let stored = model::transport::NetworkTransport::from_annotations(
         kube::ResourceExt::annotations(object),
     );
-    let (described, undescribed) = match nad::described_with(&config, stored.as_ref()) {
+    let described = match kube::ResourceExt::annotations(object).get(model::evpn::ANNOTATION) {
+        // Without this, the network would count as another controller's, and nodes would remove it.
+        Some(text) if stored.is_none() && nad::is_evpn(&config) => {
+            Err(m::Undescribed::Config(format!(
+                "annotation {} is {text:?}; allowed: the value that the cluster-manager writes",
+                model::evpn::ANNOTATION
+            )))
+        }
+        _ => nad::described_with(&config, stored.as_ref()),
+    };
+    let (described, undescribed) = match described {
         Ok(network) => (Some(network), None),
         Err(why) => (None, Some(why)),
     };

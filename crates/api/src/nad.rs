@@ -143,6 +143,12 @@ pub(crate) fn described_with(
     described(config)
 }
 
+/// Whether `spec.config` has the transport of an EVPN network.
+pub(crate) fn is_evpn(config: &str) -> bool {
+    let config: Value = serde_json::from_str(config).unwrap_or_default();
+    config.get("transport").is_some_and(|name| name == "evpn")
+}
+
 /// Keys that only some networks have.
 fn options(network: &UserNetwork) -> impl Iterator<Item = (&'static str, Value)> {
     let is_layer3 = network.topology == Topology::Layer3;

@@ -58,10 +58,7 @@ fn sessions(neighbors: &Value) -> Sessions {
 fn collect(value: &Value, origins: &mut BTreeSet<Origin>) {
     let text = |path| value.pointer(path).and_then(Value::as_str);
     let Some(Ok(vtep)) = text("/nexthops/0/ip").map(str::parse) else {
-        let children = members(value)
-            .map(|(_, child)| child)
-            .chain(value.as_array().into_iter().flatten());
-        return children.for_each(|child| collect(child, origins));
+        return children(value).for_each(|child| collect(child, origins));
     };
     let communities = text("/extendedCommunity/string")
         .unwrap_or_default()
@@ -82,7 +79,39 @@ fn collect(value: &Value, origins: &mut BTreeSet<Origin>) {
     }));
 }
 
+/// The originators and next hops of type 3 routes, whose keys are `[3]:[TAG]:[32]:[ADDRESS]`.
+fn flooded(routes: &Value) -> BTreeSet<Ipv4Addr> {
+    let mut vteps = BTreeSet::new();
+    for (key, route) in members(routes).filter(|(key, _)| key.starts_with("[3]:")) {
+        let originator = key.trim_end_matches(']').rsplit('[').next();
+        vteps.extend(originator.and_then(|text| text.parse::<Ipv4Addr>().ok()));
+        next_hops(route, &mut vteps);
+    }
+    vteps
+}
+
+fn next_hops(value: &Value, found: &mut BTreeSet<Ipv4Addr>) {
+    let own = value.pointer("/nexthops/0/ip").and_then(Value::as_str);
+    found.extend(own.and_then(|text| text.parse::<Ipv4Addr>().ok()));
+    children(value).for_each(|child| next_hops(child, found));
+}
+
+fn children(value: &Value) -> impl Iterator<Item = &Value> {
+    members(value)
+        .map(|(_, child)| child)
+        .chain(value.as_array().into_iter().flatten())
+}
+
 impl Frr {
+    /// Reads which VTEPs request the broadcasts of a MAC-VRF. The node's own is among them once bgpd runs that VNI.
+    ///
+    /// # Errors
+    /// If bgpd does not answer.
+    pub async fn evpn_flood_list(&self, vni: u32) -> Result<BTreeSet<Ipv4Addr>, ShowError> {
+        let command = format!("show bgp l2vpn evpn route vni {vni} type multicast json");
+        Ok(flooded(&self.bgpd_json(&command).await?))
+    }
+
     /// Reads the sessions of the default VRF.
     ///
     /// # Errors

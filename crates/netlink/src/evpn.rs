@@ -2,6 +2,7 @@
 //!
 //! Invariant: a VXLAN device is up only while its bridge is in the network's VRF.
 
+mod floods;
 mod redirect;
 mod stations;
 
@@ -63,7 +64,7 @@ impl<'a> Vni<'a> {
 
     /// Records the settings that need a new device.
     fn alias(&self) -> String {
-        format!("VNI {} of {} at {}", self.number, self.vrf, self.local)
+        format!("{}{} at {}", alias_start(self.number), self.vrf, self.local)
     }
 
     /// Whether this is one of its devices.
@@ -71,6 +72,10 @@ impl<'a> Vni<'a> {
     pub fn owns(&self, link: &LinkFact) -> bool {
         [&self.bridge, &self.vxlan].contains(&&link.name) && link.alias == self.alias()
     }
+}
+
+fn alias_start(vni: u32) -> String {
+    format!("VNI {vni} of ")
 }
 
 /// A netlink connection and the current links, for one pass.
@@ -123,6 +128,17 @@ impl Kernel {
         self.links
             .iter()
             .any(|link| link.name == VTEP_DEVICE || Device::parse(&link.name).is_some())
+    }
+
+    /// The ID of the network that has a device for this VNI.
+    #[must_use]
+    pub fn id_of(&self, vni: u32) -> Option<u16> {
+        let start = alias_start(vni);
+        let mut links = self
+            .links
+            .iter()
+            .filter(|link| link.alias.starts_with(&start));
+        links.find_map(|link| Some(Device::parse(&link.name)?.1))
     }
 
     fn link(&self, name: &str) -> io::Result<LinkFact> {

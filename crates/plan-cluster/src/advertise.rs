@@ -233,7 +233,11 @@ fn draft<'a>(
         }
         _ => Err(gone()),
     };
-    outcome.unwrap_or_else(|refusal| Draft::refused(owned, refusal))
+    let mut draft = outcome.unwrap_or_else(|refusal| Draft::refused(owned, refusal));
+    if let Some(Ok(ra)) = world.ras.get(name) {
+        maker::evpn_family::activate(facts, ra, &mut draft);
+    }
+    draft
 }
 
 fn objects<'a>(

@@ -1,11 +1,11 @@
 //! Gives each node an address of each VTEP, and decides the VTEPs' condition `Accepted`.
 //!
-//! Invariant: a node keeps its recorded address for as long as that is valid, and a node without one affects no other.
+//! Invariant: a change of `spec.cidrs` can replace a node's address, but never only removes it. A node without one affects no other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
-use model::evpn::{Addresses, NodeVteps, Vtep};
+use model::evpn::{Addresses, Evpn, NodeVteps, Vtep};
 use model::intent::Condition;
 use model::node::Node;
 use model::{Family, NodeName, Prefix};
@@ -33,9 +33,19 @@ pub struct Vteps {
 /// A node, as one VTEP sees it.
 struct Host<'a> {
     name: &'a NodeName,
+    /// The recorded address, if it is in the VTEP's ranges.
     recorded: Option<Ipv4Addr>,
+    /// The recorded address, if it is outside those ranges and still usable.
+    outside: Option<Ipv4Addr>,
     /// Those in the VTEP's ranges.
     addresses: Vec<Ipv4Addr>,
+}
+
+impl Host<'_> {
+    fn failure(&self, why: &str) -> String {
+        let kept = self.outside.map(|ip| format!(", so it keeps {ip}"));
+        format!("node {} {why}{}", self.name, kept.unwrap_or_default())
+    }
 }
 
 fn ipv4(address: IpAddr) -> Option<Ipv4Addr> {
@@ -62,31 +72,25 @@ impl Vteps {
             let refusal = plan.refusal(world, &vtep);
             vtep.cidrs.retain(|cidr| cidr.family() == Family::V4);
             let mut failures = Vec::new();
-            // An added range that is refused stops only new allocations.
+            // A range that is refused stops only new allocations.
             if refusal.is_none() || is_running(&name) {
                 let hosts = hosts(world, nodes, &name, &vtep);
+                let mut recorded = BTreeMap::new();
                 for (host, result) in hosts.iter().zip(assign(&hosts, &vtep)) {
-                    match result {
-                        Ok(address) if host.recorded == Some(address) => {
-                            plan.recorded
-                                .entry(name.clone())
-                                .or_default()
-                                .insert(host.name.clone(), address);
-                            wanted
-                                .entry(host.name)
-                                .or_default()
-                                .insert(name.clone(), address);
-                        }
-                        Ok(_) if refusal.is_some() => {}
-                        Ok(address) => drop(
-                            wanted
-                                .entry(host.name)
-                                .or_default()
-                                .insert(name.clone(), address),
-                        ),
-                        Err(why) => failures.push(format!("node {} {why}", host.name)),
+                    failures.extend(result.as_ref().err().map(|why| host.failure(why)));
+                    let is_allowed = |ip: &_| refusal.is_none() || host.recorded == Some(*ip);
+                    let Some(address) = result.ok().filter(is_allowed).or(host.outside) else {
+                        continue;
+                    };
+                    if host.recorded.or(host.outside) == Some(address) {
+                        recorded.insert(host.name.clone(), address);
                     }
+                    let of_node = wanted.entry(host.name).or_default();
+                    of_node.insert(name.clone(), address);
                 }
+                let previous = previous_settings(world, &name);
+                keep_ranges(&mut vtep, previous, refusal.is_some(), &recorded);
+                plan.recorded.insert(name.clone(), recorded);
                 plan.usable.insert(name.clone(), vtep);
             }
             plan.conditions.insert(name, accepted(refusal, failures));
@@ -166,6 +170,35 @@ impl Vteps {
     }
 }
 
+/// The VTEP's settings in effect, which its networks' NetworkAttachmentDefinitions record.
+fn previous_settings(world: &World, name: &str) -> Option<Evpn> {
+    let owned = world.attachments.values().filter(|own| own.owner.is_some());
+    owned
+        .filter_map(|attachment| Evpn::of(&attachment.annotations))
+        .find(|evpn| evpn.vtep == name && !evpn.cidrs.is_empty())
+}
+
+/// Nodes accept routes to each other only from these ranges, so the ranges must cover every address in use.
+fn keep_ranges(
+    vtep: &mut Vtep,
+    previous: Option<Evpn>,
+    is_refused: bool,
+    in_use: &BTreeMap<NodeName, Ipv4Addr>,
+) {
+    if let Some(previous) = previous.as_ref().filter(|_| is_refused) {
+        vtep.is_managed = previous.is_managed;
+        vtep.cidrs.clone_from(&previous.cidrs);
+    }
+    let previous = previous.unwrap_or_default().cidrs;
+    for ip in in_use.values().copied().map(IpAddr::V4) {
+        let covering = |all: &[Prefix]| all.iter().copied().find(|cidr| cidr.contains_ip(ip));
+        if covering(&vtep.cidrs).is_none() {
+            vtep.cidrs
+                .push(covering(&previous).unwrap_or_else(|| Prefix::host(ip)));
+        }
+    }
+}
+
 /// The oldest node comes first.
 fn hosts<'a>(
     world: &'a World,
@@ -179,12 +212,14 @@ fn hosts<'a>(
     let host = |node: &'a Node| {
         let (mut addresses, extra) = (node.own_addresses(), nodes.get(&node.name));
         addresses.extend(extra.iter().flat_map(|extra| &extra.other_addresses));
+        let recorded = extra.and_then(|extra| extra.recorded.get(name)).copied();
+        let is_usable = |ip: &Ipv4Addr| {
+            vtep.error.is_some() || !vtep.is_managed && addresses.contains(&IpAddr::V4(*ip))
+        };
         Host {
             name: &node.name,
-            recorded: extra
-                .and_then(|extra| extra.recorded.get(name))
-                .copied()
-                .filter(is_inside),
+            recorded: recorded.filter(is_inside),
+            outside: recorded.filter(|ip| !is_inside(ip) && is_usable(ip)),
             addresses: addresses
                 .into_iter()
                 .filter_map(ipv4)

@@ -61,6 +61,8 @@ pub struct Site {
     pub tenants: BTreeMap<NetworkName, Tenant>,
     /// Those that cannot be planned now, by ID. Their devices stay.
     pub unknown: BTreeMap<u16, Evpn>,
+    /// Those that have no usable definition, and so no ID. Devices with their VNIs stay.
+    pub waiting: Vec<Evpn>,
     /// The addresses of managed VTEPs.
     pub managed: BTreeSet<Ipv4Addr>,
     /// The sources that load balancers give to traffic for the host.
@@ -106,6 +108,14 @@ impl Site {
                 None => drop(site.unknown.insert(network.id, evpn.clone())),
             }
         }
+        for evpn in declared
+            .waiting()
+            .filter_map(|(name, _)| settings.get(name))
+        {
+            let address = addresses.get(&evpn.vtep);
+            site.managed.extend(address.filter(|_| evpn.is_managed));
+            site.waiting.extend(address.map(|_| evpn.clone()));
+        }
         if !site.is_empty() {
             let routed = views.values().filter(|view| {
                 view.name().is_default() || view.share.network.advertised.default_vrf
@@ -133,10 +143,21 @@ impl Site {
             .extend(tenant.map(|tenant| (tenant.id, tenant.evpn)));
     }
 
+    /// Adds the waiting networks that have devices to [`Self::unknown`]. `id_of` returns the network ID in the name of a VNI's device.
+    pub fn identify_waiting(&mut self, id_of: impl Fn(u32) -> Option<u16>) {
+        for evpn in &self.waiting {
+            let id = evpn.vrfs().find_map(|vrf| id_of(vrf.vni));
+            let is_free = |id: &u16| self.tenants.values().all(|tenant| tenant.id != *id);
+            if let Some(id) = id.filter(is_free) {
+                self.unknown.entry(id).or_insert_with(|| evpn.clone());
+            }
+        }
+    }
+
     /// Whether the node needs nothing for EVPN.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.tenants.is_empty() && self.unknown.is_empty()
+        self.tenants.is_empty() && self.unknown.is_empty() && self.waiting.is_empty()
     }
 }
 

@@ -123,3 +123,142 @@ fn a_running_network_keeps_its_vni_and_its_vtep() {
     settled(&mut objects);
     assert_eq!(nodes_with(&objects, "evpn"), 0);
 }
+
+const ACTIVATE: &str = "neighbor 172.30.0.100 activate";
+
+/// What the nodes read.
+fn applied(objects: &Objects) -> Vec<Value> {
+    let specs = objects.all(FRR).map(|object| object["spec"].clone());
+    let annotated = objects.all(NODE).chain(objects.all(NAD));
+    specs
+        .chain(annotated.map(|object| object["metadata"]["annotations"].clone()))
+        .collect()
+}
+
+fn unmanaged() -> Objects {
+    let mut objects = guide("[198.18.10.0/24]", "[172.30.0.0/24]\n  mode: Unmanaged");
+    settled(&mut objects);
+    objects
+}
+
+#[test]
+fn a_typo_in_an_unmanaged_vtep_is_reported_and_stops_no_tenant() {
+    for (typo, expected) in [
+        (
+            "172.31.0.0/24",
+            "no address in spec.cidrs, so it keeps 172.30.0.3",
+        ),
+        (
+            "172.30.0.0/31",
+            "no address in spec.cidrs, so it keeps 172.30.0.3",
+        ),
+        ("10.128.0.0/16", "a subnet of the default network"),
+        ("0.0.0.0/0", "a subnet of the default network"),
+        ("fd00:1::/64", "allowed: IPv4 ranges"),
+        ("172.30.0/24", "spec.cidrs[0]"),
+    ] {
+        let mut objects = unmanaged();
+        let before = applied(&objects);
+        objects.get_mut(VTEP, "fabric").unwrap()["spec"]["cidrs"] = json!([typo]);
+        let plans = format!("{:?}", settled(&mut objects));
+        assert!(plans.contains(expected), "{typo}");
+        assert_eq!(addresses(&objects), [Some(1), Some(2), Some(3)], "{typo}");
+        assert_eq!(nodes_with(&objects, "vni 170"), 3, "{typo}");
+        assert_eq!(nodes_with(&objects, "172.30.0.0/24"), 3, "{typo}");
+        if !typo.starts_with("172.3") {
+            assert_eq!(applied(&objects), before, "{typo}");
+        }
+        objects.get_mut(VTEP, "fabric").unwrap()["spec"]["cidrs"] = json!(["172.30.0.0/24"]);
+        settled(&mut objects);
+        assert_eq!(applied(&objects), before, "{typo}");
+    }
+}
+
+#[test]
+fn an_unmanaged_vtep_moves_each_node_once_it_has_a_new_address() {
+    let mut objects = unmanaged();
+    objects.get_mut(VTEP, "fabric").unwrap()["spec"]["cidrs"] = json!(["198.18.10.0/24"]);
+    for (node, expected, old_ranges) in [
+        (1, [11, 2, 3], 3),
+        (2, [11, 12, 3], 3),
+        (3, [11, 12, 13], 0),
+    ] {
+        let metadata = &mut objects.get_mut(NODE, &format!("n0{node}")).unwrap()["metadata"];
+        metadata["annotations"][model::node::annotation::OTHER_ADDRESSES] =
+            format!(r#"["198.18.10.1{node}"]"#).into();
+        settled(&mut objects);
+        assert_eq!(addresses(&objects), expected.map(Some));
+        assert_eq!(nodes_with(&objects, "172.30.0.0/24"), old_ranges);
+    }
+}
+
+#[test]
+fn an_unreadable_attachment_is_rewritten_and_changes_no_route() {
+    for pointer in ["/spec/config", "/metadata/annotations/noverlay.io~1evpn"] {
+        let mut objects = guide("", "");
+        settled(&mut objects);
+        let before = (
+            applied(&objects),
+            objects.get(NAD, "depot/depot").unwrap()["spec"].clone(),
+        );
+        let attachment = objects.get_mut(NAD, "depot/depot").unwrap();
+        *attachment.pointer_mut(pointer).unwrap() = "{".into();
+        // Nodes wait for such a network. They would remove one with an unsupported transport.
+        let why = api::read_attachment(attachment).undescribed;
+        assert!(
+            matches!(why, Some(model::user_network::Undescribed::Config(_))),
+            "{why:?}"
+        );
+        settled(&mut objects);
+        let spec = objects.get(NAD, "depot/depot").unwrap()["spec"].clone();
+        assert_eq!((applied(&objects), spec), before, "{pointer}");
+    }
+}
+
+fn take_networks(objects: &mut Objects) -> [Value; 2] {
+    ["depot", "plant"].map(|name| {
+        let network = objects.get(CUDN, name).unwrap().clone();
+        objects.remove(CUDN, name);
+        network
+    })
+}
+
+#[test]
+fn the_address_family_is_active_before_the_first_network_and_after_the_last() {
+    let default = "  networkSelectors:\n  - networkSelectionType: DefaultNetwork\n";
+    for (old, new) in [("", ""), ("  networkSelectors:\n", default)] {
+        let mut objects = guide(old, new);
+        let networks = take_networks(&mut objects);
+        settled(&mut objects);
+        let before = Vec::from_iter(objects.all(FRR).map(|object| object["spec"].clone()));
+        assert_eq!(nodes_with(&objects, ACTIVATE), 3);
+        assert_eq!(nodes_with(&objects, "vni"), 0);
+        for network in networks {
+            objects.put(network).unwrap();
+        }
+        settled(&mut objects);
+        assert_eq!(nodes_with(&objects, ACTIVATE), 3);
+        assert_eq!(nodes_with(&objects, "vni 170"), 3);
+        take_networks(&mut objects);
+        settled(&mut objects);
+        assert!(objects.all(FRR).map(|object| &object["spec"]).eq(&before));
+        objects.remove(VTEP, "fabric");
+        settled(&mut objects);
+        assert_eq!(nodes_with(&objects, "l2vpn"), 0);
+    }
+}
+
+#[test]
+fn sessions_that_may_serve_vrf_lite_get_the_family_only_with_a_network() {
+    let vrf_lite = "    routers:\n    - {asn: 64512, vrf: red, neighbors: [{address: 192.0.2.1, asn: 65000}]}\n";
+    let mut objects = guide("    routers:\n", vrf_lite);
+    let [depot, _] = take_networks(&mut objects);
+    settled(&mut objects);
+    assert_eq!(nodes_with(&objects, "l2vpn"), 0);
+    objects.put(depot).unwrap();
+    settled(&mut objects);
+    objects.remove(CUDN, "depot");
+    settled(&mut objects);
+    assert_eq!(nodes_with(&objects, ACTIVATE), 3);
+    assert_eq!(nodes_with(&objects, "vni"), 0);
+}

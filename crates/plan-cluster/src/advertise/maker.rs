@@ -4,6 +4,7 @@
 //! Not here: what an object of a node says (`object`), conditions, conflicts.
 
 mod evpn;
+pub(super) mod evpn_family;
 mod object;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -368,8 +369,8 @@ impl<'a, 'f> Maker<'a, 'f> {
         all.filter_map(of_label).flatten().collect()
     }
 
-    /// Objects made from a source that cannot be read now stay; sources that lead to nothing anywhere are named.
-    pub(super) fn finish(mut self) -> Draft<'a> {
+    /// The existing objects whose source cannot be read now.
+    fn of_unreadable_sources(&self) -> Vec<ObjectKey> {
         let unreadable: BTreeSet<&str> = self
             .world
             .frr
@@ -379,7 +380,12 @@ impl<'a, 'f> Maker<'a, 'f> {
             .collect();
         let owned = self.draft.owned.iter();
         let kept = owned.filter(|o| o.source().is_some_and(|s| unreadable.contains(s)));
-        self.draft.keep.extend(kept.map(|o| o.key.clone()));
+        kept.map(|o| o.key.clone()).collect()
+    }
+
+    /// Objects made from a source that cannot be read now stay; sources that lead to nothing anywhere are named.
+    pub(super) fn finish(mut self) -> Draft<'a> {
+        self.draft.keep.extend(self.of_unreadable_sources());
         for (key, why) in &self.unused {
             if !self.used.contains(key) {
                 self.draft

@@ -15,6 +15,8 @@ use super::{Announced, Maker, sorted};
 use crate::advertise::{neighbors, raw};
 use crate::generated::{DEFAULT_VRF, vrf_of};
 
+const FAMILY: &str = "address-family l2vpn evpn";
+
 /// One EVPN network on one node.
 struct Tenant<'a> {
     evpn: &'a Evpn,
@@ -71,7 +73,8 @@ impl<'a> Maker<'a, '_> {
         let mut unicast = BTreeSet::new();
         let rest = self.object(source, node, announced, &mut unicast);
         routed.extend(unicast.into_iter().filter(|name| !names.contains(name)));
-        let Some(underlay) = underlay(source, node, &tenants) else {
+        let Some(underlay) = underlay(source, node, &tenants).filter(|_| !tenants.is_empty())
+        else {
             return rest;
         };
         routed.extend(names);
@@ -113,9 +116,23 @@ impl<'a> Maker<'a, '_> {
     }
 }
 
-/// The router of the default VRF, if it is needed and has a neighbor that can carry IPv4 routes.
+/// The routers and the text that only activate the address family on a source's sessions.
+pub(super) fn without_networks(
+    source: &FrrConfiguration,
+    node: &Node,
+) -> Option<(Vec<Router>, String)> {
+    let underlay = underlay(source, node, &[])?;
+    let text = address_family(&underlay, &[]);
+    Some((spelled_like(source, vec![underlay]), text))
+}
+
+/// Whether a generated object activates the address family.
+pub(super) fn is_active(object: &FrrConfiguration) -> bool {
+    object.raw.iter().any(|raw| raw.config.contains(FAMILY))
+}
+
+/// The router of the default VRF, if it has a neighbor that can carry IPv4 routes.
 fn underlay(source: &FrrConfiguration, node: &Node, tenants: &[Tenant<'_>]) -> Option<Router> {
-    tenants.first()?;
     let routers = || {
         source
             .routers
@@ -166,7 +183,7 @@ fn underlay(source: &FrrConfiguration, node: &Node, tenants: &[Tenant<'_>]) -> O
 }
 
 fn address_family(router: &Router, tenants: &[Tenant<'_>]) -> String {
-    let mut text = format!("router bgp {}\n address-family l2vpn evpn\n", router.asn);
+    let mut text = format!("router bgp {}\n {FAMILY}\n", router.asn);
     for peer in router
         .neighbors
         .iter()
@@ -174,7 +191,9 @@ fn address_family(router: &Router, tenants: &[Tenant<'_>]) -> String {
     {
         text += &format!("  neighbor {peer} activate\n  neighbor {peer} allowas-in origin\n");
     }
-    text += "  advertise-all-vni\n";
+    if !tenants.is_empty() {
+        text += "  advertise-all-vni\n";
+    }
     let bridged = tenants
         .iter()
         .filter_map(|tenant| tenant.evpn.mac_vrf.as_ref());
