@@ -30,6 +30,7 @@ def start_router(site: Site, patience: int) -> None:
         words = ["router-config", "--format=frr", f"--router={router}", "--request-timeout=1m"]
         text = host.run(*site.client("noverlay", words))
         host.require(text.count("address-family l2vpn evpn") == len(NODES), text)
+        host.require("198.18.10.0/24" in text, f"the VTEPs' range is missing: {text}")
 
     host.until("the router's configuration", is_complete, patience)
     words = ["unshare", "--mount", "sh", "-ec", bgp.ROUTER_SCRIPT, "router", text]

@@ -68,6 +68,14 @@ impl Frr {
     /// # Errors
     /// When the namespace cannot be made or the daemons do not answer within 20 s; the text of their logs is in the message.
     pub fn start() -> io::Result<Self> {
+        Self::start_with("")
+    }
+
+    /// The same with more options for zebra.
+    ///
+    /// # Errors
+    /// As for [`Self::start`].
+    pub fn start_with(zebra_options: &str) -> io::Result<Self> {
         let number = STARTED.fetch_add(1, Ordering::Relaxed);
         let namespace = format!("nvl-frr-{}-{number}", std::process::id());
         let dir = tempfile::Builder::new()
@@ -79,7 +87,8 @@ impl Frr {
             .args(["-R", "frr:frr"])
             .arg(dir.path()))?;
         run(Command::new("ip").args(["netns", "add", &namespace]))?;
-        let started = prepare_links(&namespace).and_then(|()| spawn(&namespace, dir.path()));
+        let started =
+            prepare_links(&namespace).and_then(|()| spawn(&namespace, dir.path(), zebra_options));
         let supervisor = match started {
             Ok(supervisor) => supervisor,
             Err(error) => {
@@ -313,13 +322,13 @@ fn prepare_links(namespace: &str) -> io::Result<()> {
 
 /// One shell is process 1 of a process namespace with all daemons in it: FRR changes its user, which would clear a
 /// death signal set on the daemons themselves.
-fn spawn(namespace: &str, dir: &Path) -> io::Result<Child> {
+fn spawn(namespace: &str, dir: &Path, zebra_options: &str) -> io::Result<Child> {
     let log = fs::File::create(dir.join("output.log"))?;
     Command::new("setpriv")
         .args(["--pdeathsig", "KILL"])
         .args(["unshare", "--pid", "--fork", "--kill-child=KILL"])
         .args(["ip", "netns", "exec", namespace])
-        .args(["sh", "-c", &script(dir)])
+        .args(["sh", "-c", &script(dir, zebra_options)])
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)
@@ -327,13 +336,15 @@ fn spawn(namespace: &str, dir: &Path) -> io::Result<Child> {
 }
 
 /// Each daemon is started again when it ends, as watchfrr does, unless it is held.
-fn script(dir: &Path) -> String {
+fn script(dir: &Path, zebra_options: &str) -> String {
     let dir = dir.display();
     // Since FRR 9, mgmtd configures zebra. It has no options for its sockets and state, so each FRR gets private directories.
     let has_mgmtd = Path::new(LIB).join("mgmtd").exists();
     let daemon = |name: &str| {
         let more = if name == "bfdd" && !has_mgmtd {
             format!(" --bfdctl {dir}/bfdd.sock")
+        } else if name == "zebra" {
+            format!(" {zebra_options}")
         } else {
             String::new()
         };

@@ -3,5 +3,6 @@
 
 mod compare;
 mod conformance;
+mod evpn;
 mod fabric;
 mod originates;
