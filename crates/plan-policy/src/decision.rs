@@ -14,6 +14,7 @@ use crate::pod::Pod;
 use crate::policy::{Policy, PolicyPort, PortMatch, Protocol, Rule};
 use crate::ranking::{Ranking, Subjects};
 use crate::rows::Direction;
+use crate::tiers::NETWORK_POLICY_TIER;
 
 /// A new connection, as seen at a pod's switch port.
 #[derive(Debug, Clone, Copy)]
@@ -165,36 +166,43 @@ pub(crate) fn decide_admin(
     None
 }
 
-/// The first ingress rule that drops a pod's connection if the server's node does not know that pod.
+/// The ingress rule that drops a pod's connection if the server's node does not know that pod.
 pub(crate) fn denies_unknown_source(
     index: &PeerIndex,
     ranking: &Ranking,
+    policies: &BTreeMap<ObjectKey, Arc<Policy>>,
     connection: &Connection<'_>,
 ) -> Option<(ObjectKey, usize)> {
     let Connection { pod, network, .. } = *connection;
     if connection.direction != Direction::Ingress {
         return None;
     }
-    ranking
-        .candidates(&pod.namespace)
-        .find_map(|(key, policy)| {
-            let is_certain = index.is_subject(&policy.subject, pod)?;
-            let rules = ranking.resolve(
-                key,
-                policy,
-                Direction::Ingress,
-                Subjects {
-                    network,
-                    is_certain,
-                },
+    let mut found = Vec::new();
+    for (key, policy) in ranking.candidates(&pod.namespace) {
+        let Some(is_certain) = index.is_subject(&policy.subject, pod) else {
+            continue;
+        };
+        let subjects = Subjects {
+            network,
+            is_certain,
+        };
+        for mut rule in ranking.resolve(key, policy, Direction::Ingress, subjects) {
+            let rank = ranking.for_unknown_sources(key, policy, &rule);
+            rule.traffic.peers = None;
+            let has_port = matches!(compare(index, &rule.traffic, connection), Match::Full);
+            found.extend(
+                rank.filter(|_| has_port)
+                    .map(|rank| (rank, key, rule.index)),
             );
-            rules.into_iter().find_map(|mut rule| {
-                let has_pods = !rule.traffic.peers.take()?.pods.is_empty();
-                let has_port = matches!(compare(index, &rule.traffic, connection), Match::Full);
-                (rule.rank.action == Action::Deny && has_pods && has_port)
-                    .then(|| (key.clone(), rule.index))
-            })
-        })
+        }
+    }
+    found.sort_by_key(|(rank, ..)| (rank.tier, std::cmp::Reverse(rank.priority)));
+    found.dedup_by_key(|(rank, ..)| rank.tier);
+    let (rank, key, rule) = (found.into_iter()).find(|(rank, ..)| rank.action != Action::Pass)?;
+    // NetworkPolicies decide before the baseline.
+    let is_decided = rank.tier >= NETWORK_POLICY_TIER
+        && decide(index, policies, connection).is_some_and(|own| !own.isolating.is_empty());
+    (rank.action == Action::Deny && !is_decided).then(|| (key.clone(), rule))
 }
 
 /// How much of a connection a rule matches.

@@ -15,7 +15,7 @@ use crate::hosts::Hosts;
 use crate::logging::Logging;
 use crate::matches::is_management;
 use crate::peers::in_namespace;
-use crate::policy::{Peers, Rule};
+use crate::policy::{Peers, PodPeer, Rule};
 use crate::rows::Direction;
 use crate::tiers::Rank;
 
@@ -172,6 +172,38 @@ impl Ranking {
             })
         });
         resolved.collect()
+    }
+
+    /// How an ingress rule applies to a pod that the node does not know. Any Deny for pods might select it, and another rule
+    /// does for certain only if it selects all pods.
+    pub(crate) fn for_unknown_sources(
+        &self,
+        key: &ObjectKey,
+        policy: &AdminPolicy,
+        rule: &Resolved,
+    ) -> Option<Rank> {
+        let (pods, action) = (
+            rule.traffic.peers.as_ref().map(|peers| &peers.pods),
+            rule.rank.action,
+        );
+        let applies = match action {
+            Action::Deny => pods.is_none_or(|pods| !pods.is_empty()),
+            Action::Accept | Action::Pass => pods.is_none_or(|pods| pods.contains(&PodPeer::any())),
+        };
+        if !applies {
+            return None;
+        }
+        // An earlier Pass might select the pod, so an Accept must not override the later tiers.
+        let is_pass = |rule: &AdminRule| rule.action == Action::Pass;
+        let is_after_pass = action == Action::Accept
+            && (policy.ingress.iter().take(rule.index).any(is_pass)
+                || in_namespace(&self.policies, &key.namespace).any(|(name, (other, _))| {
+                    other.tier == policy.tier
+                        && (other.priority, name) < (policy.priority, key)
+                        && other.ingress.iter().any(is_pass)
+                }));
+        rule.rank
+            .for_unknown_sources(if is_after_pass { Action::Pass } else { action })
     }
 
     /// `None` if the rule is left out.

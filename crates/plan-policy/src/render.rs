@@ -4,6 +4,7 @@
 //! single field, so that ovn-controller can use conjunctive flows instead of a cross product.
 
 mod dns;
+mod unknown;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,11 +17,11 @@ use model::{Family, NetworkName, ObjectKey, Prefix};
 use crate::admin::{Action, AdminPolicy, Tier};
 use crate::cidr;
 use crate::logging::Logger;
-use crate::matches::{except_management, on_every_node, one_of};
+use crate::matches::{except_management, one_of};
 use crate::peers::{Filter, PeerIndex};
 use crate::pod::{Pod, PortId, SwitchPort};
 use crate::policy::{Peers, PodPeer, Policy, PortMatch, Protocol, Rule};
-use crate::ranking::{Ranking, Resolved, Subjects};
+use crate::ranking::{Ranking, Subjects};
 use crate::rows::{Acl, Direction, Verdict};
 use crate::selector::Scope;
 use crate::tiers::{NETWORK_POLICY_TIER, Rank};
@@ -113,7 +114,7 @@ impl Renderer<'_> {
                 ranked.push((pass, self.unfiltered(policy.tier, direction)));
             }
             if ranking.has_tiers && direction == Direction::Ingress {
-                acls.extend(self.deny_unknown_sources(&rules));
+                acls.extend(self.unknown_sources(policy, &rules));
                 if rules.iter().any(|rule| rule.rank.action == Action::Pass) {
                     ranked.push((Rank::AFTER_PASS, vec!["ip".to_owned()]));
                 }
@@ -185,61 +186,6 @@ impl Renderer<'_> {
                 .map(|name| format!("ip.first_frag && {name}.dst == 0")),
         );
         product(&self.peers(direction, rule.peers.as_ref()), &ports)
-    }
-
-    /// A pod can send before this node has seen its address, and after a forced deletion. Any Deny rule might select it.
-    fn deny_unknown_sources(&mut self, rules: &[Resolved]) -> Vec<Acl> {
-        let (direction, mut acls) = (Direction::Ingress, Vec::new());
-        let (ranges, external) = match self.ranking.pod_ranges.get(self.network) {
-            Some(pods) => (pods.ranges(), pods.external()),
-            None if self.ranking.lacks_ranges(self.network) => Default::default(),
-            None => return acls,
-        };
-        let in_range = (!ranges.is_empty()).then(|| Peers {
-            blocks: ranges.iter().map(|range| range.cidr).collect(),
-            ..Peers::default()
-        });
-        for Resolved {
-            rank,
-            traffic,
-            index,
-            ..
-        } in rules
-        {
-            if rank.action == Action::Deny
-                && traffic
-                    .peers
-                    .as_ref()
-                    .is_some_and(|peers| !peers.pods.is_empty())
-            {
-                let rule = Rule {
-                    peers: in_range.clone(),
-                    ports: traffic.ports.clone(),
-                };
-                for term in self.rule(direction, &rule) {
-                    let acl = self.acl(direction, Verdict::Ranked(Rank::UNKNOWN_SOURCE), &term);
-                    acls.extend(self.logger.apply(acl, Action::Deny, Some(*index)));
-                }
-            }
-        }
-        if acls.is_empty() {
-            return acls;
-        }
-        let peers = Peers {
-            pods: vec![PodPeer::any().or_unknown()],
-            blocks: external.to_vec(),
-            ..Peers::default()
-        };
-        let mut known = self.peers(direction, Some(&peers));
-        known.extend(ranges.iter().filter_map(from_nodes));
-        // These name no port group, so that all policies on a switch share one flow for each pod.
-        let verdict = Verdict::Ranked(Rank::KNOWN_SOURCE);
-        acls.extend(known.into_iter().map(|matches| Acl {
-            direction,
-            verdict,
-            matches,
-        }));
-        acls
     }
 
     fn acl(&self, direction: Direction, verdict: Verdict, term: &str) -> Acl {
@@ -416,13 +362,6 @@ fn address_field(family: Family, direction: Direction) -> String {
         Direction::Ingress => format!("{}.src", family.ovn_protocol()),
         Direction::Egress => format!("{}.dst", family.ovn_protocol()),
     }
-}
-
-/// Matches address 2 of every node's subnet, which hosts use for local pods and over Geneve, and address 1, which VRF-lite node
-/// ports use.
-fn from_nodes(range: &ClusterSubnet) -> Option<String> {
-    let field = address_field(range.cidr.family(), Direction::Ingress);
-    one_of(&field, [on_every_node(range, 1)?, on_every_node(range, 2)?])
 }
 
 fn blocks(family: Family, direction: Direction, peers: &Peers) -> Option<String> {

@@ -11,10 +11,11 @@
 //! | 0 | 1049 | EgressFirewall exemptions | The pod's own network is not filtered. |
 //! | 0 | 1048 to 1 | EgressFirewall rules | Allow is `pass`, so it overrides no policy. It must not skip network isolation. |
 //! | 0 | 1, 2 | Source ranges (`agent-services`) | They apply before load balancing, in a stage without policies. |
-//! | 0 | 2, 1 | Ingress: `pass` for known pods, then drop | A Deny rule might select a pod that this node does not know. |
+//! | 0 | 999 to 1 | Ingress: `pass` for known sources, then the admin rules for unknown pods | A Deny rule might select a pod that this node does not know. |
 //! | 1 | 32767 | Exemptions | Probes, hairpin and neighbor discovery pass any Deny. |
 //! | 1 | 32766 to 1 | Admin rules | They are numbered by rank, so that every `spec.priority` fits. |
 //! | 2 | 1001, 1000 | NetworkPolicy allow and drop | The drop keeps isolated pods out of the baseline. |
+//! | 2 | 999 to 1 | Ingress: `pass` for known sources, then the baseline rules for unknown pods | As in tier 0. They follow the NetworkPolicies. |
 //! | 3 | 32767 to 1 | Baseline exemptions and rules | As in tier 1. Pass allows, because no tier follows. |
 //! | 3 | 0 | Ingress: allow after a Pass | OVN neither commits nor unblocks a connection that ends with `pass`. |
 //! | 0 to 2 | 0 | `pass` for blocked connections | OVN would unblock them in the first tier in which no ACL matches. |
@@ -31,6 +32,7 @@ pub(crate) const LAST_TIER: u8 = 3;
 pub(crate) const NETWORK_POLICY_ALLOW: u16 = 1001;
 pub(crate) const NETWORK_POLICY_DROP: u16 = 1000;
 const BELOW_ISOLATION: u16 = 1049;
+const KNOWN_SOURCE: u16 = NETWORK_POLICY_DROP - 1;
 const HIGHEST: u16 = 32_767;
 /// Shared by the rules for which a tier has no priority left.
 const OVERFLOW: u16 = 1;
@@ -55,16 +57,6 @@ impl Rank {
         action: Action::Deny,
     };
     pub(crate) const FORGED_ANSWER: Self = Self::HAIRPIN;
-    pub(crate) const KNOWN_SOURCE: Self = Self {
-        tier: 0,
-        priority: 2,
-        action: Action::Pass,
-    };
-    pub(crate) const UNKNOWN_SOURCE: Self = Self {
-        tier: 0,
-        priority: 1,
-        action: Action::Deny,
-    };
     pub(crate) const AFTER_PASS: Self = Self {
         tier: LAST_TIER,
         priority: 0,
@@ -95,6 +87,25 @@ impl Rank {
             priority,
             action,
             ..top
+        })
+    }
+
+    /// Lets known sources skip the rules of [`Self::for_unknown_sources`], which end the tier before `tier`.
+    pub(crate) fn known_source(tier: Tier) -> Self {
+        Self {
+            tier: Self::exemption(tier, true).tier.saturating_sub(1),
+            priority: KNOWN_SOURCE,
+            action: Action::Pass,
+        }
+    }
+
+    /// Where the rule of this rank applies to unknown pods. If no priority is left, only a Deny applies.
+    pub(crate) fn for_unknown_sources(self, action: Action) -> Option<Self> {
+        let priority = KNOWN_SOURCE.saturating_sub(HIGHEST - self.priority);
+        (priority > OVERFLOW || action == Action::Deny).then_some(Self {
+            tier: self.tier.saturating_sub(1),
+            priority: priority.max(OVERFLOW),
+            action,
         })
     }
 

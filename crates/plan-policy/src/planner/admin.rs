@@ -141,7 +141,7 @@ impl Planner {
     pub fn denies_unknown_source(&self, connection: &Connection<'_>) -> Option<(ObjectKey, usize)> {
         self.index
             .owner(connection.network, connection.peer.network())?;
-        decision::denies_unknown_source(&self.index, &self.ranking, connection)
+        decision::denies_unknown_source(&self.index, &self.ranking, &self.policies, connection)
     }
 
     /// The policy and index of an ingress rule that drops the connection because its source is a pod address that no pod has.
@@ -155,7 +155,8 @@ impl Planner {
             && !pods.is_external(ip)
             && !pods.ranges().iter().any(|range| is_of_node(range, peer))
             && self.index.owner(network, ip).is_none();
-        decision::denies_unknown_source(&self.index, &self.ranking, connection).filter(|_| is_free)
+        decision::denies_unknown_source(&self.index, &self.ranking, &self.policies, connection)
+            .filter(|_| is_free)
     }
 
     pub(super) fn apply_admin(&mut self, key: &ObjectKey, policy: &AdminPolicy) -> Applied {

@@ -127,3 +127,76 @@ fn a_deny_for_pods_drops_unknown_pods_but_no_external_host() {
         assert_eq!(seen, !(8..128).contains(&offset), "address {offset}");
     }
 }
+
+/// A policy whose ingress rules select all pods (`true`) or one namespace.
+fn admin(tier: Tier, rules: &[(Action, bool)]) -> Arc<AdminPolicy> {
+    let rule = |&(action, is_all): &(Action, bool)| {
+        let mut peer = all_pods();
+        if !is_all {
+            peer.scope = Scope::Named("other".into());
+        }
+        AdminRule {
+            action,
+            traffic: Rule {
+                peers: Some(Peers {
+                    pods: vec![peer],
+                    ..Peers::default()
+                }),
+                ports: Vec::new(),
+            },
+            nodes: Vec::new(),
+        }
+    };
+    Arc::new(AdminPolicy {
+        tier,
+        priority: 0,
+        ingress: rules.iter().map(rule).collect(),
+        egress: Vec::new(),
+        subject: all_pods(),
+        problems: Vec::new(),
+    })
+}
+
+#[test]
+fn an_unknown_pod_meets_a_deny_only_after_the_rules_that_certainly_allow_it() {
+    let actions = [Action::Accept, Action::Deny, Action::Pass];
+    let [accept, deny, pass] = actions.map(|action| (action, true));
+    let [accept_some, deny_some, pass_some] = actions.map(|action| (action, false));
+    // The admin rules, the baseline rules, whether a NetworkPolicy admits everyone, and the result.
+    for (first, last, is_open, expected) in [
+        (vec![accept, deny_some], vec![deny], false, true),
+        (vec![deny_some, accept], vec![], true, false),
+        (vec![accept_some, deny], vec![], true, false),
+        (vec![pass, deny], vec![], false, true),
+        (vec![pass, deny], vec![deny_some], false, false),
+        (vec![pass_some, deny], vec![], true, false),
+        (vec![pass_some, accept], vec![deny], false, false),
+        (vec![], vec![deny], true, true),
+        (vec![], vec![deny], false, false),
+        (vec![], vec![accept, deny], false, true),
+    ] {
+        let mut planner = planner(Tier::Admin, None);
+        for (name, tier, rules) in [
+            ("policy", Tier::Admin, &first),
+            ("last", Tier::Baseline, &last),
+        ] {
+            planner.set_admin_policy(&ObjectKey::new("", name), Some(admin(tier, rules)));
+        }
+        let open = plan_policy::Policy {
+            selector: Selector::default(),
+            ingress: Some(vec![Rule {
+                peers: None,
+                ports: Vec::new(),
+            }]),
+            egress: None,
+            problem: None,
+        };
+        planner.set_policy(
+            &ObjectKey::new("a", "open"),
+            is_open.then(|| Arc::new(open)),
+        );
+        planner.plan();
+        let seen = passes(&planner, Direction::Ingress, 20, true);
+        assert_eq!(seen, expected, "{first:?} {last:?} {is_open}");
+    }
+}
