@@ -3,7 +3,7 @@
 import json
 import re
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from functools import partial
 from ipaddress import ip_network
 from itertools import product
@@ -184,6 +184,19 @@ def flush(check: Checker) -> None:
         check.converges("a ruleset flush")
 
 
+def _only_hosts_learned(site: Site, mtu: str) -> None:
+    """An endpoint on a host applies a client's path MTU to the node that forwarded it."""
+
+    def routes(selector: str) -> str:
+        pairs = (NODES, NODES[::-1])
+        lookups = [(node, f"ip route get {site.segment[peer][0]}") for node, peer in pairs]
+        return "".join(site.shell(node, f"{lookup} {selector}") for node, lookup in lookups)
+
+    hosts, tunnels = routes(""), routes("ipproto udp dport 6081")
+    host.require(mtu in hosts, f"no host has sent full segments through another node: {hosts}")
+    host.require("mtu" not in tunnels, f"a tunnel has a client's path MTU: {tunnels}")
+
+
 def path_mtu(check: Checker) -> None:
     """The nodes themselves must report that a reply is too large for their route to the client."""
     site, wanted = check.site, (PASS, "outside", "TCP", LARGE)
@@ -198,9 +211,10 @@ def path_mtu(check: Checker) -> None:
         site.shell(node, f"ip route add {to} dev {device} mtu lock 1350")
     try:
         check.packets("the nodes' path MTU shrank", items)
+        _only_hosts_learned(site, "mtu 1350")
     finally:
         for node, to in paths:
-            site.shell(node, f"ip route delete {to}")
+            site.shell(node, f"ip route delete {to}\nip route flush cache")
 
 
 def _restart_daemons(check: Checker, then: Callable[[], None] = lambda: None) -> None:
@@ -249,29 +263,13 @@ def mistakes(check: Checker) -> None:
     check.converges("their deletion")
 
 
-@contextmanager
-def _narrow_tunnels(check: Checker) -> Iterator[None]:
-    """Expects a known fault while the no-overlay networks use their tunnels."""
-    site, cause = check.site, "a host's fragments for a node port exceed the tunnel's MTU"
-    if not site.is_kernel or site.is_adopted:
-        yield
-        return
-    check.faults[cause] = applies = known.exceeds_narrow_tunnel
-    try:
-        yield
-    finally:
-        del check.faults[cause]
-    items = [item for item in check.candidates if applies(check.world, item)]
-    check.still_occurs(cause, check.current(items))
-
-
 def fallback(check: Checker) -> None:
     """In build mode, the EgressIP has turned the fallback on."""
     subnets = list(_pod_subnets(check))
     rules = [f"{ip} {end} {to} drop;" for _, ip, to in subnets for end in ("saddr", "daddr")]
     with check.guarded("the fallback"), check.streaming("the fallback"):
         _streams_use(check, "underlay")
-        with _switch_rules(check.site, "filter", "".join(rules)), _narrow_tunnels(check):
+        with _switch_rules(check.site, "filter", "".join(rules)):
             check.converges("the switch began to drop pod addresses", "Degraded")
         _streams_use(check, "underlay")
         check.status("Healthy")
@@ -279,18 +277,16 @@ def fallback(check: Checker) -> None:
 
 def _fallback_inside_wireguard(check: Checker) -> None:
     """The switch cannot see pod addresses, so the nodes drop them."""
-    site, cause = check.site, "the tunnel's MTU"
+    site = check.site
     drops = (f"{ip} {end} {to}" for _, ip, to in _pod_subnets(check) for end in ("saddr", "daddr"))
     rules = "".join(f'iifname "noverlay-wg*" {match} drop;' for match in drops)
     chain = f"chain first {{ type filter hook prerouting priority -500; {rules} }}"
     with check.guarded("the fallback"), check.streaming("the fallback"):
-        check.faults[cause] = known.exceeds_narrow_tunnel
         try:
             for node in NODES:
                 site.shell(node, f"nft 'table inet fault {{ {chain}; }}'")
             check.converges("the nodes began to drop pod addresses", "Degraded")
         finally:
-            del check.faults[cause]
             for node in NODES:
                 site.shell(node, "nft delete table inet fault")
         check.status("Healthy")
@@ -328,8 +324,7 @@ def transport(check: Checker) -> None:
             # Without a no-overlay network, `status` does not report Healthy.
             is_unprobed = name == "geneve" and not check.population.has_evpn
             state = ("Unknown", geneve_cause) if is_unprobed else ()
-            with _narrow_tunnels(check) if path == "tunnel" else nullcontext():
-                check.converges(f"the change to {name}", *state)
+            check.converges(f"the change to {name}", *state)
 
 
 def reboot(check: Checker) -> None:

@@ -3,7 +3,6 @@
 from collections.abc import Callable
 
 from .oracle import DROP, PASS, Prediction
-from .population import NODES
 from .probe import LARGE
 from .site import Site
 from .world import DEFAULT, EVPN, LAYER2, NO_OVERLAY, TENANT, World
@@ -25,33 +24,6 @@ def is_host_isolation(world: World, item: Prediction) -> bool:
     return is_remote and world.networks[server.namespace or "default"].kind == NO_OVERLAY
 
 
-def _is_for_peer_node_port(world: World, item: Prediction) -> bool:
-    """A host's IPv4 fragments for a node port on another node's tunnel address. Hosts ignore the
-    errors of their tunnel peers."""
-    case = item.case
-    if not (is_fragmented(world, item) and world.ends[case.client].is_host) or case.family:
-        return False
-    return case.entry in [f"NodePort:{node}:primary" for node in NODES if node != case.client]
-
-
-def exceeds_narrow_tunnel(world: World, item: Prediction) -> bool:
-    """The other node forwards the fragments to a tunnel with a smaller MTU than the network's."""
-    if not _is_for_peer_node_port(world, item):
-        return False
-    server = world.ends[item.server]
-    if not server.namespace or world.networks[server.namespace].kind in TUNNELED:
-        return False
-    return item.case.entry != f"NodePort:{server.node}:primary"
-
-
-def _large_request(world: World, item: Prediction) -> bool:
-    """The other node's gateway router rejects fragments above a tunneled network's MTU."""
-    if not _is_for_peer_node_port(world, item):
-        return False
-    namespace = world.ends[item.server].namespace
-    return bool(namespace) and world.networks[namespace].kind in TUNNELED
-
-
 def _large_sctp(world: World, item: Prediction) -> bool:
     """From a host through a node port, or over IPv4 between a tunneled network and a host."""
     case, client = item.case, world.ends[item.case.client]
@@ -61,15 +33,6 @@ def _large_sctp(world: World, item: Prediction) -> bool:
         return case.entry.startswith("NodePort")
     is_tunneled = world.networks[client.namespace].kind in TUNNELED
     return is_tunneled and not case.family and world.ends[item.server].is_host
-
-
-def _large_reply(world: World, item: Prediction) -> bool:
-    """UDP over IPv4, from another node's host to a tunneled network."""
-    client = world.ends[item.case.client]
-    if not (is_fragmented(world, item) and client.namespace) or item.case.family:
-        return False
-    server, is_tunneled = world.ends[item.server], world.networks[client.namespace].kind in TUNNELED
-    return is_tunneled and server.is_host and server.node != client.node
 
 
 def _local_on_second_address(world: World, item: Prediction) -> bool:
@@ -90,8 +53,6 @@ def faults(site: Site) -> dict[str, Fault]:
     else:
         found["the userspace datapath does not reassemble fragments"] = is_fragmented
     if site.is_kernel and site.is_shared and not site.is_adopted:
-        found["a host ignores the MTU that a gateway router reports"] = _large_reply
-        found["a host's fragments for a node port exceed the network's MTU"] = _large_request
         found["a user-defined network loses the client off the bridge"] = _local_on_second_address
     if site.is_adopted and site.is_shared:
         found["OVN-Kubernetes' shared gateway ignores the host's routes"] = _second_address

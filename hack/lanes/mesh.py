@@ -61,7 +61,8 @@ def mesh(check: Checker) -> None:
     addresses = check.world.ends[POD].addresses["primary"]
     try:
         _imitate(site, addresses)
-        reaches("without a policy, the probe addresses pass from everywhere", SOURCES, SOURCES)
+        # The IPv4 address is in the masquerade subnet, which no other machine may use.
+        reaches("without a policy, the probe addresses pass", SOURCES, SOURCES[1:])
         site.apply([document(NETWORK_POLICY, "mesh/deny", spec={"podSelector": {}})])
         reaches("a policy blocks them", (), ())
         site.configure(f"\n[pod-network]\nprobe-sources = {', '.join(SOURCES)}\n")
@@ -69,7 +70,9 @@ def mesh(check: Checker) -> None:
         reaches("with probe-sources, only the node's probes pass", SOURCES, ())
         with site.agent_frozen(NODE):
             site.shell(NODE, "nft delete table inet noverlay-mesh")
-            _expect(site, "without the table", (), ())
+            # The node's own probes may pass, because a locked eth0 needs the same mark.
+            seen, _ = _arrivals(site, "outside", "UDP", SILENCE)
+            host.require(not seen, f"without the table, the external machine arrived as {seen}")
         reaches("the node-agent restores its table", SOURCES, ())
     finally:
         site.shell(NODE, "nft delete table inet istio")

@@ -139,6 +139,7 @@ impl World {
             let outcome = self.plan_adopted(&snapshot, overlays.unwrap_or_default());
             let mut outcome = outcome.unwrap_or_else(|| self.plan_built(&snapshot, &declared));
             memory.copy_host_routes(&snapshot, &mut outcome.plan.kernel);
+            memory.add_tunnel_routes(&snapshot, &mut outcome.plan);
             let again = outcome.again;
             let next = self.planned(&snapshot, schema, &declared, &mut told, outcome);
             let next = Arc::new(Planned { tunnels, ..next });

@@ -118,4 +118,18 @@ pub mod rule {
     pub const HOST_GUARD_EXEMPT: u32 = 1998;
     /// Discards the others.
     pub const HOST_GUARD: u32 = 1999;
+    /// Gives VXLAN its own route to the nodes' segment, just before the main table.
+    pub const VXLAN: u32 = 32_764;
+    /// The same for Geneve and WireGuard.
+    pub const GENEVE: u32 = 32_765;
+
+    /// The first and last UDP destination port that the rules of this preference match, in addition to their selector.
+    #[must_use]
+    pub fn udp_ports(preference: u32) -> Option<(u16, u16)> {
+        match preference {
+            VXLAN => Some((crate::evpn::PORT, crate::evpn::PORT)),
+            GENEVE => Some((6081, 6083)),
+            _ => None,
+        }
+    }
 }

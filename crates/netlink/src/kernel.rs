@@ -10,7 +10,7 @@ use model::kernel::{
     Entries, KernelEntry, KernelKey, LAST_METRIC, LinkFact, MAIN_METRIC, POD_RULE_PREFERENCE,
     POD_RULE_TABLE, PROTOCOL, RouteTarget, SERVICE_RULE_PREFERENCE, VRF_ALIAS, VRF_RULE_PREFERENCE,
 };
-use model::numbers::rule::{HOST_GUARD, HOST_GUARD_EXEMPT};
+use model::numbers::rule::{GENEVE, HOST_GUARD, HOST_GUARD_EXEMPT, VXLAN};
 use model::route::{MAIN_TABLE, TableId};
 
 use crate::dump::{self, DumpError};
@@ -167,6 +167,8 @@ impl Held {
             SERVICE_RULE_PREFERENCE,
             HOST_GUARD_EXEMPT,
             HOST_GUARD,
+            VXLAN,
+            GENEVE,
         ];
         let is_marked = by_protocol.contains(&preference) && found.protocol == PROTOCOL;
         if !to_pods && !is_marked {

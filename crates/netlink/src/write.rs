@@ -22,7 +22,7 @@ use netlink_packet_route::neighbour::NeighbourAttribute;
 use netlink_packet_route::route::{
     RouteAttribute, RouteMetric, RouteProtocol, RouteScope, RouteType,
 };
-use netlink_packet_route::rule::{RuleAction, RuleAttribute};
+use netlink_packet_route::rule::{RuleAction, RuleAttribute, RulePortRange};
 use rtnetlink::{Handle, LinkUnspec, LinkVrf, RouteMessageBuilder};
 
 use crate::dump::{self, DumpError};
@@ -451,6 +451,12 @@ impl Writer {
         if preference != POD_RULE_PREFERENCE {
             let protocol = RuleAttribute::Protocol(RouteProtocol::from(PROTOCOL));
             add.message_mut().attributes.push(protocol);
+        }
+        if let Some((start, end)) = model::numbers::rule::udp_ports(preference) {
+            add.message_mut().attributes.extend([
+                RuleAttribute::IpProtocol(netlink_packet_route::IpProtocol::Udp),
+                RuleAttribute::DestinationPortRange(RulePortRange { start, end }),
+            ]);
         }
         if local {
             add = add.input_interface("lo");

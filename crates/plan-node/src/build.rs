@@ -11,4 +11,5 @@ mod nft_syntax;
 pub mod north;
 pub mod selection;
 pub mod south;
+pub(crate) mod tunnel_routes;
 mod untracked;

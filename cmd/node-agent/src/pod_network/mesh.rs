@@ -1,5 +1,5 @@
 //! Marks the kubelet's probes after a service mesh has given them its own source address.
-//! Invariant: policies admit that address only with the mark, so they refuse it while these rules are missing.
+//! Invariant: policies admit that address only with the mark, which only the host's own packets can have.
 
 use std::net::IpAddr;
 

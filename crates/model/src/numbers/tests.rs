@@ -37,7 +37,7 @@ fn tables() -> [(&'static str, Vec<Use>); 6] {
         rule::EGRESS_DEVICE, rule::EGRESS_MARK, kernel::SERVICE_RULE_PREFERENCE, kernel::POD_RULE_PREFERENCE,
         rule::ENCRYPT_ISOLATED, rule::ENCRYPT_LOOSE, rule::ENCRYPT_VRF, rule::ENCRYPTED_INPUT, rule::ENCRYPTED_DROP, rule::ENCRYPT_HOST,
         rule::HOST_GUARD_EXEMPT, rule::HOST_GUARD, kernel::VRF_RULE_PREFERENCE, preference::MIGRATED,
-        preference::PODS, preference::HOST, preference::OWN, preference::TUNNEL,
+        preference::PODS, preference::HOST, preference::OWN, preference::TUNNEL, rule::VXLAN, rule::GENEVE,
     };
     [
         ("Packet marks", marks),

@@ -13,8 +13,9 @@
 //! ```
 //! Names: OVN-Kubernetes `go-controller/pkg/node/gateway_nftables.go`, `udn_isolation.go`.
 
+mod forged;
 mod invalid;
-mod tunnel_mtu;
+pub(crate) mod tunnel_mtu;
 mod vrf_input;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,6 +53,7 @@ pub fn plan(snapshot: &Snapshot) -> Ruleset {
             ruleset.extend(super::untracked::ruleset(*view));
         }
         ruleset.extend(invalid::plan(node, &views));
+        ruleset.extend(forged::plan(node, &views));
     }
     if views.iter().any(|view| !view.name().is_default()) {
         ruleset.extend(host_drop(node, &views));

@@ -54,6 +54,16 @@ impl Memory {
         }
     }
 
+    /// Adds the tunnels' own route to the nodes' segment, if the node has tunnels.
+    pub fn add_tunnel_routes(&self, snapshot: &Snapshot, plan: &mut crate::Plan) {
+        let Some((node, links)) = snapshot.node.as_ref().zip(self.links.as_ref()) else {
+            return;
+        };
+        let networks = Vec::from_iter(snapshot.here().map(|(_, view)| view.share.network.clone()));
+        let internal = [self.internal_ranges(&networks), node.service_cidrs.clone()].concat();
+        crate::build::tunnel_routes::add(node, (links, &self.host_routes), &internal, plan);
+    }
+
     /// The ranges of pods and of OVN's own links that the main table knows.
     pub(super) fn internal_ranges(&self, networks: &[Network]) -> Vec<Prefix> {
         let mut ranges = self.config.masquerade_subnets.clone();

@@ -7,7 +7,8 @@ use model::node::addresses::MANAGEMENT;
 use model::ovs::Flow;
 
 use super::{
-    BridgeInput, BridgeNetwork, ZONE, commit, ingress, mark, output, services, translate, words,
+    BridgeInput, BridgeNetwork, ServiceInput, ZONE, commit, ingress, mark, output, services,
+    translate, words,
 };
 use crate::datapath::Exit;
 
@@ -49,18 +50,40 @@ pub fn full(input: &BridgeInput) -> Vec<Flow> {
     flows.extend(services::flows(input));
     flows.extend(ingress::flows(input));
     for services in input.services.iter().filter(|s| s.load_balancers) {
-        let (ip, source, _) = words(Family::of(services.host));
-        let forged = format!("{ip},in_port={uplink},{source}={}", services.host);
-        flows.extend([
-            // NetworkPolicies trust this source.
-            Flow::new(0, 700, forged, "drop"),
-            // Devices on top of the bridge, such as macvlan, have their own MAC addresses.
-            Flow::new(0, 1, format!("in_port={uplink}"), "LOCAL"),
-        ]);
+        flows.extend(forged(input, services));
+        // Devices on top of the bridge, such as macvlan, have their own MAC addresses.
+        flows.push(Flow::new(0, 1, format!("in_port={uplink}"), "LOCAL"));
     }
     flows.sort();
     flows.dedup();
     flows
+}
+
+/// Drops the sources that NetworkPolicies take for the node, and those that the host would masquerade to such a source.
+fn forged(input: &BridgeInput, services: &ServiceInput) -> Vec<Flow> {
+    let (uplink, family) = (input.uplink, Family::of(services.host));
+    let (ip, source, _) = words(family);
+    let default = input.networks.iter().filter(|n| n.network_id == 0);
+    let subnets = default.flat_map(|network| &network.pod_subnets);
+    let management = subnets.filter(|subnet| subnet.family() == family);
+    let management = management.filter_map(|subnet| subnet.nth(MANAGEMENT));
+    let addresses = [services.host, services.ovn].into_iter().chain(management);
+    let addresses = addresses.map(|own| (700, format!("{ip},in_port={uplink},{source}={own}")));
+    // A router with a link-local address must still be able to send ICMP errors.
+    let protocols = match family {
+        Family::V4 => ["tcp", "udp", "sctp"],
+        Family::V6 => ["tcp6", "udp6", "sctp6"],
+    };
+    let (subnet, is_local) = (services.masquerade, input.exit().is_host());
+    let subnet = (protocols.into_iter().filter(|_| is_local)).map(|protocol| {
+        (
+            699,
+            format!("{protocol},in_port={uplink},{source}={subnet}"),
+        )
+    });
+    (addresses.chain(subnet))
+        .map(|(priority, matches)| Flow::new(0, priority, matches, "drop"))
+        .collect()
 }
 
 /// Tunnels of the host, without conntrack.

@@ -3,6 +3,10 @@
 //! A node answers "fragmentation needed" if a packet for its node port, or a reply to one of its pods, does not fit a tunneled
 //! network. The sender's kernel would apply that MTU to all traffic for the node, and drop full-size Geneve packets for ten
 //! minutes. Errors from routers still count.
+//!
+//! These rules skip the nodes in [`segment_set`], because the tunnels have their own route to them (`tunnel_routes`).
+
+use std::collections::BTreeSet;
 
 use model::address::{Family, Prefix};
 use model::nft::{AddressSet, Chain, Hook, Ruleset};
@@ -16,6 +20,11 @@ const CHAIN: &str = "noverlay-tunnel-mtu";
 /// The TCP segment that fits IPv6's minimum MTU, and in practice every IPv4 path.
 const SAFE_SEGMENT: u32 = 1220;
 
+/// The set of the directly connected subnets to which the tunnels have their own route.
+pub(crate) fn segment_set(family: Family) -> String {
+    format!("noverlay-tunnel-segments-{}", family.version())
+}
+
 fn applies(node: &NodeView, views: &[NetworkView<'_>]) -> bool {
     node.has_load_balancers() && views.iter().any(NetworkView::has_tunnels)
 }
@@ -28,8 +37,9 @@ pub(super) fn limit_relayed_segments(node: &NodeView, views: &[NetworkView<'_>])
     let rule = |family: Family| {
         let (ip, v) = (nft_family(family), family.version());
         let router = node.reserved(Reserved::Ovn, family)?.ip;
+        let segments = segment_set(family);
         Some(format!(
-            "{ip} saddr {router} {ip} daddr @noverlay-tunnel-peers-{v} tcp flags syn tcp option maxseg size set {SAFE_SEGMENT}"
+            "{ip} saddr {router} {ip} daddr @noverlay-tunnel-peers-{v} {ip} daddr != @{segments} tcp flags syn tcp option maxseg size set {SAFE_SEGMENT}"
         ))
     };
     families.filter_map(rule).collect()
@@ -57,6 +67,11 @@ pub(super) fn plan(node: &NodeView, views: &[NetworkView<'_>]) -> Ruleset {
             Family::V4 => ("icmp mtu != 0", 40, 136),
             Family::V6 => ("icmpv6 type packet-too-big", 60, 112),
         };
+        let (segments, elements) = (segment_set(family), BTreeSet::new());
+        rules.push(format!("{ip} saddr @{segments} accept"));
+        ruleset
+            .sets
+            .insert(segments, AddressSet { family, elements });
         // The host's replies to another node's pods. Their TCP segments already fit, so such an error is a relayed one.
         rules.push(format!(
             "{ip} saddr @{set} {too_big} ct original {ip} saddr @{set} @th,{offset},8 != 0x6 drop"
