@@ -13,7 +13,7 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use self::network_list::PLUGIN;
+use self::network_list::{PLUGIN, Portmap};
 use crate::children::{TICK, Termination};
 use crate::{host_ports, system};
 
@@ -34,6 +34,9 @@ pub(crate) struct Options {
     /// The container runtime's network configuration directory.
     #[arg(long, default_value = "/etc/cni/net.d")]
     conf_dir: PathBuf,
+    /// Write the network configuration to the subdirectory `noverlay`, where only Multus finds it.
+    #[arg(long)]
+    for_multus: bool,
     /// The container runtime's cache of CNI results.
     #[arg(long, default_value = "/host/var/lib/cni/results")]
     results_dir: PathBuf,
@@ -49,6 +52,11 @@ pub(crate) fn install(options: &Options) -> Result<()> {
         options.config.display()
     );
     let hosts = settings.hosts;
+    ensure!(
+        !(options.for_multus && hosts.migrate),
+        "{}: [pod-network] migrate is true; --for-multus needs false, so finish the migration first",
+        options.config.display()
+    );
     if let Err(error) = results::remove_damaged(&options.results_dir, std::time::SystemTime::now())
     {
         system::log(&format!("warning: {error:#}"));
@@ -75,10 +83,13 @@ pub(crate) fn install(options: &Options) -> Result<()> {
         }
         std::thread::sleep(5 * TICK);
     }
+    let backend = portmap_backend();
     let keep = || {
         add_missing_programs(options)?;
         let portmap = options.bin_dir.join("portmap").symlink_metadata().is_ok();
-        network_list::keep(&options.conf_dir, socket, portmap, hosts.migrate)
+        let portmap = if portmap { backend } else { Portmap::Missing };
+        let conf_dir = network_list::relocate(&options.conf_dir, options.for_multus)?;
+        network_list::keep(&conf_dir, socket, portmap, hosts.migrate)
     };
     keep()?;
     while !termination.requested() {
@@ -93,6 +104,14 @@ pub(crate) fn install(options: &Options) -> Result<()> {
         reported = message;
     }
     Ok(())
+}
+
+fn portmap_backend() -> Portmap {
+    if netlink::filter::lacks_iptables_extensions() {
+        system::log("the kernel lacks the iptables extensions, so portmap will use nftables");
+        return Portmap::Nftables;
+    }
+    Portmap::Automatic
 }
 
 fn copy(source: &Path, target: &Path) -> Result<()> {

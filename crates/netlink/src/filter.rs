@@ -23,6 +23,35 @@ const TABLE: u16 = 1;
 /// The size of `struct nfgenmsg`.
 const HEADER: usize = 4;
 
+/// Whether the kernel certainly lacks the iptables extensions that the portmap plugin uses. It loads their modules if it can.
+#[must_use]
+pub fn lacks_iptables_extensions() -> bool {
+    ["comment", "multiport"].into_iter().any(lacks_match)
+}
+
+fn lacks_match(name: &str) -> bool {
+    use crate::conntrack::{encode, request};
+    /// `NFNL_MSG_COMPAT_GET` in `NFNL_SUBSYS_NFT_COMPAT`.
+    const GET: u16 = 0x0b00;
+    let payload = [
+        vec![message::AF_INET, 0, 0, 0],
+        encode(1, format!("{name}\0").as_bytes()),
+        // Any revision, and a match instead of a target.
+        encode(2, &[0; 4]),
+        encode(3, &[0; 4]),
+    ];
+    let answer = crate::dump::connect(NETLINK_NETFILTER).and_then(|socket| {
+        let flags = netlink_packet_core::NLM_F_ACK;
+        request(&socket, GET, flags, &payload.concat(), |_| {})
+    });
+    // The second error means that the kernel has no such subsystem.
+    let kinds = [
+        std::io::ErrorKind::NotFound,
+        std::io::ErrorKind::InvalidInput,
+    ];
+    answer.is_err_and(|error| kinds.contains(&error.kind()))
+}
+
 /// Counts the transactions that concern a table. One transaction can span several datagrams.
 #[derive(Debug, Default)]
 struct Commits {

@@ -449,3 +449,22 @@ fn the_overlay_cni_has_no_privileged_container_and_hides_the_kubelet_credentials
         }
     }
 }
+
+#[test]
+fn the_component_for_multus_adds_its_flag_to_the_installer() {
+    let Some(tools) = tools() else { return };
+    let api = ApiServer::start(tools);
+    let folder = tempfile::tempdir().unwrap();
+    let up = "../".repeat(folder.path().components().count() - 1);
+    for overlay in ["cni-routed", "cni"] {
+        let manifests = format!("{up}{}/manifests", top().display()).replace("//", "/");
+        let text = format!(
+            "resources: [{manifests}/overlays/{overlay}]\ncomponents: [{manifests}/components/multus]\n"
+        );
+        std::fs::write(folder.path().join("kustomization.yaml"), text).unwrap();
+        let text = api.output(&["kustomize", folder.path().to_str().unwrap()]);
+        let words = Vec::from_iter(text.split_whitespace()).join(" ");
+        let expected = "args: - --for-multus command: - node-setup - install-plugin";
+        assert!(words.contains(expected), "{overlay}");
+    }
+}
