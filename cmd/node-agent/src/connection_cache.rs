@@ -123,7 +123,8 @@ impl Supervisor {
     async fn follow(&mut self) -> anyhow::Result<()> {
         if self.devices().is_userspace {
             let message = "Open vSwitch uses the much slower userspace datapath; it needs the kernel module openvswitch".to_owned();
-            self.refuse(("UserspaceDatapath", message)).await;
+            self.refuse((api::reports::USERSPACE_DATAPATH, message))
+                .await;
             let is_kernel = |pods: &Option<Devices>| pods.as_ref().is_some_and(|p| !p.is_userspace);
             drop(self.pods.wait_for(is_kernel).await);
             return Ok(());

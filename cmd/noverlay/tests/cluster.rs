@@ -444,18 +444,27 @@ fn the_policies_of_other_pod_networks_fail_the_check_before_an_installation() {
     let Some(tools) = tools() else { return };
     let api = ApiServer::start(tools);
     let kubeconfig = api.kubeconfig("noverlay-view");
-    let check = || {
-        noverlay(
-            &[
-                "check",
-                "--pre",
-                "--kubeconfig",
-                kubeconfig.to_str().unwrap(),
-            ],
-            "",
-        )
-    };
-    assert!(!check().out.contains("foreign-policies"));
+    let config = tempfile::NamedTempFile::with_suffix(".conf").unwrap();
+    let text = "[ovn]\ntopology = build\n[pod-network]\ncni = true\n";
+    std::fs::write(config.path(), text).unwrap();
+    let [config, kubeconfig] = [config.path(), &kubeconfig].map(|path| path.to_str().unwrap());
+    let words = [
+        "check",
+        "--pre",
+        "--config",
+        config,
+        "--kubeconfig",
+        kubeconfig,
+    ];
+    let check = || noverlay(&words, "");
+    let before = check();
+    assert!(
+        before.out.contains("other-cni"),
+        "{}{}",
+        before.out,
+        before.err
+    );
+    assert!(!before.out.contains("foreign-policies"));
     for (group, version, kind, scope, named) in [
         (
             "crd.projectcalico.org",
@@ -488,7 +497,7 @@ fn the_policies_of_other_pod_networks_fail_the_check_before_an_installation() {
             .out
             .lines()
             .find(|line| line.contains("foreign-policies"))
-            .unwrap();
+            .unwrap_or_else(|| panic!("{}{}", ran.out, ran.err));
         assert!(
             line.contains("FAILED") && line.contains(&format!("{kind}.{group} {named}")),
             "{line}"

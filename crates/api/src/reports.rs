@@ -28,6 +28,8 @@ pub const POD_BYPASS: &str = "PodBypass";
 pub const FAST_PATH: &str = "FastPath";
 /// The NodeRoutes condition that says whether the connection cache is in use. False is not a fault.
 pub const CONNECTION_CACHE: &str = "ConnectionCache";
+/// Its reason if Open vSwitch runs without its kernel module.
+pub const USERSPACE_DATAPATH: &str = "UserspaceDatapath";
 /// The NodeRoutes condition of a node that takes part in encryption. If it is True, its reason is the node's step.
 pub const WIREGUARD: &str = "WireGuard";
 

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::node_routes::MODE_ADOPT;
+use api::reports::USERSPACE_DATAPATH;
 
 use super::escape;
 use super::table::{NODE_COLUMNS, add_row, applies, known, node_cells, table, trim_lines};
@@ -24,6 +25,7 @@ pub(super) fn render(view: &View<'_>, is_wide: bool, color: Color) -> String {
         view.encryption
             .map(|own| format!("encryption: {}\n", escape::cell(&own.message))),
     );
+    text.extend(userspace(&view.nodes));
     text.push_str(&findings(&view.verdict.findings, limit));
     let is_complete = is_wide || view.is_single;
     text.push_str(&nodes(&view.nodes, is_complete, color));
@@ -62,6 +64,27 @@ pub(super) fn render(view: &View<'_>, is_wide: bool, color: Color) -> String {
         text.push_str(&view.report.cluster_tables());
     }
     trim_lines(&text)
+}
+
+/// A node without the kernel module falls back to the userspace datapath by itself.
+fn userspace(nodes: &[NodeView<'_>]) -> Option<String> {
+    let is_userspace = |node: &&NodeView<'_>| {
+        (node.connection_cache.as_ref()).is_some_and(|cache| cache.reason == USERSPACE_DATAPATH)
+    };
+    let names = Vec::from_iter(
+        nodes
+            .iter()
+            .filter(is_userspace)
+            .map(|node| &node.line.name),
+    );
+    let first = escape::cell(names.first()?);
+    let others = match names.len() - 1 {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    Some(format!(
+        "datapath: slow on {first}{others}, where Open vSwitch runs in userspace; load the kernel module openvswitch and restart its pod\n"
+    ))
 }
 
 pub(super) fn verdict_line(verdict: &Verdict, color: Color) -> String {

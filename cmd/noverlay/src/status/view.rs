@@ -69,6 +69,8 @@ pub(super) struct NodeView<'a> {
 #[serde(rename_all = "camelCase")]
 pub(super) struct FastPathView<'a> {
     pub(super) in_use: bool,
+    #[serde(skip)]
+    pub(super) reason: &'a str,
     pub(super) message: &'a str,
 }
 
@@ -166,6 +168,7 @@ impl<'a> NodeView<'a> {
                 .filter(|_| !is_silent)
                 .map(|condition| FastPathView {
                     in_use: condition.status == "True",
+                    reason: &condition.reason,
                     message: &condition.message,
                 })
         };

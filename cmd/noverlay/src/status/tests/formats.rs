@@ -193,3 +193,13 @@ fn a_timeout_needs_wait_or_watch_and_a_duration() {
     assert!(parse("--timeout 2m").is_err());
     assert!(parse("--wait --timeout soon").is_err());
 }
+
+#[test]
+fn a_node_on_the_userspace_datapath_is_named() {
+    let mut cluster = Cluster::managed("build");
+    cluster.agent_fails("ConnectionCache", "HostFirewall");
+    assert!(!text(&cluster, "").contains("datapath:"));
+    let mut cluster = Cluster::managed("build");
+    cluster.agent_fails("ConnectionCache", "UserspaceDatapath");
+    assert!(text(&cluster, "").contains("\ndatapath: slow on n1, where"));
+}
