@@ -86,9 +86,9 @@ def calico_condition(_: Machines) -> None:
 
 
 def stopped_switch(machines: Machines) -> None:
-    """Without the kubelet, Open vSwitch stays down."""
+    """Without the kubelet and its supervisor, Open vSwitch stays down."""
     kubectl("label node n1 node.kubernetes.io/exclude-from-external-load-balancers-")
-    machines[1].shell("systemctl stop kubelet; kill -KILL $(pidof ovs-vswitchd)")
+    machines[1].shell("systemctl stop kubelet; kill -KILL $(ps -o ppid= -C ovs-vswitchd)")
     kubectl("wait node n2 --for=condition=NetworkUnavailable --timeout=1m")
     machines[1].shell("systemctl start kubelet")
     kubectl("wait node n2 --for=condition=NetworkUnavailable=False --timeout=5m")

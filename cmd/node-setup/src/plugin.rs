@@ -71,17 +71,8 @@ pub(crate) fn install(options: &Options) -> Result<()> {
             &options.node_ips,
         )))?;
     }
-    let mut reported = String::new();
-    while let Err(error) = status(&options.plugin, socket) {
-        let message = format!("waiting for the node-agent: {error:#}");
-        if message != reported {
-            system::log(&message);
-            reported = message;
-        }
-        if termination.requested() {
-            return Ok(());
-        }
-        std::thread::sleep(5 * TICK);
+    if !wait_for_agent(&options.plugin, socket, &mut termination) {
+        return Ok(());
     }
     let backend = portmap_backend();
     let keep = || {
@@ -92,6 +83,7 @@ pub(crate) fn install(options: &Options) -> Result<()> {
         network_list::keep(&conf_dir, socket, portmap, hosts.migrate)
     };
     keep()?;
+    let mut reported = String::new();
     while !termination.requested() {
         std::thread::sleep(10 * TICK);
         let message = keep()
@@ -106,8 +98,27 @@ pub(crate) fn install(options: &Options) -> Result<()> {
     Ok(())
 }
 
+/// Returns false if the installer must stop first.
+fn wait_for_agent(plugin: &Path, socket: &Path, termination: &mut Termination) -> bool {
+    let mut reported = String::new();
+    while let Err(error) = status(plugin, socket) {
+        let message = format!("waiting for the node-agent: {error:#}");
+        if message != reported {
+            system::log(&message);
+            reported = message;
+        }
+        if termination.requested() {
+            return false;
+        }
+        std::thread::sleep(5 * TICK);
+    }
+    true
+}
+
 fn portmap_backend() -> Portmap {
-    if netlink::filter::lacks_iptables_extensions() {
+    // iptables-legacy needs no nft_compat, through which the kernel is asked.
+    let has_legacy = Path::new("/proc/net/ip_tables_names").exists();
+    if !has_legacy && netlink::filter::lacks_iptables_extensions() {
         system::log("the kernel lacks the iptables extensions, so portmap will use nftables");
         return Portmap::Nftables;
     }

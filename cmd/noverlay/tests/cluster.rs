@@ -457,14 +457,8 @@ fn the_policies_of_other_pod_networks_fail_the_check_before_an_installation() {
         kubeconfig,
     ];
     let check = || noverlay(&words, "");
-    let before = check();
-    assert!(
-        before.out.contains("other-cni"),
-        "{}{}",
-        before.out,
-        before.err
-    );
-    assert!(!before.out.contains("foreign-policies"));
+    let before = check().out;
+    assert!(before.contains("other-cni") && !before.contains("foreign-policies"));
     for (group, version, kind, scope, named) in [
         (
             "crd.projectcalico.org",
