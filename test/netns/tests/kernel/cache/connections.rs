@@ -43,13 +43,17 @@ fn every_translation_keeps_its_checksums() {
                 node.disable_offloads();
             }
             for path in paths() {
-                let (tcp, udp) = (node.tcp(path), node.udp(path));
+                // UDP comes first, because its exact count would include TCP's delayed ACKs.
+                let udp = node.udp(path);
                 // The normal path sees each larger size once.
-                exchange(&tcp, 1, 1401);
                 echo(&udp, 1, 1401);
                 for size in [1, 64, 1401] {
-                    assert!(node.hits(|| exchange(&tcp, 20, size)) >= 40, "{path:?}");
                     assert_eq!(node.hits(|| echo(&udp, 20, size)), 40, "{path:?}");
+                }
+                let tcp = node.tcp(path);
+                exchange(&tcp, 1, 1401);
+                for size in [1, 64, 1401] {
+                    assert!(node.hits(|| exchange(&tcp, 20, size)) >= 40, "{path:?}");
                 }
             }
         }
