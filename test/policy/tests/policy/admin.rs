@@ -59,10 +59,9 @@ fn administrator_policies_apply_from_admission_and_fail_closed_without_tiers() {
     wait_for("readiness", || readiness.missing().is_empty());
     assert_eq!(component.transactions(), 0);
 
-    apply(
-        &fixture,
-        &json!([{"action": "Pass", "from": deny["from"]}, deny]),
-    );
+    // A Pass for all pods would also pass the unknown ones.
+    let sales = json!([{"namespaces": {"matchLabels": {"team": "sales"}}}]);
+    apply(&fixture, &json!([{"action": "Pass", "from": sales}, deny]));
     if fixture.list("ACL", "tier").is_empty() {
         wait_for("the fault", || {
             readiness
