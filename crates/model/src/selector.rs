@@ -2,6 +2,8 @@
 //! In: a selector and labels. Out: match or not. Invariant: an empty selector matches everything.
 //! Not here: field selectors.
 
+pub mod text;
+
 use std::collections::BTreeMap;
 
 /// Labels of an object.
