@@ -61,6 +61,8 @@ nav:
     - docs/peering.md
     - docs/routers.md
     - docs/racks.md
+    - docs/border-nodes.md
+    - docs/layer2-routes.md
     - docs/transport.md
     - docs/guides.md
     - docs/examples/routing/README.md

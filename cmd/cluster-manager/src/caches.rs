@@ -53,6 +53,7 @@ pub(crate) struct ExistingCondition {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Advertisement {
     pub(crate) spec: Result<intent::RouteAdvertisements, String>,
+    pub(crate) options: Result<model::originated::Options, String>,
     pub(crate) labels: BTreeMap<String, String>,
     pub(crate) conditions: Vec<ExistingCondition>,
     pub(crate) status: String,

@@ -35,10 +35,12 @@ mod host_rules;
 pub mod importing;
 pub mod kernel_events;
 mod keys;
+mod lazy_session;
 mod loops;
 pub mod metrics;
 mod network_in_force;
 pub mod networks;
+mod originated;
 pub mod paths;
 mod planned;
 mod pod_bypass;
@@ -205,6 +207,7 @@ fn start_components(
 ) -> anyhow::Result<()> {
     let guarded = fabric_guard::start(daemon, kube, sources, planned, world, leave)?;
     evpn::start(daemon, sources, planned, world.nodes.clone())?;
+    originated::start(daemon, sources, planned)?;
     let has_fast_path = fast_path::start(daemon, sources, planned);
     let clearance = encryption::start(daemon, kube, sources, planned, has_fast_path)?;
     host_checks::start(daemon, kube, sources, planned, world.nodes.clone())?;

@@ -13,14 +13,17 @@ use api::route_advertisements::RouteAdvertisements;
 use kube::ResourceExt;
 use kube::core::DynamicObject;
 use kube_edge::{Cache, Installed, untyped};
-use model::intent::{OverlayAdvertisement, PodAdvertisement};
+use model::intent::{OverlayAdvertisement, PodAdvertisement, TargetVrf};
 use model::network::{Advertised, Topology};
+use model::originated::Options;
 use model::selector::Labels;
 use model::transport::NetworkTransport;
 use model::{NetworkName, ObjectKey};
 use plan_node::beside::{Asked, Overlays, Wish};
 use plan_node::declared::{Objects, Said, Statement, read};
 use plan_node::{Declared, declare};
+
+use crate::originated::site::Requests;
 
 /// The watches, and what was declared when they were looked at last.
 #[derive(Debug)]
@@ -29,7 +32,7 @@ pub struct Networks {
     attachments: Cache<Option<(Statement, Option<NetworkTransport>)>>,
     /// As of the last call of [`Self::declared`].
     pub(crate) transports: plan_node::facts::Transports,
-    advertisements: Cache<(PodAdvertisement, Option<OverlayAdvertisement>)>,
+    advertisements: Cache<Advertisement>,
     /// Beside OVN-Kubernetes: what annotations of ClusterUserDefinedNetworks ask for.
     annotated: Option<Cache<Annotated>>,
     last: Declared,
@@ -38,6 +41,13 @@ pub struct Networks {
 
 /// A network, what the annotation of its object asks for, and the object's labels.
 type Annotated = (NetworkName, Option<Wish>, Labels);
+
+/// What a RouteAdvertisements says of pods, and what its annotations ask for in adopt mode and in build mode.
+type Advertisement = (
+    PodAdvertisement,
+    Option<OverlayAdvertisement>,
+    Result<Options, String>,
+);
 
 /// What tells whether anything changed: of both kinds, whether it is known, and the revision.
 type Seen = [(bool, u64); 2];
@@ -95,7 +105,8 @@ impl Networks {
                 None,
                 |object: &DynamicObject| {
                     let overlay = api::read_overlay_advertisement(object);
-                    (api::read_pod_advertisement(object), overlay)
+                    let options = Options::of(object.annotations());
+                    (api::read_pod_advertisement(object), overlay, options)
                 },
                 move |_| of_advertisements(),
             ),
@@ -158,6 +169,36 @@ impl Networks {
                     .collect()
             })
         })
+    }
+
+    /// The annotations of the RouteAdvertisements that serve each network, or `None` until both kinds are listed.
+    pub(crate) fn originated(&self) -> Option<Requests> {
+        self.seen
+            .filter(|seen| seen.iter().all(|(is_listed, _)| *is_listed))?;
+        let mut requests = Requests::new();
+        let annotated: Vec<_> = self.advertisements.with(|all| {
+            let all = all.iter().map(|(key, entry)| (&key.name, &entry.value));
+            all.filter(|(_, (pods, _, own))| pods.pod_network && *own != Ok(Options::default()))
+                .map(|(name, (pods, _, options))| {
+                    // The cluster-manager refuses the annotation with another VRF.
+                    let is_usable = |own: &Options| {
+                        own.border_nodes.is_none() || pods.target_vrf == TargetVrf::Default
+                    };
+                    (name.clone(), options.clone().ok().filter(is_usable))
+                })
+                .collect()
+        });
+        for (name, options) in annotated {
+            self.attachments.with(|all| {
+                for (statement, _) in all.values().filter_map(|entry| entry.value.as_ref()) {
+                    if statement.advertisements.contains(&name) {
+                        let own = requests.entry(statement.network.clone()).or_default();
+                        own.insert(name.clone(), options.clone());
+                    }
+                }
+            });
+        }
+        Some(requests)
     }
 
     /// What is declared now.

@@ -87,6 +87,8 @@ pub(crate) struct Planned {
     pub(crate) host: Option<Arc<crate::host_needs::HostNeeds>>,
     /// The input of the EVPN component.
     pub(crate) evpn: Option<Arc<plan_node::evpn::Site>>,
+    /// The input of the routes that FRR redistributes.
+    pub(crate) originated: Option<Arc<crate::originated::site::Site>>,
     /// The input of the encryption component.
     pub(crate) encryption: Option<Arc<plan_node::encryption::Site>>,
     /// Build mode: the input of the tunnel probes.

@@ -65,7 +65,8 @@ impl ServiceFacts {
                 || netlink::dump::bgp_and_foreign_routes(MAIN_TABLE, &Family::ALL.map(Prefix::all));
             match tokio::task::spawn_blocking(dump).await {
                 Ok(Ok((learned, mut routes))) => {
-                    let wide = routes.iter().filter(|found| found.protocol != PROTOCOL);
+                    let own = [PROTOCOL, model::originated::PROTOCOL];
+                    let wide = routes.iter().filter(|found| !own.contains(&found.protocol));
                     let wide = wide.map(|found| found.route.prefix);
                     let wide = Vec::from_iter(
                         wide.filter(|p| !p.is_default() && *p != Prefix::host(p.network())),

@@ -329,6 +329,7 @@ impl World {
         Planned {
             has_address_reuse: self.has_address_reuse(snapshot),
             fast_path: self.fast_path(snapshot, &plan, encryption.as_deref()),
+            originated: self.originated(snapshot, encryption.as_deref()),
             encryption,
             underlay: service_facts::underlay(snapshot, &plan, &self.nodes).map(Arc::new),
             tunnel_probes: self.tunnel_probes(snapshot, &unbuilt),

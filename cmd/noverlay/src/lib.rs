@@ -18,6 +18,7 @@ mod kinds;
 mod output;
 mod pages;
 mod plan;
+mod raw_filters;
 mod router_config;
 mod secrets;
 mod snapshot;

@@ -18,6 +18,7 @@ mod external;
 mod fabric;
 mod flow;
 mod frontend;
+mod inbound;
 mod network;
 mod outcome;
 mod pacing;

@@ -28,6 +28,7 @@ pub mod network;
 pub mod nft;
 pub mod node;
 pub mod numbers;
+pub mod originated;
 pub mod ovnk;
 pub mod ovs;
 pub mod path;

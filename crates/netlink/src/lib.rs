@@ -17,6 +17,7 @@ mod kernel;
 pub mod loopback;
 mod message;
 pub mod neighbor;
+pub mod originated;
 pub mod packet_log;
 mod pod_links;
 pub mod probe;

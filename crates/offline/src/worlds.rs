@@ -89,8 +89,12 @@ pub(crate) fn remembering(settings: &Settings, objects: &Objects, memory: &Memor
         world.nodes.insert(node.name.clone(), node);
     }
     for object in objects.all(RA) {
-        let ra = typed::<RouteAdvertisements>(object)
-            .and_then(|typed| intent::RouteAdvertisements::try_from(&typed));
+        let typed = typed::<RouteAdvertisements>(object);
+        if let Some(annotations) = typed.iter().find_map(|ra| ra.metadata.annotations.as_ref()) {
+            let options = model::originated::Options::of(annotations);
+            world.options.insert(name_of(object), options);
+        }
+        let ra = typed.and_then(|typed| intent::RouteAdvertisements::try_from(&typed));
         world.ras.insert(name_of(object), ra);
     }
     for object in objects.all(FRR) {

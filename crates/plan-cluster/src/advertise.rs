@@ -25,6 +25,7 @@ mod members;
 mod message;
 mod neighbors;
 pub(crate) mod node_address;
+mod originated;
 mod raw;
 mod route_filter;
 mod select;
@@ -256,8 +257,9 @@ fn objects<'a>(
     }
     let mut left_out = std::mem::take(&mut selection.left_out);
     egress::name_left_out(world, ra, &facts.egress, &selection, &mut left_out);
+    let request = originated::Request::of(facts.cluster, ra, &selection, &mut left_out)?;
     selection.left_out = left_out;
-    let mut maker = Maker::new(world, facts, ra, selection);
+    let mut maker = Maker::new(facts, ra, selection, request);
     maker.find_sources()?;
     for node in nodes {
         maker.node(node);

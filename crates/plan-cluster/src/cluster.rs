@@ -5,6 +5,7 @@ use std::ops::{Deref, DerefMut};
 
 use model::NetworkName;
 use model::evpn::Evpn;
+use model::originated::Options;
 use model::transport::NetworkTransport;
 use model::user_network::ClusterUserDefinedNetwork;
 
@@ -19,6 +20,8 @@ pub struct Cluster {
     pub world: World,
     /// The VTEPs, and the nodes' addresses in them.
     pub vteps: Vteps,
+    /// The annotations of [`World::ras`], by name. An error names the invalid one.
+    pub options: BTreeMap<String, Result<Options, String>>,
     /// The transports that [`World::cudns`] cannot express, by the object's name.
     pub(crate) transports: BTreeMap<String, NetworkTransport>,
 }

@@ -386,7 +386,7 @@ fn nobody() -> LabelSelector {
 }
 
 /// The profile that the sessions name, in the same object: every object has to stand for itself.
-fn bfd_profiles(settings: &FabricSettings) -> Vec<BfdProfile> {
+pub(crate) fn bfd_profiles(settings: &FabricSettings) -> Vec<BfdProfile> {
     if !settings.resilient {
         return Vec::new();
     }
@@ -401,7 +401,11 @@ fn bfd_profiles(settings: &FabricSettings) -> Vec<BfdProfile> {
     }]
 }
 
-fn neighbor(ip: IpAddr, received: Vec<PrefixRange>, settings: &FabricSettings) -> Neighbor {
+pub(crate) fn neighbor(
+    ip: IpAddr,
+    received: Vec<PrefixRange>,
+    settings: &FabricSettings,
+) -> Neighbor {
     let mut session = Session::new(RemoteAs::Number(settings.asn));
     session
         .password_secret

@@ -121,6 +121,14 @@ pub struct Rounds {
 }
 
 impl Rounds {
+    /// The nodes that have answered, and are not lost.
+    #[must_use]
+    pub fn answering(&self) -> BTreeSet<NodeName> {
+        let peers = self.tunnels.peers.iter();
+        let peers = peers.filter(|(_, peer)| peer.phase == Phase::Answered && !peer.is_lost());
+        peers.map(|(node, _)| node.clone()).collect()
+    }
+
     /// Like [`Tunnels::advance`]. It returns the lost nodes once for each pass over all peers, which limits API writes.
     pub fn advance(
         &mut self,

@@ -85,6 +85,7 @@ pub(super) fn advertisement(object: &DynamicObject) -> Advertisement {
             Ok(typed) => intent::RouteAdvertisements::try_from(typed),
             Err(err) => Err(format!("the object cannot be read: {err}")),
         },
+        options: model::originated::Options::of(kube::ResourceExt::annotations(object)),
         labels: object.metadata.labels.clone().unwrap_or_default(),
         generation: object.metadata.generation.unwrap_or(0),
         status: status.status.unwrap_or_default(),

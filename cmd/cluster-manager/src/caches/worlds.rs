@@ -71,11 +71,12 @@ impl Caches {
                 .map(|e| (e.value.node.name.clone(), e.value.node.clone()))
                 .collect()
         });
-        world.ras = self.advertisements.with(|map| {
+        self.advertisements.with(|map| {
             generations.advertisements = planned(map, |ra| ra.generation);
-            map.iter()
-                .map(|(k, e)| (k.name.clone(), e.value.spec.clone()))
-                .collect()
+            for (ObjectKey { name, .. }, Entry { value, .. }) in map {
+                world.ras.insert(name.clone(), value.spec.clone());
+                world.options.insert(name.clone(), value.options.clone());
+            }
         });
         self.frr.with(|map| {
             for (key, entry) in map {

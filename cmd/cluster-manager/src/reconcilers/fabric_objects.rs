@@ -39,7 +39,11 @@ impl ClusterReconciler {
         self.clients.metrics.nodes_left_out.set(left_out);
         let subject = Key::Fabric;
         // Without the Secret, nodes load none of the sessions and report why.
-        let failure = password::ensure_secret(&self.clients.writer, plan.settings.as_ref()).await;
+        let mut options = world.options.values().flatten();
+        let has_borders = !world.beside && options.any(|own| own.border_nodes.is_some());
+        let of_borders = world.fabric.as_ref().filter(|_| has_borders);
+        let settings = plan.settings.as_ref().or(of_borders);
+        let failure = password::ensure_secret(&self.clients.writer, settings).await;
         let problems: Vec<_> = plan.problems.iter().chain(&failure).cloned().collect();
         let done = self.bases(&subject, plan.base.as_ref()).await;
         let jobs = self.managed_advertisements(&plan.advertisements);

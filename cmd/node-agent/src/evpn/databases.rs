@@ -1,66 +1,25 @@
 //! The OVSDB side of MAC-VRFs: their ports on the integration bridge, and the addresses of their local pods.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
+use agent_core::COMPONENT;
 use agent_core::rows::{self, Owned};
 use agent_core::transact::transact;
-use agent_core::{COMPONENT, ports};
 use anyhow::{Context, Result};
 use model::NetworkName;
 use model::evpn::Device;
 use model::ovs::INTEGRATION_BRIDGE;
 use netlink::evpn::Stations;
-use ovsdb::{
-    AccessError, Client, ClientConfig, Condition, Datum, MonitorTable, Replica, Row, Status,
-    Transaction,
-};
+use ovsdb::{AccessError, Condition, Datum, MonitorTable, Replica, Row, Transaction};
 use plan_node::evpn::Site;
 use prometheus::IntCounterVec;
-use tokio::sync::watch;
 
+use crate::lazy_session::Session;
 use crate::sources::Sources;
 
 const OWNER: (&str, &str) = (COMPONENT, "evpn");
-const SWITCH_PORT: &str = "Logical_Switch_Port";
 const PORT: &str = "Port";
 const INTERFACE: &str = "Interface";
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// A session that opens with its first use.
-struct Session {
-    config: ClientConfig,
-    open: Option<(Client, watch::Receiver<Status>)>,
-}
-
-impl Session {
-    fn new(base: ClientConfig, tables: Vec<MonitorTable>) -> Self {
-        Self {
-            config: ClientConfig { tables, ..base },
-            open: None,
-        }
-    }
-
-    async fn connect(&mut self) -> Client {
-        if let Some((client, _)) = &self.open {
-            return client.clone();
-        }
-        let client = Client::connect(self.config.clone());
-        let mut status = client.watch();
-        drop(
-            tokio::time::timeout(
-                CONNECT_TIMEOUT,
-                status.wait_for(|now| now.connection.is_synced()),
-            )
-            .await,
-        );
-        self.open.insert((client, status)).0.clone()
-    }
-
-    async fn changed(&mut self) -> Option<()> {
-        self.open.as_mut()?.1.changed().await.ok()
-    }
-}
 
 pub(super) struct Databases {
     north: Session,
@@ -71,20 +30,13 @@ pub(super) struct Databases {
 impl Databases {
     pub(super) fn new(sources: &Sources) -> Result<Self> {
         let marked = |pair| Condition::includes("external_ids", Datum::map([pair]));
-        let pods = vec![
-            MonitorTable::new(SWITCH_PORT, &["name", "addresses", "external_ids"])
-                .or(marked((COMPONENT, "pods"))),
-        ];
         let ports = vec![
             MonitorTable::new(PORT, &["name"]).or(marked(OWNER)),
             MonitorTable::new(INTERFACE, &["name", "mtu_request", "external_ids"])
                 .or(marked(OWNER)),
         ];
         Ok(Self {
-            north: Session::new(
-                crate::databases::north(&sources.settings, &sources.node)?,
-                pods,
-            ),
+            north: Session::of_pods(sources)?,
             switch: Session::new(crate::databases::switch(&sources.settings)?, ports),
             transactions: sources.metrics.transactions.clone(),
         })
@@ -104,7 +56,7 @@ impl Databases {
         if site.tenants.values().any(|tenant| tenant.segment.is_some()) {
             self.north.connect().await;
         } else {
-            self.north.open = None;
+            self.north.close();
         }
         let client = self.switch.connect().await;
         let transaction = client
@@ -119,28 +71,14 @@ impl Databases {
             )
             .await?;
         }
-        self.switch.open.take_if(|_| site.is_empty());
+        if site.is_empty() {
+            self.switch.close();
+        }
         Ok(())
     }
 
     pub(super) fn pods(&self, network: &NetworkName) -> Result<Stations> {
-        let read = |replica: &Replica| {
-            let mut stations = Stations::new();
-            for row in replica.table(SWITCH_PORT)?.values() {
-                if ports::primary(row)?.is_some_and(|(_, own)| own == *network) {
-                    for entry in row.get::<Vec<&str>>("addresses")? {
-                        let mut words = entry.split(' ');
-                        let mac = words.next().and_then(|word| word.parse().ok());
-                        stations.extend(mac.map(|mac| (mac, words.flat_map(str::parse).collect())));
-                    }
-                }
-            }
-            Ok(stations)
-        };
-        let session = self.north.open.as_ref();
-        session
-            .and_then(|(client, _)| client.with_replica(read))
-            .context("the Northbound database is not connected")?
+        self.north.pods(network)
     }
 }
 

@@ -25,6 +25,8 @@ pub(crate) struct Results {
     pub(crate) networks: BTreeMap<NetworkName, NetworkResults>,
     /// Build mode: the results of the Geneve networks' tunnel probes.
     pub(crate) tunnels: Option<api::reports::tunnels::Report>,
+    /// The nodes that answer those probes, once that is known.
+    pub(crate) tunnel_answers: Option<Arc<BTreeSet<NodeName>>>,
 }
 
 impl Results {

@@ -71,7 +71,11 @@ impl Task {
             };
             session = match Session::follow(session, Arc::clone(&plan)).await {
                 Ok(mut session) => {
-                    match session.round() {
+                    let round = session.round();
+                    if matches!(round, Round::RouterSilent | Round::Lost(_)) {
+                        self.publish_answers(session.rounds.answering());
+                    }
+                    match round {
                         Round::RouterSilent => unable("this node's router does not answer"),
                         Round::NoPeers => self.publish(None),
                         Round::Lost(lost) => {
@@ -88,6 +92,14 @@ impl Task {
                 }
             };
             tokio::time::sleep(interval.clamp(SHORTEST_ROUND, LONGEST_ROUND)).await;
+        }
+    }
+
+    fn publish_answers(&self, nodes: BTreeSet<model::NodeName>) {
+        let nodes = Some(Arc::new(nodes));
+        if self.results.borrow().tunnel_answers != nodes {
+            self.results
+                .send_modify(|results| results.tunnel_answers = nodes);
         }
     }
 

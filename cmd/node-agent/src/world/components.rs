@@ -11,6 +11,7 @@ use settings::Encryption;
 
 use super::World;
 use crate::fast_path::scope::Scope;
+use crate::originated::site::Site;
 
 impl World {
     pub(super) fn has_address_reuse(&self, snapshot: &Snapshot) -> bool {
@@ -67,6 +68,26 @@ impl World {
             .node_port_range
             .unwrap_or((30_000, 32_767));
         Some(Arc::new(site))
+    }
+
+    pub(super) fn originated(
+        &self,
+        snapshot: &Snapshot,
+        encryption: Option<&encryption::Site>,
+    ) -> Option<Arc<Site>> {
+        if self.adopt.is_some() || snapshot.awaits_lists() || !self.nodes.ready() {
+            return None;
+        }
+        let requests = self.networks.originated()?;
+        let is_encrypted = encryption.is_some_and(encryption::Site::is_active);
+        let site = self.nodes.with(|all| {
+            let labels = |name: &model::NodeName| {
+                let entry = all.get(&model::ObjectKey::new("", name.as_str()))?;
+                Some(&entry.value.node.labels)
+            };
+            Site::of(snapshot, &requests, labels, is_encrypted)
+        });
+        site.map(Arc::new)
     }
 
     /// The fast path would bypass encryption, so it waits until that is known to be off.

@@ -1,6 +1,6 @@
 //! Turns the nodes' FRR configurations into the router's view of each session.
 //! Invariant: a pod subnet stands for all node subnets of its network, so filters need no change when a node joins.
-//! Not here: neighbors and filters in raw configuration, apart from the generated EVPN lines.
+//! Not here: neighbors and filters in raw configuration, apart from the generated EVPN lines and `raw_filters`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,12 +12,14 @@ use frr::{NeighborConfig, NodeConfig, RouterConfig};
 use model::address::ClusterSubnet;
 use model::frr::{PrefixRange, RemoteAs};
 use model::node::Node;
+use model::originated::MAX_POD_ROUTES;
 use model::{Family, Prefix};
-use plan_cluster::Cluster;
 use plan_cluster::ranges::Ranges;
+use plan_cluster::{Cluster, GENERATED_PREFIX};
 
 use crate::conf::documents::Documents;
 use crate::conf::render::{Asked, forecast};
+use crate::raw_filters;
 
 const SMALLEST_LIMIT: usize = 100;
 
@@ -114,6 +116,8 @@ pub(super) struct Peering {
     pub(super) instance_as: u32,
     pub(super) options: Options,
     advertised: BTreeSet<Range>,
+    /// The ranges of a border node, and the host routes of Layer 2 pods. No node needs them back.
+    redistributed: BTreeSet<Range>,
     received: BTreeSet<Range>,
     pub(super) receives_all: bool,
     /// What any node advertises in the same VRF.
@@ -163,13 +167,14 @@ pub(super) struct Filters {
     pub(super) send: BTreeSet<Range>,
     /// Prefixes per neighbor and IP family.
     pub(super) limit: usize,
+    pub(super) has_pod_routes: bool,
 }
 
 impl Filters {
     pub(super) fn of(peerings: &[Peering]) -> Self {
         let (mut accept, mut send) = (BTreeSet::new(), BTreeSet::new());
         for one in peerings {
-            accept.extend(&one.advertised);
+            accept.extend(one.advertised.iter().chain(&one.redistributed));
             let is_usable = |range: &&Range| one.options.families.contains(&range.prefix.family());
             // A single address can also move to another router's nodes.
             let addresses = one
@@ -185,8 +190,15 @@ impl Filters {
                 .filter(|_| one.receives_all);
             send.extend(one.received.iter().chain(all).filter(is_usable));
         }
+        let redistributed = BTreeSet::from_iter(peerings.iter().flat_map(|one| &one.redistributed));
+        let segments = Family::ALL.map(|family| {
+            let all = redistributed.iter().filter(|r| r.prefix.family() == family);
+            all.filter(|r| r.lengths.0 > r.prefix.bits()).count()
+        });
+        let pod_routes = MAX_POD_ROUTES * segments.into_iter().max().unwrap_or_default();
         Self {
-            limit: (2 * accept.len()).max(SMALLEST_LIMIT),
+            limit: (2 * accept.len()).max(SMALLEST_LIMIT) + pod_routes,
+            has_pod_routes: pod_routes > 0,
             accept,
             send,
         }
@@ -338,6 +350,7 @@ fn peering(
             .iter()
             .map(|prefix| Range::advertised(*prefix, pods))
             .collect(),
+        redistributed: redistributed(config, &neighbor.id(&router.vrf)),
         received: neighbor
             .receive
             .prefixes
@@ -347,6 +360,29 @@ fn peering(
         receives_all: neighbor.receive.all,
         in_vrf: Rc::default(),
     }
+}
+
+/// Only generated objects count, because a node reports its own bootstrap file.
+fn redistributed(config: &NodeConfig, stem: &str) -> BTreeSet<Range> {
+    let generated = config.raw.iter();
+    let generated = generated.filter(|raw| raw.source.name.starts_with(GENERATED_PREFIX));
+    let entries = generated.flat_map(|raw| raw_filters::allowed(&raw.config));
+    let range = |entry: raw_filters::Allowed<'_>| {
+        let (prefix, longest) = (entry.prefix, entry.prefix.family().host_len());
+        let length = if entry.is_per_address {
+            longest
+        } else {
+            prefix.bits()
+        };
+        Range {
+            prefix,
+            lengths: (length, length),
+        }
+    };
+    entries
+        .filter(|entry| entry.stem == stem)
+        .map(range)
+        .collect()
 }
 
 /// The node's address in a session, and whether the router is on another segment.

@@ -34,6 +34,12 @@ fn section(group: &[Peering]) -> Option<String> {
         "Prefix limit",
         &format!("{} per neighbor and family", filters.limit),
     );
+    if filters.has_pod_routes {
+        row(
+            "Host routes",
+            "prefer the lowest MED, also between different ASes",
+        );
+    }
     row("Send", &ranges(&filters.send));
     if !filters.send.is_empty() {
         row(

@@ -154,19 +154,36 @@ impl Context<'_> {
             address.is_none_or(|address| !nodes.contains(&address))
         };
         let mut configured = self.advertising(end, is_router);
-        if configured.has_failed() {
+        let routers = self.sessions(end, |session| session.peer.is_none());
+        let session = sessions::judge(end, &routers);
+        let border =
+            (configured.has_failed() || session.has_failed()).then(|| self.through_border(end));
+        if let Some(steps) = border.flatten() {
+            let mut all = vec![self.diagnosed_advertisement()];
+            all.extend(steps);
+            return if self.is_inbound {
+                all
+            } else {
+                self.for_replies(all)
+            };
+        } else if configured.has_failed() {
             configured.evidence += " to a router";
             let fix = "Peer with your routers, give them static routes, or enable outbound SNAT.";
             configured = configured.fix(fix).docs(Section::EXTERNAL);
         } else if end.subnets.is_empty() && self.network.evpn.is_none() {
-            configured = StepName::FrrConfiguration.unknown("the node has no subnet of its own");
+            let unknown = StepName::FrrConfiguration.unknown("the node has no subnet of its own");
+            configured = self.pod_route(end).unwrap_or(unknown);
         }
-        let routers = self.sessions(end, |session| session.peer.is_none());
-        let mut steps = vec![
-            self.diagnosed_advertisement(),
-            configured,
-            sessions::judge(end, &routers),
-        ];
+        let mut steps = self.for_replies(vec![self.diagnosed_advertisement(), configured, session]);
+        if let Some(fault) = self.evpn_fault(end) {
+            steps.retain(|step| step.step != fault.step);
+            steps.push(fault);
+        }
+        steps
+    }
+
+    /// With outbound SNAT, replies need no route to the pod.
+    fn for_replies(&self, mut steps: Vec<Step>) -> Vec<Step> {
         for step in steps.iter_mut().filter(|s| s.state != StepState::Passed) {
             *step = match self.network.outbound_snat {
                 Some(false) => continue,
@@ -179,10 +196,6 @@ impl Context<'_> {
                     step.evidence
                 )),
             };
-        }
-        if let Some(fault) = self.evpn_fault(end) {
-            steps.retain(|step| step.step != fault.step);
-            steps.push(fault);
         }
         steps
     }

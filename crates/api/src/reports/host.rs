@@ -33,6 +33,10 @@ pub const SWITCH: Check = ("SwitchRunning", Cause::SwitchStopped);
 pub const MACS: Check = ("PodMacsCurrent", Cause::PodMacChanged);
 /// During a migration, Calico or Cilium has policy objects of its own.
 pub const FOREIGN_POLICIES: Check = ("PoliciesCarriedOver", Cause::ForeignPolicies);
+/// A border node does not advertise a network's range.
+pub const BORDER: Check = ("BorderRangesAdvertised", Cause::BorderRangeWithdrawn);
+/// Some Layer 2 pods lack their host routes.
+pub const POD_ROUTES: Check = ("PodRoutesAdvertised", Cause::PodRoutesMissing);
 /// All faults.
 pub const ALL: &[Check] = &[
     PODS,
@@ -49,6 +53,8 @@ pub const ALL: &[Check] = &[
     SWITCH,
     MACS,
     FOREIGN_POLICIES,
+    BORDER,
+    POD_ROUTES,
 ];
 
 /// `[pod-network] migrate` is on. The message has the other plugin's files.

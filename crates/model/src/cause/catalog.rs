@@ -68,6 +68,7 @@ const PROBES: &str = "probes-give-no-result";
 const DIRECT: &str = "the-direct-path-is-not-used";
 const EVPN: &str = "an-evpn-network-does-not-work";
 const WIREGUARD: &str = "encrypted-traffic-does-not-pass";
+const INBOUND: &str = "external-hosts-cannot-reach-pods";
 const HOST: &str = "other-software-on-a-node-interferes";
 const DAEMON: &str = "a-daemon-is-not-ready";
 
@@ -351,6 +352,10 @@ catalog! {
         "Replace these objects with Kubernetes policies. Then delete them, or set [pod-network] drop-foreign-policies = true.";
     MigrationInProgress = "MigrationInProgress", NewPods, Network, PodNetwork, HOST,
         "Continue with docs/migrate-cni.md.";
+    BorderRangeWithdrawn = "BorderRangeWithdrawn", NewPods, Advertisement, Routing, INBOUND,
+        "Repair the node's path to the other nodes, or correct what the message names. It then advertises the range again.";
+    PodRoutesMissing = "PodRoutesMissing", NewPods, Advertisement, Routing, INBOUND,
+        "Move pods to other nodes, or correct what the message names. Until then, packets for these pods take a second hop.";
     ServiceRangeOverlap = "ServiceRangeOverlap", NewPods, Network, PodNetwork, "a-service-or-networkpolicy-does-not-work",
         "Drain the node, delete its Node and join it again, so that it gets another subnet. The pod range needs room outside the Service range.";
     TooManyNodePorts = "TooManyNodePorts", NewPods, Network, PodNetwork, "a-service-or-networkpolicy-does-not-work",
@@ -373,7 +378,7 @@ catalog! {
         "If noverlay is installed, check the node-agent's pods. Otherwise use noverlay check and noverlay why.";
     DirectPathFiltered = "DirectPathFiltered", Pair, Probe, Routing, DIRECT,
         "Let the underlay accept a second MAC address per node, or set [no-overlay] path = host.";
-    ExternalAccessDisabled = "ExternalAccessDisabled", Node, Network, Routing, "external-hosts-cannot-reach-pods",
+    ExternalAccessDisabled = "ExternalAccessDisabled", Node, Network, Routing, INBOUND,
         "Use a Service, or set [no-overlay] external-access = enabled. For a user-defined network, annotate it with noverlay.io/external-access=enabled.";
     ProbesNotPermitted = "ProbesNotPermitted", Node, Probe, Routing, PROBES,
         "Grant the node-agent NET_RAW.";

@@ -26,7 +26,7 @@ pub enum Scope {
     SomePeers,
     /// That between two nodes. Either one, or the underlay, may be at fault.
     Pair,
-    /// None: the routes work, but new pods do not start or a policy is invalid.
+    /// None between pods: the routes work, but for example new pods do not start or a policy is invalid.
     NewPods,
 }
 

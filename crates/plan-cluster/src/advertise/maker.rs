@@ -3,6 +3,7 @@
 //! Invariant: a node that cannot be read keeps what it has.
 //! Not here: what an object of a node says (`object`), conditions, conflicts.
 
+mod border;
 mod evpn;
 pub(super) mod evpn_family;
 mod object;
@@ -18,6 +19,7 @@ use model::user_network::{CUDN_PREFIX, NO_OVERLAY};
 use model::{Network, NetworkName, ObjectKey, Prefix, Problem};
 
 use super::draft::{Announced, Draft, Facts};
+use super::originated::Request;
 use super::select::{Selection, Served};
 use super::{Refusal, node_address, pending, wrong};
 use crate::GENERATED_PREFIX;
@@ -32,6 +34,7 @@ pub(super) struct Maker<'a, 'f> {
     facts: &'f Facts<'a>,
     ra: &'a RouteAdvertisements,
     selection: Selection<'a>,
+    request: Request<'a>,
     sources: Vec<&'a FrrConfiguration>,
     /// The fabric's template, where this is an RA of the fabric.
     template: Option<ObjectKey>,
@@ -50,11 +53,12 @@ pub(super) struct Maker<'a, 'f> {
 
 impl<'a, 'f> Maker<'a, 'f> {
     pub(super) fn new(
-        world: &'a World,
         facts: &'f Facts<'a>,
         ra: &'a RouteAdvertisements,
         mut selection: Selection<'a>,
+        request: Request<'a>,
     ) -> Self {
+        let world = &facts.cluster.world;
         let owned = facts.owned(&generated::label_value(&ra.name));
         let left_out = std::mem::take(&mut selection.left_out);
         let serves = selection.networks.keys().copied().cloned().collect();
@@ -66,6 +70,7 @@ impl<'a, 'f> Maker<'a, 'f> {
             facts,
             ra,
             selection,
+            request,
             sources: Vec::new(),
             template,
             any_unreadable: false,
@@ -171,7 +176,8 @@ impl<'a, 'f> Maker<'a, 'f> {
         }
         let announced = self.announced(node);
         if announced.is_empty() {
-            if self.ra.pod_network {
+            let mut networks = self.selection.networks.keys();
+            if self.ra.pod_network && !networks.all(|n| self.request.is_behind_border(node, n)) {
                 self.draft.keep_node(node);
             }
             return;
@@ -257,7 +263,7 @@ impl<'a, 'f> Maker<'a, 'f> {
                 self.draft.left_out.node(node, &unguarded(name));
                 // What it announced until now it announces no more.
                 out.entry(name).or_default();
-            } else if self.ra.pod_network {
+            } else if self.ra.pod_network && !self.request.is_behind_border(node, name) {
                 match self.pods(node, served.network) {
                     Ok(pods) => list.extend(pods),
                     Err(why) => {
@@ -398,6 +404,7 @@ impl<'a, 'f> Maker<'a, 'f> {
                 self.draft.left_out.source(&source.key, &why);
             }
         }
+        self.connect_borders();
         self.name_unrouted();
         self.draft.refusal = self.draft.refusal.take().or_else(|| self.refusal());
         self.draft

@@ -75,6 +75,7 @@ fn mk_planned(missing: Option<NotYet>, both: bool) -> Arc<Planned> {
         silent_nodes: std::collections::BTreeSet::new(),
         evpn: None,
         encryption: None,
+        originated: None,
         egress: None,
         host: None,
         fast_path: None,

@@ -9,7 +9,7 @@ use model::frr::FrrConfiguration;
 use model::intent::{NetworkSelector, RouteAdvertisements, TargetVrf};
 use model::node::Node;
 
-use super::{Draft, Facts, Maker, Selection, evpn};
+use super::{Draft, Facts, Maker, Request, Selection, evpn};
 use crate::fabric;
 use crate::generated::{self, DEFAULT_VRF, Generated, vrf_of};
 
@@ -32,7 +32,7 @@ pub(in crate::advertise) fn activate<'a>(
     {
         return;
     }
-    let mut maker = Maker::new(cluster, facts, ra, Selection::default());
+    let mut maker = Maker::new(facts, ra, Selection::default(), Request::default());
     if maker.find_sources().is_err() || !maker.is_for_evpn() {
         return;
     }

@@ -71,6 +71,7 @@ impl<'a> Maker<'a, '_> {
             );
             let leaking = leaking(source, auto, target, &networks, prefixes, neighbors);
             filters.push_str(&self.facts.isolation.text(&vrf, &leaking));
+            filters.push_str(&self.request.text(node, &networks, &router, &leaking));
             routers.extend(spelled_like(source, leaking));
         }
         if let Some(why) = without.filter(|_| routers.is_empty()) {
@@ -186,7 +187,10 @@ impl<'a> Maker<'a, '_> {
                 .ip()
                 .is_some_and(|ip| own.contains(&ip) || own.contains(&ip.to_canonical()))
         };
-        let received = self.received(networks);
+        // A border node has the other nodes' subnets from the fabric.
+        let mut direct = networks.to_vec();
+        direct.retain(|served| !self.request.has_range(node, &served.network.name));
+        let received = self.received(&direct);
         let mut neighbors = Vec::new();
         for neighbor in router.neighbors.iter().filter(|n| !is_self(n)) {
             if neighbor.session.dual_stack {
