@@ -92,6 +92,7 @@ def run(site: Site, arguments: argparse.Namespace) -> list[str]:
         "path-mtu": is_routed,
         "encryption": is_routed,
         "mesh": is_routed,
+        "inbound": has_evpn and isinstance(site, Lab),
         "dns-names": not site.is_adopted,
         "default-services": not site.is_adopted,
         "egress": not site.is_adopted,

@@ -20,6 +20,7 @@ from .encryption import encryption
 from .first_use import first_use
 from .flows import flows
 from .host_tools import host_tools
+from .inbound import inbound
 from .lab import Lab
 from .mesh import mesh
 from .oracle import PASS, SPEAKER_LABEL, Prediction
@@ -390,5 +391,6 @@ EVENTS: dict[str, Callable[[Checker], None]] = {
     "encryption": partial(
         encryption, [flush, _restart_daemons, _fallback_inside_wireguard], reboot
     ),
+    "inbound": inbound,
     "no-snat": no_snat,
 }

@@ -23,6 +23,8 @@ VERSIONS = {
     ADMIN: f"{POLICY}/v1alpha1",
     BASELINE: f"{POLICY}/v1alpha1",
     NETWORK_POLICY: "networking.k8s.io/v1",
+    "FRRConfiguration": "frrk8s.metallb.io/v1beta1",
+    "RouteAdvertisements": OVN,
     "EndpointSlice": "discovery.k8s.io/v1",
     "CustomResourceDefinition": "apiextensions.k8s.io/v1",
 } | dict.fromkeys((FIREWALL, "EgressIP", "UserDefinedNetwork", "ClusterUserDefinedNetwork"), OVN)
