@@ -70,7 +70,8 @@ def site_of(arguments: argparse.Namespace) -> Site:
 def run(site: Site, arguments: argparse.Namespace) -> list[str]:
     """Returns the steps that failed."""
     is_routed = site.is_kernel and not (site.is_shared or site.is_adopted)
-    has_evpn = is_routed and not arguments.from_release
+    # Only the default release predates EVPN.
+    has_evpn = is_routed and arguments.from_release != RELEASE
     population = Population(arguments.seed, site.is_kernel, site.is_adopted, has_evpn)
     if not arguments.reuse:
         site.release = arguments.from_release

@@ -39,17 +39,3 @@ def fast_path(check: Checker) -> None:
         for node in NODES:
             site.kill_agent(node)
         check.status("Healthy")
-
-
-def downgrade(check: Checker) -> None:
-    """Upgrades the release, and returns to it."""
-    site = check.site
-    host.require(site.release, "the step downgrade needs --from-release")
-    release = site.release
-    with check.streaming("an upgrade and a downgrade", is_external=True):
-        site.upgrade()
-        check.status("Healthy")
-        check.streams_are_cached()
-        site.downgrade(release)
-        check.status("Healthy")
-    check.packets("the downgrade", check.sample())

@@ -4,7 +4,8 @@ import shlex
 import sys
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 from ipaddress import ip_address, ip_network
 from itertools import cycle, islice, product
@@ -185,6 +186,32 @@ def _dns_works_without_the_agent(check: Checker, service: Pair) -> None:
         host.until("the missed answers", partial(_connect, check, WALLED, missed[:1], PASSES), 30)
     attempt = partial(_expect, check, WALLED, lookups, PASSES)
     host.until("the node-agent", attempt, check.patience)
+
+
+@contextmanager
+def in_use(check: Checker) -> Iterator[Callable[[str], None]]:
+    """Connections to an allowed name survive the block. Yields a check of the rules."""
+    service = _prepare(check)
+    check.status("Healthy")
+    look_up = partial(_expect, check, WALLED, _lookups(service, ALLOWED)[:2], PASSES)
+    is_denied = partial(_connect, check, WALLED, _at(UNRESOLVED), IS_DENIED)
+    host.until("the rules", is_denied, check.patience)
+    host.until("the first answers", look_up, check.patience)
+    lasting = _expect(check, WALLED, _lookups(service, "lasting-0.lane.example")[:2], PASSES)
+
+    def still_apply(event: str) -> None:
+        _connect(check, WALLED, lasting, PASSES)
+        is_denied()
+        host.until("new answers", look_up, check.patience)
+        host.say(f"ok: the addresses of earlier and new DNS answers pass after {event}")
+
+    streams = [("", address, ECHO_PORT, "TCP", SMALL, TIMEOUT) for address in look_up()]
+    check.site.call(check.world, "open_streams", {WALLED: streams})
+    try:
+        yield still_apply
+    finally:
+        ends = check.site.call(check.world, "close_streams", {WALLED: None})[WALLED]
+    host.require(ends == [PASSES] * len(streams), f"connections to a DNS name broke: {ends}")
 
 
 def dns_names(check: Checker) -> None:

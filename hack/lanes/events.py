@@ -12,10 +12,11 @@ from machinelab import host
 
 from . import evpn, known, policies
 from .checks import Checker
-from .connection_cache import downgrade, fast_path
+from .connection_cache import fast_path
 from .default_services import default_services
 from .deny_rounds import deny_rounds
 from .dns_names import dns_names
+from .downgrade import downgrade
 from .encryption import encryption
 from .first_use import first_use
 from .flows import flows

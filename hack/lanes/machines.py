@@ -42,6 +42,8 @@ class Machines(Site):
         self.overlay, self.segment = overlay, own | {"outside": (ROUTER, ROUTER_V6)}
         self.directory = f"manifests/overlays/{overlay}"
         self.is_shared = overlay == "cni"
+        # The additions to noverlay.conf, which an administrator keeps across an upgrade.
+        self.settings = ""
         super().__init__()
 
     def exists(self) -> bool:
@@ -108,6 +110,7 @@ class Machines(Site):
         self.kubectl(f"delete pod {name} -n {namespace} --grace-period=1")
 
     def configure(self, text: str) -> None:
+        self.settings += text
         self.shell("n1", f"cat >>{self.directory}/noverlay.conf", text)
         self._roll_out()
 
@@ -169,6 +172,7 @@ class Machines(Site):
     def replace(self) -> None:
         machines = machine.load()
         scenarios.upload_for_e2e(machines, self.overlay, self._release())
+        self.shell("n1", f"cat >>{self.directory}/noverlay.conf", self.settings)
         cluster.follow(machines, [x for x in cluster.quick_start() if x.startswith("ctr")], {})
         # The images may have the release's tags, so the pods need another reason to restart.
         stamp = 'echo "commonAnnotations: {lane: upgrade-$(date +%s)}"'

@@ -67,8 +67,8 @@ class Probe:
         self.log, self.watched = Path(f"{base}.log"), Path(f"{base}.json")
         self.file = self.log.open("a", buffering=1)
         self.tasks: set[asyncio.Task[Any]] = set()
-        self.streams: list[asyncio.Task[str]] = []
-        self.is_streaming = False
+        # Groups of long-lived connections, each with the event that ends it.
+        self.streams: list[tuple[asyncio.Event, list[asyncio.Task[str]]]] = []
         for protocol, port in product(KINDS, PORTS):
             # SCTP would offer all of a host's addresses to its peer, which NAT cannot translate.
             for address in self.addresses if protocol == "SCTP" else ("0.0.0.0", "::"):
@@ -183,11 +183,11 @@ class Probe:
             self.spawn(self.connect(request))
             await asyncio.sleep(WATCH_PACE if number >= len(requests) else 0.1)
 
-    async def keep_open(self, client: socket.socket) -> str:
+    async def keep_open(self, client: socket.socket, end: asyncio.Event) -> str:
         try:
             with client:
                 while True:
-                    is_last = not self.is_streaming
+                    is_last = end.is_set()
                     reply = await asyncio.wait_for(self.exchange(client, "", LARGE), 240)
                     if is_last or " " not in reply:
                         return reply
@@ -248,16 +248,19 @@ class Probe:
         return [line.split() for line in lines if line.startswith(prefix) and " " in line]
 
     async def open_streams(self, requests: list[Request]) -> None:
-        self.streams, self.is_streaming = [], True
+        end, tasks = asyncio.Event(), list[asyncio.Task[str]]()
+        self.streams.append((end, tasks))
         for _, address, port, _, _, timeout in requests:
             client = open_socket(address, *KINDS["TCP"])
             with suppress(OSError):
                 await asyncio.wait_for(self.loop.sock_connect(client, (address, port)), timeout)
-            self.streams.append(self.spawn(self.keep_open(client)))
+            tasks.append(self.spawn(self.keep_open(client, end)))
 
     async def close_streams(self, _: object) -> list[str]:
-        self.is_streaming = False
-        return await asyncio.gather(*self.streams)
+        """Ends the group that was opened last."""
+        end, tasks = self.streams.pop()
+        end.set()
+        return await asyncio.gather(*tasks)
 
     async def control(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
