@@ -28,33 +28,36 @@ not_in_nav: |
   /docs/decisions/0*
   /docs/reference/README.md
   /manifests/overlays/cni-routed/bootstrap/
+  /manifests/overlays/standalone/README.md
 nav:
 - Overview:
   - Quick start: README.md
+  - docs/how-it-works.md
   - docs/concepts.md
   - docs/limits.md
   - docs/compare.md
   - CHANGELOG.md
   - Results:
     - docs/measurements.md
-    - docs/outages.md
     - docs/scale.md
     - docs/test-coverage.md
 - Install:
   - Requirements and images: docs/install.md
-  - Build mode:
+  - Without OVN-Kubernetes:
     - New cluster: docs/install-new-cluster.md
     - Dual stack: docs/dual-stack.md
     - Other distributions: docs/distributions.md
     - From Flannel or Calico: docs/migrate-cni.md
-    - Your own OVN and FRR: docs/install-standalone.md
     - Host firewalls: docs/hosts.md
-  - Adopt mode:
+    - What runs on a node: manifests/overlays/cni-routed/README.md
+  - With OVN-Kubernetes:
     - docs/install-ovn-kubernetes.md
-    - docs/install-openshift.md
-    - docs/install-kind.md
     - docs/with-ovn-kubernetes.md
     - docs/migration.md
+  - Advanced:
+    - cni: manifests/overlays/cni/README.md
+    - standalone: docs/install-standalone.md
+    - OpenShift: docs/install-openshift.md
 - Guides:
   - docs/prepare.md
   - Routing:
@@ -66,9 +69,10 @@ nav:
     - docs/transport.md
     - docs/guides.md
     - docs/examples/routing/README.md
-  - Services:
+  - Services and plugins:
     - docs/service-ranges.md
     - MetalLB: docs/metallb.md
+    - docs/multus.md
     - docs/other-plugins.md
     - docs/api-server-address.md
   - Tenants and egress:
@@ -104,10 +108,6 @@ nav:
   - docs/reference/numbers.md
   - docs/reference/security.md
   - Security policy: SECURITY.md
-  - Installations:
-    - cni-routed: manifests/overlays/cni-routed/README.md
-    - cni: manifests/overlays/cni/README.md
-    - standalone: manifests/overlays/standalone/README.md
 - Contribute:
   - CONTRIBUTING.md
   - docs/development.md

@@ -1,5 +1,5 @@
 # Adopt mode, for a kind cluster created by OVN-Kubernetes' contrib/kind.sh with frr-k8s.
-# Uses locally loaded images and enables no-overlay immediately. See docs/install-kind.md.
+# Uses locally loaded images and enables no-overlay immediately. It has never run on kind: see docs/concepts.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
