@@ -53,6 +53,8 @@ fn released_command_lines_are_accepted() {
             "cluster-manager" => cluster_manager::Arguments::try_parse_from(&words).map(drop),
             "frr-agent" => frr_agent::Arguments::try_parse_from(&words).map(drop),
             "node-agent" => node_agent::Arguments::try_parse_from(&words).map(drop),
+            // Its new commands exist only in the successor of `Arguments`.
+            _ if release == "1703e8cd" => noverlay::CommandLine::try_parse_from(&words).map(drop),
             _ => noverlay::Arguments::try_parse_from(&words).map(drop),
         };
         // clap returns the output of --help and --version as an error.
