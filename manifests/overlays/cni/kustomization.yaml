@@ -7,7 +7,7 @@ labels:
     app.kubernetes.io/part-of: noverlay
 # Imported images have the same names in every release, so this label makes an upgrade replace all pods.
 - pairs:
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   includeTemplates: true
 resources:
 - ../standalone
