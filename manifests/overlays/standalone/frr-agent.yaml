@@ -133,7 +133,7 @@ spec:
           httpGet: {path: /healthz, port: metrics}
         readinessProbe:
           httpGet: {path: /readyz, port: metrics}
-        # 88 MiB with 1,000 nodes in a mesh and 10 networks (docs/scale.md); FRR's reload tool comes on top.
+        # The limit leaves room for 1,000 nodes in a mesh, and for FRR's reload tool.
         resources:
           requests: {cpu: 10m, memory: 64Mi}
           limits: {memory: 1Gi}

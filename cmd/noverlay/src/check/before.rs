@@ -333,7 +333,7 @@ fn not_in_the_api() -> Vec<Check> {
                 "sysctls",
                 unseen(
                     "the nodes' sysctls",
-                    "On each node, run: sysctl -a -r 'forwarding|rp_filter'. See docs/install.md#node-requirements.",
+                    "On each node, run: sysctl -a -r 'forwarding|rp_filter'. See docs/install.md#adopt-mode-requirements.",
                 ),
             ),
         ],
