@@ -72,6 +72,41 @@ fn every_format_has_the_neighbors_and_filters_but_no_password() {
 }
 
 #[test]
+fn the_examples_of_the_peering_guide_are_valid_and_rendered() {
+    let page = include_str!("../../../../docs/peering.md").replace("10.244.", "10.240.");
+    let (_, rest) = page.split_once("<<'END'\n").unwrap();
+    let (objects, _) = rest.split_once("   END\n").unwrap();
+    let objects = objects
+        .lines()
+        .map(|line| line.strip_prefix("   ").unwrap());
+    let objects = Vec::from_iter(objects).join("\n");
+    let (source, advertisement) = objects.split_once("---\n").unwrap();
+    let (head, first) = source.split_at(source.find("spec:").unwrap());
+    let options = page.split("```yaml\n").skip(1);
+    let options = options.map(|rest| rest.split_once("```").unwrap().0);
+    let specs = Vec::from_iter(std::iter::once(first).chain(options));
+    // A line of the node's frr.conf, and one of the router's summary.
+    let expected = [
+        ("permit 198.51.100.0/24", "Router 172.30.0.101, AS 65000"),
+        ("172.30.0.101 remote-as 65000", "TCP MD5"),
+        ("172.30.0.101 bfd profile edge", "receive 300 ms"),
+        ("172.30.0.101 timers 3 9", "hold 9 s"),
+        (
+            "community-prefixes seq 2 permit 10.240.0.0/24",
+            "10.240.0.0/16\n",
+        ),
+        ("172.31.0.1 ebgp-multihop", "multihop"),
+    ];
+    assert_eq!(specs.len(), expected.len());
+    for (spec, (on_node, on_router)) in specs.into_iter().zip(expected) {
+        let objects = format!("{head}{spec}---\n{advertisement}\n");
+        let planned = plan(FABRIC, &[&node(1).to_string()], &objects, 0);
+        assert_has(&planned.out, &[on_node]);
+        assert_has(&router_config(&objects, "", 0), &[on_router]);
+    }
+}
+
+#[test]
 fn what_the_cluster_cannot_know_is_asked_for() {
     let objects = peer("}, {interface: eth1, dynamicASN: external") + "---\n" + ADVERTISEMENT;
     for (flags, status, part) in [
