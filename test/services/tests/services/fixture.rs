@@ -13,7 +13,7 @@ use pod_network::{Networks, NodeNetwork};
 use prometheus::{IntCounterVec, Opts, Registry, TextEncoder};
 use serde_json::{Value, json};
 use telemetry::Readiness;
-use tokio::runtime::Runtime;
+use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -119,7 +119,9 @@ impl Fixture {
         }
         api.kubectl(&["create", "namespace", "red"]);
         api.kubectl(&["create", "serviceaccount", "-n", "red", "default"]);
-        let runtime = Runtime::new().unwrap();
+        // A cache is ready before it reports its listing. A second thread could plan in between, and then plan all Services again.
+        let mut builder = Builder::new_multi_thread();
+        let runtime = builder.worker_threads(1).enable_all().build().unwrap();
         Some(Self {
             runtime,
             api,
