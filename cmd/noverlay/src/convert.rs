@@ -323,9 +323,7 @@ fn namespaced(mut object: Value, notes: &mut Vec<String>) -> Option<Value> {
     let Some(old) = old else {
         let spec = spec(&mut object)?;
         if spec.remove("transport").is_some() {
-            notes.push(
-                "removed spec.transport: a UserDefinedNetwork is always an overlay".to_owned(),
-            );
+            notes.push("removed spec.transport: a UserDefinedNetwork has no such field".to_owned());
         }
         return Some(object);
     };
@@ -345,7 +343,7 @@ fn namespaced(mut object: Value, notes: &mut Vec<String>) -> Option<Value> {
         };
         notes.push(text);
     } else if none {
-        notes.push("a UserDefinedNetwork is always an overlay: make it a ClusterUserDefinedNetwork with spec.network.transport NoOverlay".to_owned());
+        notes.push("a UserDefinedNetwork cannot choose its transport: make it a ClusterUserDefinedNetwork with spec.network.transport NoOverlay, or see docs/user-networks.md".to_owned());
     } else {
         spec(&mut object)?.remove("encapsulation");
         return Some(object);
