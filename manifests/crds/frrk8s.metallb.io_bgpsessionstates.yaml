@@ -36,7 +36,7 @@ spec:
         description: Auto-generated derived type for BGPSessionStateSpec via `CustomResource`
         properties:
           spec:
-            description: "Empty: this object only reports status."
+            description: The state of one BGP session. The spec is empty.
             type: object
           status:
             description: The state of one BGP session.

@@ -27,7 +27,7 @@ spec:
         description: Auto-generated derived type for FRRNodeStateSpec via `CustomResource`
         properties:
           spec:
-            description: "Empty: this object only reports status."
+            description: The state of FRR on one node. The spec is empty.
             type: object
           status:
             description: The state of FRR on the node.

@@ -253,7 +253,9 @@ spec:
                             size(self) != 2 || !self.all(s, isCIDR(s)) || cidr(self[0]).ip().family() !=
                             cidr(self[1]).ip().family()
                       mtu:
-                        description: MTU in bytes. Defaults to 1400.
+                        description: >-
+                          MTU in bytes. Defaults to the nodes' smallest uplink MTU, minus any tunnel
+                          overhead.
                         format: int32
                         maximum: 65536.0
                         minimum: 576.0
@@ -364,7 +366,9 @@ spec:
                             size(self) != 2 || !self.all(s, isCIDR(s)) || cidr(self[0]).ip().family() !=
                             cidr(self[1]).ip().family()
                       mtu:
-                        description: MTU in bytes. Defaults to 1400.
+                        description: >-
+                          MTU in bytes. Defaults to the nodes' smallest uplink MTU, minus any tunnel
+                          overhead.
                         format: int32
                         maximum: 65536.0
                         minimum: 576.0

@@ -94,7 +94,9 @@ spec:
                         size(self) != 2 || !self.all(s, isCIDR(s)) || cidr(self[0]).ip().family() !=
                         cidr(self[1]).ip().family()
                   mtu:
-                    description: MTU in bytes. Defaults to 1400.
+                    description: >-
+                      MTU in bytes. Defaults to the nodes' smallest uplink MTU, minus any tunnel
+                      overhead.
                     format: int32
                     maximum: 65536.0
                     minimum: 576.0
@@ -205,7 +207,9 @@ spec:
                         size(self) != 2 || !self.all(s, isCIDR(s)) || cidr(self[0]).ip().family() !=
                         cidr(self[1]).ip().family()
                   mtu:
-                    description: MTU in bytes. Defaults to 1400.
+                    description: >-
+                      MTU in bytes. Defaults to the nodes' smallest uplink MTU, minus any tunnel
+                      overhead.
                     format: int32
                     maximum: 65536.0
                     minimum: 576.0
@@ -297,7 +301,9 @@ spec:
                 - message: Topology is immutable
                   rule: self == oldSelf
               transport:
-                description: "Rejected: a UserDefinedNetwork is always an overlay."
+                description: >-
+                  Rejected. An administrator selects no-overlay with the annotation
+                  `noverlay.io/no-overlay` on the namespace.
                 type: string
             required:
             - topology

@@ -17,7 +17,7 @@ pub const LABEL_PEER: &str = "frrk8s.metallb.io/peer";
 /// Label that names the VRF.
 pub const LABEL_VRF: &str = "frrk8s.metallb.io/vrf";
 
-/// Empty: this object only reports status.
+/// The state of FRR on one node. The spec is empty.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[kube(
     group = "frrk8s.metallb.io",
@@ -47,7 +47,7 @@ pub struct FRRNodeStateStatus {
     pub last_reload_result: Option<String>,
 }
 
-/// Empty: this object only reports status.
+/// The state of one BGP session. The spec is empty.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[kube(
     group = "frrk8s.metallb.io",

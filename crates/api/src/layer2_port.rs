@@ -3,7 +3,7 @@
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
 
-/// The pod that holds the port. The object's name is the network's ID and the port's tunnel key, which determines the addresses.
+/// Reserves a pod's addresses on a Layer 2 network. The object's name is the network's ID and the port's tunnel key, which determines the addresses.
 #[derive(
     CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq,
 )]

@@ -9,7 +9,7 @@ use model::gap::{Absence, Gap};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Empty: this object only reports status.
+/// One node's routes, probe results and faults. The spec is empty.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[kube(
     group = "noverlay.io",
@@ -54,7 +54,7 @@ pub struct NodeRoutesStatus {
     /// Build mode: one entry per network that has the annotation noverlay.io/tunnel.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tunnels: Vec<TunnelStep>,
-    /// The node's conditions AgentReady, OvnApplied and Ready, and PodsAttachable once it has been False.
+    /// The node's conditions, including AgentReady, OvnApplied and Ready. Most others are absent unless they are False.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

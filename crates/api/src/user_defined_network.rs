@@ -44,7 +44,7 @@ pub struct UserDefinedNetworkSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self == oldSelf").message("Layer2 is immutable"))]
     pub layer2: Option<Layer2>,
-    /// Rejected: a UserDefinedNetwork is always an overlay.
+    /// Rejected. An administrator selects no-overlay with the annotation `noverlay.io/no-overlay` on the namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transport: Option<String>,
     /// Rejected. For no-overlay mode, use a ClusterUserDefinedNetwork with `spec.network.transport`.
@@ -115,7 +115,7 @@ pub struct Layer3 {
     /// The network's role. noverlay routes only primary networks.
     #[x_kube(validation = Rule::new("self == oldSelf").message("role is immutable"))]
     pub role: Role,
-    /// MTU in bytes. Defaults to 1400.
+    /// MTU in bytes. Defaults to the nodes' smallest uplink MTU, minus any tunnel overhead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 576, max = 65_536))]
     pub mtu: Option<i32>,
@@ -190,7 +190,7 @@ pub struct Layer3Subnet {
 pub struct Layer2 {
     /// The network's role. noverlay routes only primary networks.
     pub role: Role,
-    /// MTU in bytes. Defaults to 1400.
+    /// MTU in bytes. Defaults to the nodes' smallest uplink MTU, minus any tunnel overhead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 576, max = 65_536))]
     pub mtu: Option<i32>,

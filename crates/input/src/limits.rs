@@ -1,4 +1,4 @@
-//! The limits on input files. docs/limits.md lists them.
+//! The limits on input files. docs/reference/input.md lists them.
 //! Invariant: a dump of 5,000 Nodes is within every limit, and so is any object that an API server can store.
 
 /// One mebibyte.

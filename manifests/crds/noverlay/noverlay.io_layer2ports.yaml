@@ -34,8 +34,8 @@ spec:
         properties:
           spec:
             description: >-
-              The pod that holds the port. The object's name is the network's ID and the
-              port's tunnel key, which determines the addresses.
+              Reserves a pod's addresses on a Layer 2 network. The object's name is the
+              network's ID and the port's tunnel key, which determines the addresses.
             properties:
               addresses:
                 description: The pod's addresses, separated by commas. For information only.

@@ -60,15 +60,15 @@ spec:
         description: Auto-generated derived type for NodeRoutesSpec via `CustomResource`
         properties:
           spec:
-            description: "Empty: this object only reports status."
+            description: One node's routes, probe results and faults. The spec is empty.
             type: object
           status:
             description: The routes of each network on this node.
             properties:
               conditions:
                 description: >-
-                  The node's conditions AgentReady, OvnApplied and Ready, and PodsAttachable once
-                  it has been False.
+                  The node's conditions, including AgentReady, OvnApplied and Ready. Most others
+                  are absent unless they are False.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
