@@ -134,7 +134,6 @@ pub(crate) fn for_vrfs(
     own_routes(routes, internal)
         .into_iter()
         .filter_map(copy)
-        .take(MAX_ROUTES)
         .collect()
 }
 

@@ -2,14 +2,22 @@
 
 use model::address::Prefix;
 use model::gateway::GatewayMode;
-use model::kernel::{Entries, KernelEntry, KernelKey, MAIN_METRIC};
+use model::kernel::{Entries, KernelEntry, KernelKey, MAIN_METRIC, RouteTarget};
 use model::network::Network;
 use model::problem::Problem;
 use model::route::ForeignRoute;
 
 use super::Memory;
+use crate::Vrf;
 use crate::host_paths::{HostPaths, MAX_ROUTES};
 use crate::snapshot::Snapshot;
+
+fn importing_vrfs(snapshot: &Snapshot) -> impl Iterator<Item = &Vrf> {
+    let shares = snapshot.here().map(|(_, view)| view.share);
+    shares
+        .filter(|share| share.network.advertised.default_vrf)
+        .filter_map(|share| share.vrf.as_ref())
+}
 
 impl Memory {
     /// Sets the routes of the main table that BGP did not install, and those of BGP within them.
@@ -21,26 +29,12 @@ impl Memory {
     ///
     /// Lookups in such a VRF continue in the main table, but an imported default route would end them first.
     pub fn copy_host_routes(&self, snapshot: &Snapshot, entries: &mut Entries) {
-        let Some((node, links)) = snapshot
-            .node
-            .as_ref()
-            .filter(|node| !node.gateway.has_uplink())
-            .zip(self.links.as_ref())
-        else {
-            return;
-        };
-        let networks = Vec::from_iter(snapshot.here().map(|(_, view)| view.share.network.clone()));
-        let internal = [self.internal_ranges(&networks), node.service_cidrs.clone()].concat();
-        let routes =
-            crate::host_paths::for_vrfs(links, &self.config.bridge, &self.host_routes, &internal);
-        let importing = snapshot
-            .here()
-            .filter(|(_, view)| view.share.network.advertised.default_vrf);
-        for vrf in importing.filter_map(|(_, view)| view.share.vrf.as_ref()) {
+        let routes = self.routes_for_vrfs(snapshot);
+        for vrf in importing_vrfs(snapshot) {
             if entries.contains_key(&KernelKey::Vrf {
                 device: vrf.device.clone(),
             }) {
-                for (to, target) in &routes {
+                for (to, target) in routes.iter().take(MAX_ROUTES) {
                     let key = KernelKey::Route {
                         table: vrf.table,
                         to: *to,
@@ -52,6 +46,30 @@ impl Memory {
                 }
             }
         }
+    }
+
+    fn routes_for_vrfs(&self, snapshot: &Snapshot) -> Vec<(Prefix, RouteTarget)> {
+        let Some((node, links)) = snapshot
+            .node
+            .as_ref()
+            .filter(|node| !node.gateway.has_uplink())
+            .filter(|_| importing_vrfs(snapshot).next().is_some())
+            .zip(self.links.as_ref())
+        else {
+            return Vec::new();
+        };
+        let networks = Vec::from_iter(snapshot.here().map(|(_, view)| view.share.network.clone()));
+        let internal = [self.internal_ranges(&networks), node.service_cidrs.clone()].concat();
+        crate::host_paths::for_vrfs(links, &self.config.bridge, &self.host_routes, &internal)
+    }
+
+    pub(super) fn uncopied_routes(&self, snapshot: &Snapshot) -> Option<Problem> {
+        let count = self.routes_for_vrfs(snapshot).len();
+        let message = format!(
+            "the host has {count} routes that are not from BGP, but the VRFs of advertised user-defined networks get only {MAX_ROUTES}, so their pods can take a wrong route; aggregate the routes, or learn them over BGP"
+        );
+        let subject = format!("Node/{}", self.config.node);
+        (count > MAX_ROUTES).then(|| Problem::new(subject, "TooManyHostRoutes", message))
     }
 
     /// Adds the tunnels' own route to the nodes' segment, if the node has tunnels.

@@ -15,6 +15,7 @@ impl Memory {
         let mut problems = self.unreachable_services(snapshot);
         problems.extend(self.mismatches());
         problems.extend(self.skipped_routes());
+        problems.extend(self.uncopied_routes(snapshot));
         problems
     }
 

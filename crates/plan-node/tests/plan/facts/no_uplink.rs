@@ -1,6 +1,7 @@
 //! A node whose address stays on its NIC, with a bridge that has no uplink.
 
 use model::kernel::{KernelEntry, RouteTarget};
+use model::route::{ForeignRoute, KernelRoute, MAIN_TABLE, RouteKind, RoutePath};
 
 use super::*;
 
@@ -175,5 +176,47 @@ fn a_vrf_continues_in_the_main_table_except_for_other_networks() {
             Some(KernelEntry::Route(RouteTarget::Unreachable)),
             "{other}"
         );
+    }
+}
+
+fn static_route(number: usize) -> ForeignRoute {
+    let route = KernelRoute {
+        table: MAIN_TABLE,
+        prefix: prefix(&format!("11.{}.{}.0/24", number / 256, number % 256)),
+        metric: 0,
+        kind: RouteKind::Unicast,
+        paths: vec![RoutePath {
+            gateway: "172.30.0.9".parse().ok(),
+            oif: 20,
+        }],
+    };
+    ForeignRoute { protocol: 4, route }
+}
+
+#[test]
+fn host_routes_that_a_vrf_does_not_get_are_reported() {
+    for (count, is_advertised, copied, reports) in
+        [(256, true, 256, 0), (257, true, 256, 1), (257, false, 0, 0)]
+    {
+        let mut red = mk_user_network("red", 5, &["10.200.0.0/16/24"], &["100.65.0.0/16"]);
+        red.advertised.default_vrf = is_advertised;
+        let mut facts = routed();
+        facts.networks.push(red);
+        let links = facts.links.as_mut().unwrap();
+        links.push(mk_link(30, "ovn-k8s-mp5"));
+        let subnets = [
+            ("default", &["10.128.1.0/24"][..]),
+            ("red", &["10.200.1.0/24"]),
+        ];
+        own(&mut facts).subnets = mk_node("n1", &subnets).subnets;
+        let mut memory = local_memory(true);
+        memory.set_host_routes((0..count).map(static_route).collect());
+        let snapshot = memory.snapshot(facts);
+        let mut entries = plan_node::plan(&snapshot).kernel;
+        let before = entries.len();
+        memory.copy_host_routes(&snapshot, &mut entries);
+        assert_eq!(entries.len() - before, copied, "{count} {is_advertised}");
+        let problems = format!("{:?}", snapshot.problems);
+        assert_eq!(problems.matches("TooManyHostRoutes").count(), reports);
     }
 }
