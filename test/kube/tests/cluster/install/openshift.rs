@@ -95,7 +95,7 @@ fn the_page_installs_noverlay_while_the_operators_route_advertisements_are_off()
         for object in api.items("frrconfigurations") {
             assert_eq!(object["metadata"]["namespace"], "openshift-frr-k8s");
         }
-        assert_eq!(api.items("validatingadmissionpolicybindings").len(), 5);
+        assert_eq!(api.items("validatingadmissionpolicybindings").len(), 6);
         let annotate = json!({"verb": "annotate-gateway", "resource": "nodes"});
         assert!(!is_allowed(&api, "node-agent", &annotate));
         pods_can_start(&api);
