@@ -50,6 +50,10 @@ impl Deficit {
     const fn is_confirmed(&self) -> bool {
         self.repeats > 1
     }
+
+    const fn survived_a_repair(&self) -> bool {
+        self.repeats > 2
+    }
 }
 
 /// The table of each VRF, by the name that FRR uses.
@@ -88,7 +92,7 @@ impl Monitor {
                 };
                 let deficit = deficits.entry(vrf.clone()).or_default();
                 if deficit.needs_repair(routes, connected) && !self.owner.frr_k8s() {
-                    self.repair(&vrf, routes).await;
+                    self.repair(&vrf, routes, deficit.survived_a_repair()).await;
                 }
             }
             let confirmed = deficits.values().filter(|one| one.is_confirmed());
@@ -126,13 +130,16 @@ impl Monitor {
         Ok((missing, counts.connected))
     }
 
-    async fn repair(&self, vrf: &str, routes: u64) {
+    async fn repair(&self, vrf: &str, routes: u64, is_repeated: bool) {
         tracing::warn!(
             vrf,
             routes,
             "the kernel lacks routes of zebra, reinstalling them"
         );
         let _no_reload = self.reloads.query().await;
+        if is_repeated && let Err(error) = self.frr.stop_using_nexthop_objects().await {
+            tracing::warn!(error = %Chain(&error), "cannot turn zebra's nexthop objects off");
+        }
         if let Err(error) = self.frr.reinstall_routes(vrf).await {
             tracing::warn!(vrf, error = %Chain(&error), "cannot reinstall routes");
         }

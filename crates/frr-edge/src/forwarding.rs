@@ -9,7 +9,7 @@
 
 const FAMILIES: [&str; 2] = ["ip", "ipv6"];
 /// The overlays start zebra with the `no` form, because systemd-networkd deletes nexthop objects together with their routes.
-const NEXTHOP_OBJECTS: &str = "zebra nexthop kernel enable";
+pub(crate) const NEXTHOP_OBJECTS: &str = "zebra nexthop kernel enable";
 
 /// The family whose forwarding a line sets. Raw configuration may abbreviate words, as vtysh allows.
 fn family(line: &str) -> Option<&'static str> {

@@ -3,6 +3,7 @@
 use model::Prefix;
 use serde_json::Value;
 
+use crate::forwarding::NEXTHOP_OBJECTS;
 use crate::show::ShowError;
 use crate::{Frr, program};
 
@@ -95,6 +96,19 @@ impl Frr {
             .lines()
             .map(|line| u64::from(is_inactive(line, subnets)))
             .sum())
+    }
+
+    /// Makes zebra write next hops into each route, until it restarts. With nexthop objects, zebra 10.7 skips the update of a route
+    /// whose object is unchanged, even if the kernel has lost that route.
+    ///
+    /// # Errors
+    /// If zebra does not answer.
+    pub async fn stop_using_nexthop_objects(&self) -> Result<(), ShowError> {
+        let mut vtysh = self.vtysh();
+        let command = format!("no {NEXTHOP_OBJECTS}");
+        vtysh.args(["-d", "zebra", "-c", "configure", "-c", &command]);
+        program::run("vtysh -d zebra", &mut vtysh, self.reload_timeout).await?;
+        Ok(())
     }
 
     /// Makes bgpd send a VRF's IPv4 routes to zebra, which replaces them in the kernel. Peers notice nothing.

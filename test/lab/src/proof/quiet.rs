@@ -180,7 +180,8 @@ fn differs(lab: &Lab, node: &Node) -> Option<String> {
         let host = line.trim_start_matches("no ").starts_with("hostname ");
         // FRR shows the host's forwarding, which frr.conf does not set. FRR 10 hides its default next-hop tracking.
         let unset = matches!(*line, "ip forwarding" | "ipv6 forwarding");
-        let unset = unset || lab.is_host_routed() && *line == "zebra nexthop kernel enable";
+        // The lab or a repair of lost routes turns nexthop objects off.
+        let unset = unset || *line == "zebra nexthop kernel enable";
         let hidden = has_mgmtd() && line.ends_with(" nht resolve-via-default");
         let hidden = hidden && !line.starts_with("no ");
         // frr-agent sets this itself while bgpd starts.
