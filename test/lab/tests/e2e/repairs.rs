@@ -218,7 +218,9 @@ fn a_route_returns_after_a_link_failure_during_graceful_restart() {
     lab.daemon("stop", &peer, "bgpd");
     assert!(shows("show bgp ipv4 json", "\"stale\""));
     node.run(&["ip", "link", "set", "br-ex", "down"]);
-    assert!(shows("show ip route bgp", "\nB  "), "no route is inactive");
+    // FRR 10.3 keeps the route as inactive, and 10.7 removes it.
+    let is_unselected = || !node.vtysh(&["show ip route bgp"]).contains("\nB>");
+    assert!(wait(limit, is_unselected), "zebra still selects the route");
     assert_ne!(node.learned(), before);
     node.run(&["ip", "link", "set", "br-ex", "up"]);
     lab.daemon("start", &peer, "bgpd");

@@ -73,8 +73,11 @@ impl Snapshot {
                 file.map(|f| (f.ino(), f.mtime(), f.mtime_nsec())),
             );
             for daemon in DAEMONS {
-                let log = std::fs::read(folder.join(format!("{daemon}.log"))).unwrap_or_default();
-                let count = String::from_utf8_lossy(&log).matches(READ).count();
+                // Once it is configured, FRR 10.7 logs only to its standard output.
+                let logs = ["log", "start"].map(|kind| folder.join(format!("{daemon}.{kind}")));
+                let log = logs.map(|file| std::fs::read(file).unwrap_or_default());
+                let counts = log.map(|text| String::from_utf8_lossy(&text).matches(READ).count());
+                let count = counts.iter().sum();
                 taken.read.insert(format!("{}/{daemon}", node.name), count);
             }
         }
