@@ -41,6 +41,7 @@ def host_choice(lab: Lab) -> None:
     # The management port must track such a port again, because it balances this Service.
     lab.check("the stateless ACLs", _stateless_clients(lab), True)
     serve(high := replace(lab.pod, name="high"), HIGH_PORT)
+    lab.kubectl(f"delete endpointslices -l kubernetes.io/service-name={service.name}")
     create(lab, Service(69, [Endpoint(high, HIGH_PORT)], external="Local"))
     expect(lab, lab.outside, service.node_port, sees(high, lab.outside))
     lab.kubectl(f"delete service {service.name}")

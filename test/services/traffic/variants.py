@@ -2,8 +2,9 @@
 
 import subprocess
 from contextlib import ExitStack
+from itertools import product
 
-from .lab import Lab
+from .lab import NODES, Lab
 from .paths import turn_off
 from .sockets import Peer
 
@@ -19,6 +20,10 @@ add rule inet pods out iifname "pod*" ip6 daddr != fd19::/16 masquerade
 def remove_uplinks(lab: Lab) -> None:
     """Gives the NICs back to the hosts, as in the overlay `cni-routed`."""
     lab.has_uplink = False
+    # BFD sessions would stay bound to the bridge, and reset BGP when they time out.
+    daemons = list(product(NODES, ("bgpd", "bfdd")))
+    for daemon in daemons:
+        lab.call("daemon", "stop", *daemon)
     for host in (lab.host, lab.other_host):
         script = """
             ovs-vsctl del-port br-ex eth0
@@ -29,6 +34,8 @@ def remove_uplinks(lab: Lab) -> None:
         with lab.reconfigured(host.name, "next-hop =", "allow-no-uplink = true\n# next-hop ="):
             lab.on(host.name, script)
             lab.address(host, "eth0", host.addresses)
+    for daemon in daemons:
+        lab.call("daemon", "start", *daemon)
 
 
 def start_kube_proxy(lab: Lab, program: str, stack: ExitStack) -> Peer:
