@@ -7,7 +7,7 @@ use api::node_routes::{AGENT_READY, BUILT, NetworkRoutes, WITHIN_LIMITS};
 use model::gap::Absence;
 use model::gateway::GatewayMode;
 use model::{Cause, Family, Prefix, bypass};
-use settings::Settings;
+use settings::{OvnTopology, Settings};
 
 use super::Section;
 use super::answer::{Step, StepName, listed};
@@ -50,6 +50,14 @@ impl Table {
 fn has_bypass_router(settings: &Settings) -> bool {
     let gateway = &settings.gateway;
     gateway.pod_bypass && gateway.mode == GatewayMode::Shared && settings.pod_network.services
+}
+
+/// Whether the bridge may lack an uplink. The node-agent then copies no route into OVN, and reports the kernel's routes for it.
+fn host_routes_everything(settings: &Settings) -> bool {
+    let gateway = &settings.gateway;
+    gateway.allow_no_uplink
+        && gateway.mode == GatewayMode::Local
+        && settings.ovn.topology == OvnTopology::Build
 }
 
 impl Walk<'_> {
@@ -134,16 +142,11 @@ impl Walk<'_> {
     pub(super) fn ovn_route(&self) -> Step {
         let (step, from) = (StepName::OvnRoute, self.from.name);
         let router = format!("GR_{}{from}", self.context.network.name.scope());
+        let settings = self.context.snapshot.settings.as_ref();
         let (rows, command) = if self.context.is_adopt_mode {
             let command = "ovn-nbctl --columns=name,addresses list address_set";
             (format!("a reroute policy on {from}"), command.to_owned())
-        } else if self.context.network.name.is_default()
-            && self
-                .context
-                .snapshot
-                .settings
-                .as_ref()
-                .is_some_and(has_bypass_router)
+        } else if self.context.network.name.is_default() && settings.is_some_and(has_bypass_router)
         {
             let copy = bypass::ROUTER;
             let command = format!("ovn-nbctl lr-route-list {router} -- lr-route-list {copy}");
@@ -157,6 +160,9 @@ impl Walk<'_> {
         };
         let counts = self.counts(Table::Ovn);
         match self.presence(Table::Ovn) {
+            Presence::Present if settings.is_some_and(host_routes_everything) => step.passed(
+                format!("OVN on {from} passes the traffic to the host, and needs no route"),
+            ),
             Presence::Present => {
                 let subnets = listed(&self.to.subnets);
                 step.passed(format!("{rows} covers {subnets} ({counts})"))
