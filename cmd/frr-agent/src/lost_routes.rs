@@ -162,4 +162,14 @@ mod tests {
         assert!(deficit.needs_repair(3, 2), "a link has returned");
         assert!(!deficit.needs_repair(3, 2));
     }
+
+    #[test]
+    fn only_a_second_repair_counts_as_repeated() {
+        let mut deficit = Deficit::default();
+        let repairs = [1, 1, 1, 1, 0, 1, 1].into_iter().filter_map(|missing| {
+            let is_due = deficit.needs_repair(missing, 1);
+            is_due.then(|| deficit.survived_a_repair())
+        });
+        assert_eq!(Vec::from_iter(repairs), [false, true, false]);
+    }
 }

@@ -21,6 +21,10 @@ fn family(line: &str) -> Option<&'static str> {
     family.filter(|_| "forwarding".starts_with(word))
 }
 
+fn disables_nexthop_objects(line: &str) -> bool {
+    line.trim_end().strip_prefix("no ") == Some(NEXTHOP_OBJECTS)
+}
+
 /// The families for which the text has no line.
 fn unset(wanted: &str) -> Vec<&'static str> {
     let is_unset = |f: &&str| !wanted.lines().any(|line| family(line) == Some(*f));
@@ -32,9 +36,7 @@ fn unset(wanted: &str) -> Vec<&'static str> {
 pub(crate) fn carry_over(running: &str, wanted: &str) -> String {
     let of_family = |f| running.lines().find(|line| family(line) == Some(f));
     let carried = unset(wanted).into_iter().filter_map(of_family);
-    let nexthops = running
-        .lines()
-        .find(|line| line.strip_prefix("no ") == Some(NEXTHOP_OBJECTS));
+    let nexthops = running.lines().find(|line| disables_nexthop_objects(line));
     let carried = carried.chain(nexthops.filter(|_| !wanted.contains(NEXTHOP_OBJECTS)));
     let mut text: String = carried.flat_map(|line| [line, "\n"]).collect();
     text.push_str(wanted);
@@ -57,10 +59,11 @@ pub(crate) fn corrections(tool_output: &str, wanted: &str) -> String {
     commands
 }
 
-/// A running configuration without its forwarding lines, which are not ours to restore.
+/// A running configuration without its forwarding lines, which are not ours to restore. It also lacks the line that a repair
+/// of lost routes adds, which would count as an external change.
 pub(crate) fn without(running: &str) -> String {
-    let lines = running.split_inclusive('\n');
-    lines.filter(|line| family(line).is_none()).collect()
+    let is_kept = |line: &&str| family(line).is_none() && !disables_nexthop_objects(line);
+    running.split_inclusive('\n').filter(is_kept).collect()
 }
 
 #[cfg(test)]
@@ -77,6 +80,7 @@ mod tests {
         );
         assert_eq!(carry_over(off, ""), off);
         assert_eq!(carry_over(off, on), on);
+        assert_eq!(without(&format!("{off}end\n")), "end\n");
     }
 
     #[test]
