@@ -179,8 +179,10 @@ fn an_frr_with_a_thousand_routes_that_is_ended_in_good_order_costs_no_row() {
     let said = call(&[&["failover"], &words[..]].concat());
     for event in said.assert_events(4) {
         assert_eq!(gaps(event, &lab.node(0), "ovn"), 0, "{event:?}");
-        // The kernel did lose its routes, so the test can fail.
-        assert_ne!(gaps(event, &lab.node(0), "kernel"), 0, "{event:?}");
+        // The kernel did lose its routes, so the test can fail. zebra 10.7 keeps them if only bgpd stops.
+        if event.name != "bgpd-terminated" {
+            assert_ne!(gaps(event, &lab.node(0), "kernel"), 0, "{event:?}");
+        }
         assert_eq!(event.detail("/routes"), 1002);
     }
     lab.recovers("1,5");
