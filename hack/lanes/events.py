@@ -95,7 +95,7 @@ def _passwords(site: Site) -> set[bool]:
     return {
         "passwordSecret" in neighbor
         for item in site.get("frrconfigurations -A")
-        for router in item["spec"]["bgp"]["routers"]
+        for router in item["spec"].get("bgp", {}).get("routers", [])
         for neighbor in router.get("neighbors", [])
         if neighbor["address"] not in site.segment["outside"]
     }
