@@ -329,6 +329,10 @@ rules:
 - apiGroups: [k8s.ovn.org]
   resources: [egressfirewalls, egressqoses, egressservices, vteps]
   verbs: [list]
+# noverlay router-config: the addresses that LoadBalancer Services can get.
+- apiGroups: [metallb.io]
+  resources: [ipaddresspools]
+  verbs: [list]
 # noverlay check: the policies of Calico and Cilium.
 - apiGroups: [crd.projectcalico.org, projectcalico.org]
   resources: [globalnetworkpolicies, networkpolicies]

@@ -122,6 +122,10 @@ impl Simulation {
         offline::cluster(&self.after.in_force.settings, &self.after.objects)
     }
 
+    pub(crate) const fn objects(&self) -> &Objects {
+        &self.after.objects
+    }
+
     /// What is rejected or cannot be done.
     pub(crate) fn problems(&self) -> Vec<String> {
         let conditions = wrong(&self.after.in_force, &self.plans, &self.after.objects);

@@ -6,6 +6,7 @@ mod bird;
 mod evpn;
 mod frr_conf;
 mod peering;
+mod pools;
 mod summary;
 
 use std::collections::BTreeSet;
@@ -88,12 +89,20 @@ pub(crate) fn run(arguments: Arguments, source: &Source) -> anyhow::Result<Outco
     let simulation = plan::simulate(&inputs, source)?;
     let mut problems = simulation.problems();
     let world = simulation.world();
-    let peerings = peering::all(&simulation.documents(), &world, &mut problems);
+    let pools = pools::all(simulation.objects(), &mut problems);
+    let peerings = peering::all(&simulation.documents(), &world, &pools, &mut problems);
     let mut err = String::from_iter(
         problems
             .iter()
             .map(|line| escape::line(&format!("warning: {line}"))),
     );
+    let is_unused = |pool: &&pools::Pool| peerings.iter().all(|one| !one.pools.contains(*pool));
+    for pool in pools.iter().filter(is_unused) {
+        err += &escape::line(&format!(
+            "note: no node advertises an address of IPAddressPool {} over BGP, so the filters omit it; run this again when one does",
+            pool.name
+        ));
+    }
     let out = match select(peerings, &arguments)
         .and_then(|peerings| render(&peerings, &world, &arguments, &mut err))
     {

@@ -17,6 +17,7 @@ use model::{Family, Prefix};
 use plan_cluster::ranges::Ranges;
 use plan_cluster::{Cluster, GENERATED_PREFIX};
 
+use super::pools::Pool;
 use crate::conf::documents::Documents;
 use crate::conf::render::{Asked, forecast};
 use crate::raw_filters;
@@ -35,6 +36,14 @@ impl Range {
         Self {
             prefix,
             lengths: (prefix.bits(), prefix.bits()),
+        }
+    }
+
+    fn addresses(prefix: Prefix) -> Self {
+        let length = prefix.family().host_len();
+        Self {
+            prefix,
+            lengths: (length, length),
         }
     }
 
@@ -122,6 +131,8 @@ pub(super) struct Peering {
     pub(super) receives_all: bool,
     /// What any node advertises in the same VRF.
     in_vrf: Rc<BTreeSet<Range>>,
+    /// The pools of which any node advertises an address in the same VRF.
+    pub(super) pools: Rc<[Pool]>,
 }
 
 impl Peering {
@@ -172,7 +183,7 @@ pub(super) struct Filters {
 
 impl Filters {
     pub(super) fn of(peerings: &[Peering]) -> Self {
-        let (mut accept, mut send) = (BTreeSet::new(), BTreeSet::new());
+        let (mut accept, mut send) = (BTreeSet::<Range>::new(), BTreeSet::new());
         for one in peerings {
             accept.extend(one.advertised.iter().chain(&one.redistributed));
             let is_usable = |range: &&Range| one.options.families.contains(&range.prefix.family());
@@ -196,8 +207,21 @@ impl Filters {
             all.filter(|r| r.lengths.0 > r.prefix.bits()).count()
         });
         let pod_routes = MAX_POD_ROUTES * segments.into_iter().max().unwrap_or_default();
+        let pools = BTreeSet::from_iter(peerings.iter().flat_map(|one| one.pools.iter()));
+        let pool_routes: usize = pools.iter().map(|pool| pool.routes()).sum();
+        let limit = (2 * accept.len()).max(SMALLEST_LIMIT) + pod_routes + pool_routes;
+        let families = BTreeSet::from_iter(peerings.iter().flat_map(|one| &one.options.families));
+        for pool in pools {
+            accept
+                .retain(|range| range.lengths.0 != range.prefix.bits() || !pool.has(&range.prefix));
+            let usable = pool
+                .prefixes
+                .iter()
+                .filter(|p| families.contains(&p.family()));
+            accept.extend(usable.copied().map(Range::addresses));
+        }
         Self {
-            limit: (2 * accept.len()).max(SMALLEST_LIMIT) + pod_routes,
+            limit,
             has_pod_routes: pod_routes > 0,
             accept,
             send,
@@ -209,6 +233,7 @@ impl Filters {
 pub(super) fn all(
     documents: &Documents,
     world: &Cluster,
+    pools: &[Pool],
     problems: &mut Vec<String>,
 ) -> Vec<Peering> {
     let pods = Vec::from_iter(
@@ -248,7 +273,7 @@ pub(super) fn all(
             out.extend(own);
         }
     }
-    share_within_vrfs(&mut out);
+    share_within_vrfs(&mut out, pools);
     out.sort_by(|a, b| (&a.router, &a.options).cmp(&(&b.router, &b.options)));
     out
 }
@@ -283,13 +308,17 @@ fn drop_bootstrap_prefixes(
     }
 }
 
-fn share_within_vrfs(out: &mut [Peering]) {
+fn share_within_vrfs(out: &mut [Peering], pools: &[Pool]) {
     let mut by_vrf: BTreeMap<String, Rc<BTreeSet<Range>>> = BTreeMap::new();
     for one in out.iter() {
         Rc::make_mut(by_vrf.entry(one.options.vrf.clone()).or_default()).extend(&one.advertised);
     }
-    for one in out {
-        one.in_vrf = by_vrf.get(&one.options.vrf).cloned().unwrap_or_default();
+    for (vrf, ranges) in &by_vrf {
+        let is_used = |pool: &&Pool| ranges.iter().any(|range| pool.has(&range.prefix));
+        let used: Rc<[Pool]> = pools.iter().filter(is_used).cloned().collect();
+        for one in out.iter_mut().filter(|one| one.options.vrf == *vrf) {
+            (one.in_vrf, one.pools) = (Rc::clone(ranges), Rc::clone(&used));
+        }
     }
 }
 
@@ -351,14 +380,10 @@ fn peering(
             .map(|prefix| Range::advertised(*prefix, pods))
             .collect(),
         redistributed: redistributed(config, &neighbor.id(&router.vrf)),
-        received: neighbor
-            .receive
-            .prefixes
-            .iter()
-            .map(Range::received)
-            .collect(),
+        received: BTreeSet::from_iter(neighbor.receive.prefixes.iter().map(Range::received)),
         receives_all: neighbor.receive.all,
         in_vrf: Rc::default(),
+        pools: Rc::default(),
     }
 }
 

@@ -295,3 +295,46 @@ fn convert_names_each_field_that_it_cannot_translate() {
         assert_has(&ran.err, &[&format!("{field} is not translated")]);
     }
 }
+
+#[test]
+fn an_advertised_address_stands_for_its_whole_pool() {
+    let pool = |name: &str, addresses: &str| {
+        format!(
+            "---\napiVersion: metallb.io/v1beta1\nkind: IPAddressPool\nmetadata: {{name: {name}, namespace: metallb-system}}\nspec: {{addresses: [{addresses}]}}\n"
+        )
+    };
+    let speaker = peer(", toAdvertise: {allowed: {mode: all}}").replace(
+        "neighbors:",
+        "prefixes: [198.51.100.7/32, 203.0.113.200/32], neighbors:",
+    );
+    let routed = pool(
+        "routed",
+        "198.51.100.0/24, 203.0.113.8 - 203.0.113.12, 2001:db8::/64",
+    );
+    let objects = speaker.clone() + &routed + &pool("idle", "198.18.0.0/24");
+    let text = router_config(&objects, "--format frr", 0);
+    assert_has(
+        &text,
+        &[
+            "permit 198.51.100.0/24 ge 32 le 32",
+            "permit 203.0.113.8/30 ge 32 le 32",
+            "permit 203.0.113.12/32",
+            "permit 203.0.113.200/32",
+            "maximum-prefix 4196 ",
+            "no node advertises an address of IPAddressPool idle",
+        ],
+    );
+    for absent in [
+        "198.51.100.7",
+        "198.18.0.0",
+        "2001:db8",
+        "IPAddressPool routed",
+    ] {
+        assert!(!text.contains(absent), "{absent} is in\n{text}");
+    }
+    let objects = speaker + &pool("wrong", "198.51.100.9-198.51.100.1");
+    assert_has(
+        &router_config(&objects, "", 1),
+        &["IPAddressPool wrong: spec.addresses has \"198.51.100.9-198.51.100.1\"; allowed:"],
+    );
+}
