@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::address::{Mac, Prefix};
+use model::encryption;
 use model::names::{NetworkName, NodeName, management_device};
 use model::path::{PathPreference, PodPath};
 use probes::Target;
@@ -30,7 +31,7 @@ pub struct NetworkProbes {
     pub port: Option<Port>,
     /// The index of the external bridge, if the host path is known to leave by it.
     pub bridge: Option<u32>,
-    /// The host path can also leave by other links, so a capture on the bridge proves nothing.
+    /// The host path can also leave by other links or through WireGuard, so a capture on the bridge proves nothing.
     pub has_other_links: bool,
     /// This node's subnets.
     pub subnets: Vec<Prefix>,
@@ -155,11 +156,13 @@ impl NetworkProbes {
         let port = Port::of(snapshot, view);
         let bridge = snapshot.machine.node_link();
         let bridge = bridge.filter(|_| !network.advertised.own_vrf || network.name.is_default());
+        let mut links = snapshot.machine.links.iter().flatten();
+        let has_wireguard = links.any(|link| link.name.starts_with(encryption::DEVICE_PREFIX));
         Arc::new(Self {
             device,
             port,
             bridge: bridge.map(|link| link.index),
-            has_other_links: !view.node.gateway.routed_links.is_empty(),
+            has_other_links: has_wireguard || !view.node.gateway.routed_links.is_empty(),
             subnets: subnets.clone(),
             preference,
             peers,

@@ -50,7 +50,7 @@ fn message(
         Manager::Firewalld => "firewalld".to_owned(),
         Manager::Ufw => "ufw".to_owned(),
         Manager::Iptables(command) => (*command).to_owned(),
-        Manager::Nft(chain) => format!("the nftables chain {chain}"),
+        Manager::Nft(chain) => format!("the nftables chain \"{chain}\""),
         Manager::NftJson([family, table, chain]) => {
             format!(
                 "the nftables chain {family} {} {}",

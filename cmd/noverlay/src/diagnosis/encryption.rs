@@ -136,10 +136,7 @@ pub(super) fn findings(node: &NodeEvidence<'_>) -> Vec<Finding> {
         peer: Some(peer.to_owned()),
         ..Finding::new(
             cause,
-            format!(
-                "WireGuard carries nothing from {} to {peer}: {why}",
-                node.name
-            ),
+            format!("{} gets no WireGuard answer from {peer}: {why}", node.name),
         )
     };
     let pairs = Vec::from_iter(reports::wireguard::silent_peers(condition).map(pair));

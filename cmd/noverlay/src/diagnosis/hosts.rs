@@ -5,6 +5,7 @@ use api::reports::host::{
 };
 use kube::ResourceExt;
 use model::Cause;
+use model::encryption::PORTS;
 
 use super::evidence::{Evidence, NodeEvidence};
 use super::explained::Effect;
@@ -19,11 +20,13 @@ pub(super) fn faults(node: &NodeEvidence<'_>) -> Vec<(Finding, &'static [Effect]
         .iter()
         .flat_map(|network| &network.conditions);
     let has_drops = conditions.any(|condition| condition.reason == Cause::DroppedOnHost.name());
-    let effects = |cause| -> &'static [Effect] {
+    let effects = |cause, message: &str| -> &'static [Effect] {
         if cause == Cause::FirewallDropsPodTraffic && !has_drops {
             &[Effect::Traffic]
         } else if cause == Cause::SwitchStopped {
             &[Effect::Traffic, Effect::Tunnels]
+        } else if cause == Cause::FirewallClosesPorts && closes_wireguard(message) {
+            &[Effect::Routing, Effect::Traffic]
         } else if [Cause::FirewallClosesPorts, Cause::BgpPortInUse].contains(&cause) {
             &[Effect::Routing]
         } else {
@@ -34,8 +37,22 @@ pub(super) fn faults(node: &NodeEvidence<'_>) -> Vec<(Finding, &'static [Effect]
         .iter()
         .filter(|check| !(is_migrating && DURING_MIGRATION.contains(check)));
     checks
-        .filter_map(|(kind, cause)| Some((Finding::reported(node.failed(kind)?), effects(*cause))))
+        .filter_map(|(kind, cause)| {
+            let condition = node.failed(kind)?;
+            Some((
+                Finding::reported(condition),
+                effects(*cause, &condition.message),
+            ))
+        })
         .collect()
+}
+
+/// Whether the ports at the start of the message include one of WireGuard's, which carry all pod traffic.
+fn closes_wireguard(message: &str) -> bool {
+    let (ports, _) = message.split_once(" is dropped").unwrap_or_default();
+    PORTS
+        .iter()
+        .any(|port| ports.contains(&format!(" {port}/udp")))
 }
 
 /// Whether some of the node's pods are certainly unreachable.

@@ -357,3 +357,26 @@ fn the_diagnosis_and_its_facts_do_not_import_status() {
         }
     }
 }
+
+#[test]
+fn a_firewall_explains_lost_probes_only_if_it_closes_a_wireguard_port() {
+    for (port, is_explained) in [(6082, true), (6081, false)] {
+        let mut cluster = Cluster::managed("build");
+        probes_fail(&mut cluster, "NoReply", "NoReply");
+        let message = format!(
+            "traffic from other nodes to {port}/udp is dropped by ufw; run: ufw allow 6082/udp"
+        );
+        let closed = json!({
+            "type": "FirewallPortsOpen", "status": "False", "reason": "FirewallClosesPorts",
+            "message": message, "lastTransitionTime": "2027-01-01T00:00:00Z",
+        });
+        let conditions = &mut cluster.get("NodeRoutes", "n1")["status"]["conditions"];
+        conditions.as_array_mut().unwrap().push(closed);
+        let found = causes(&verdict(&cluster));
+        assert_eq!(
+            found == ["n1 FirewallClosesPorts"],
+            is_explained,
+            "{found:?}"
+        );
+    }
+}

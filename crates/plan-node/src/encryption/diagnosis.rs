@@ -109,7 +109,7 @@ impl History {
             (
                 Cause::WireGuardPortBlocked,
                 format!(
-                    "nothing arrives from it on UDP port {port}, so that is blocked or the node is down"
+                    "UDP port {port} is blocked in one or both directions, or that node is down"
                 ),
             )
         };

@@ -151,3 +151,22 @@ fn build_mode_probes_every_other_node_on_the_path_of_its_gateway_mode() {
         assert_eq!(inputs.is_local_gateway, path == PodPath::Host);
     }
 }
+
+#[test]
+fn a_capture_on_the_uplink_cannot_see_probes_that_wireguard_carries() {
+    let has_other_links = |snapshot: &plan_node::Snapshot| {
+        let steps = [(NetworkName::default_network(), Step::Steering)].into();
+        let observed = Observed {
+            probes: Some(Probes::default()),
+            ..Observed::default()
+        };
+        let (routed, translations) = (Routed::default(), Translations::new());
+        let plan = plan_observed(snapshot, &steps, &routed, &translations, &observed);
+        plan.probing[&NetworkName::default_network()].has_other_links
+    };
+    let mut snapshot = snapshot_with(&["n2"]);
+    assert!(!has_other_links(&snapshot));
+    let links = snapshot.machine.links.get_or_insert_default();
+    links.push(testkit::mk_link(90, "noverlay-wg0"));
+    assert!(has_other_links(&snapshot));
+}
