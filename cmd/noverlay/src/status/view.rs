@@ -5,6 +5,7 @@
 
 use anyhow::Context;
 use api::node_routes::NetworkRoutes;
+use model::Cause;
 use serde::Serialize;
 
 use super::{AdvertisementLine, FabricLine, NetworkLine, NodeLine, Report};
@@ -177,7 +178,9 @@ impl<'a> NodeView<'a> {
         let bypass = conditions.find(|condition| condition.type_ == api::reports::POD_BYPASS);
         let sessions = node.sessions.iter();
         let bfd_down = sessions.clone().filter(|session| session.bfd_down).count();
-        let peers = sessions.map(|session| PeerView::of(session, !sessions_stale));
+        let mut reported = node.current_networks().iter();
+        let lacks_routes = reported.any(|network| network.in_kernel < network.expected);
+        let peers = sessions.map(|session| PeerView::of(session, !sessions_stale, lacks_routes));
         Self {
             line,
             state: diagnosis.state_of(node.name),
@@ -222,7 +225,7 @@ impl<'a> NetworkView<'a> {
 }
 
 impl<'a> PeerView<'a> {
-    fn of(session: &Session<'a>, is_current: bool) -> Self {
+    fn of(session: &Session<'a>, is_current: bool, lacks_routes: bool) -> Self {
         let status = session.state.status.as_ref();
         let bfd = status.and_then(|status| status.bfd_status.as_deref());
         let vrf = status.and_then(|status| status.vrf.as_deref());
@@ -235,6 +238,8 @@ impl<'a> PeerView<'a> {
             evidence: session
                 .mistake()
                 .filter(|_| is_current)
+                // A router that only receives routes, as with MetalLB, has nothing to send.
+                .filter(|(cause, _)| lacks_routes || *cause != Cause::BgpRoutesNotSent)
                 .map(|(_, text)| text),
         }
     }

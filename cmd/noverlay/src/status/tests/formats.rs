@@ -8,7 +8,7 @@ use super::super::poll::Frame;
 use super::rows;
 use crate::diagnosis::tests::power_off;
 use crate::output::Color;
-use crate::why::tests::cluster::Cluster;
+use crate::why::tests::cluster::{Cluster, ROUTER};
 
 #[derive(Parser)]
 struct Command {
@@ -202,4 +202,19 @@ fn a_node_on_the_userspace_datapath_is_named() {
     let mut cluster = Cluster::managed("build");
     cluster.agent_fails("ConnectionCache", "UserspaceDatapath");
     assert!(text(&cluster, "").contains("\ndatapath: slow on n1, where"));
+}
+
+#[test]
+fn a_router_that_sends_nothing_is_named_only_while_routes_are_missing() {
+    let mut cluster = Cluster::noverlay("build", "unmanaged", 2, |_| vec![ROUTER]);
+    let evidence = json!({"acceptsNothing": true, "countsRejections": true}).to_string();
+    cluster.get("BGPSessionState", "1-100")["metadata"]["annotations"] =
+        json!({"noverlay.io/session-evidence": evidence});
+    let is_named = |cluster: &Cluster| {
+        let view: Value = serde_json::from_str(&text(cluster, "n1 -o json")).unwrap();
+        view["nodes"][0]["peers"][0]["evidence"].is_string()
+    };
+    assert!(!is_named(&cluster));
+    cluster.route_lost(1, 2);
+    assert!(is_named(&cluster));
 }
