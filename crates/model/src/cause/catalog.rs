@@ -241,7 +241,7 @@ catalog! {
     BgpSessionRejected = "BgpSessionRejected", Pair, Session, Routing, ROUTER,
         "Compare the setting that the notification names with the output of noverlay router-config.";
     BgpSessionsDown = "BgpSessionsDown", Pair, Session, Routing, SESSIONS,
-        "Allow TCP port 179 between the peers, and check that bgpd runs and listens. If sessions stay Idle, also allow BFD (UDP port 3784). A router also stays silent if it has another password or does not know the node.";
+        "Allow TCP port 179 between the peers, and check that bgpd runs and listens. If sessions stay Idle, also allow BFD (UDP port 3784). A router also stays silent if it has another password or does not know the node; noverlay router-config prints what it needs.";
     NoPeerReplies = "NoPeerReplies", Pair, Probe, Routing, LOST,
         FILTER;
     NoReply = "NoReply", Pair, Probe, Routing, LOST,
