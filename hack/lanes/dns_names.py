@@ -52,7 +52,9 @@ def _prepare(check: Checker) -> Pair:
     service = document("Service", "kube-system/resolver", spec=spec)
     service["metadata"]["labels"] = {"resolver": "", "k8s-app": "kube-dns"}
     site.apply([service, *slices(service, REMOTE)])
-    site.configure(f"\n[pod-network]\ndns-resolvers = kube-system/kube-dns,{','.join(REMOTE)}\n")
+    # Release 0.3 ignores that label, so it needs the Service's name.
+    resolvers = ["kube-system/resolver" if site.release else "kube-system/kube-dns", *REMOTE]
+    site.configure(f"\n[pod-network]\ndns-resolvers = {','.join(resolvers)}\n")
     site.use_configuration()
     check.population.has_dns_names = True
     site.apply(check.population.policies(0))
