@@ -34,15 +34,10 @@ def configure(site: Site, needed: str, patience: int) -> None:
         return text
 
     text = host.until("the router's configuration", output, patience)
-    lines = vtysh(site, "show running-config").splitlines()
-    lists = {" ".join(line.split()[:3]) for line in lines if "prefix-list noverlay" in line}
-    text = "".join(f"no {name}\n" for name in lists if name.startswith("ip")) + text
     text += "router bgp 65000\n no bgp network import-check\n"
     for version, prefix in zip((4, 6), REMOTE_RANGES, strict=True):
         text += f" address-family ipv{version} unicast\n  network {prefix}\n exit-address-family\n"
     vtysh(site, "configure terminal", text)
-    # FRR does not apply a changed prefix-list to the routes that it has already sent or filtered.
-    vtysh(site, "clear bgp * soft")
 
 
 def paths(site: Site, prefix: str) -> dict[str, bool]:

@@ -194,7 +194,7 @@ kinds! {
         file: Some("vteps.json"), input: Some((13, Input::Silent)), preview: Some(Preview::Simulated);
     /// MetalLB's. Only `router-config` uses it.
     AddressPool = "metallb.io/v1beta1", "IPAddressPool", "ipaddresspools", fields: &fields::CUSTOM,
-        file: Some("ipaddresspools.json"), input: Some((19, Input::Silent));
+        file: Some("ipaddresspools.json"), input: Some((19, Input::Warn));
     Service = "v1", "Service", "services", fields: &fields::SERVICE,
         file: Some("services.json"), selects_pods: true, preview: Some(Preview::Service);
     EndpointSlice = "discovery.k8s.io/v1", "EndpointSlice", "endpointslices", fields: &fields::ENDPOINT_SLICE,

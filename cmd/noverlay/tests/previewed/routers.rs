@@ -72,6 +72,31 @@ fn every_format_has_the_neighbors_and_filters_but_no_password() {
 }
 
 #[test]
+fn a_prefix_list_gets_a_new_name_when_its_entries_change() {
+    let names = |receive: &str| {
+        let objects = peer(&format!(
+            ", toReceive: {{allowed: {{prefixes: [{receive}]}}}}"
+        ));
+        let text = router_config(&(objects + "---\n" + ADVERTISEMENT), "--format frr", 0);
+        ["in", "out"].map(|direction| {
+            let name = text.lines().find_map(|line| {
+                line.strip_prefix("  neighbor 192.0.2.1 prefix-list ")?
+                    .strip_suffix(&format!(" {direction}"))
+            });
+            let name = name.unwrap();
+            assert_has(&text, &[&format!("\nip prefix-list {name} seq 1 permit ")]);
+            name.to_owned()
+        })
+    };
+    let before = names("{prefix: 198.51.100.0/24}, {prefix: 203.0.113.0/24}");
+    let reordered = names("{prefix: 203.0.113.0/24}, {prefix: 198.51.100.0/24}");
+    let shorter = names("{prefix: 198.51.100.0/24}");
+    assert_eq!(before, reordered);
+    assert_eq!(before[0], shorter[0]);
+    assert_ne!(before[1], shorter[1]);
+}
+
+#[test]
 fn the_examples_of_the_peering_guide_are_valid_and_rendered() {
     let page = include_str!("../../../../docs/peering.md").replace("10.244.", "10.240.");
     let (_, rest) = page.split_once("<<'END'\n").unwrap();
