@@ -21,6 +21,16 @@ fn shell(lab: &Standing, host: &str, script: &str) -> String {
     lab.exec(host, &["sh", "-ec", script])
 }
 
+/// Replaces the listen range of rack 2 with one neighbor. During a graceful restart, FRR 10.7 refuses a dynamic neighbor.
+fn list_neighbor_on_leaf2(lab: &Standing, address: &str) {
+    let script = format!(
+        "vtysh --vty_socket {}/frr -c configure -c 'router bgp' \
+        -c 'no bgp listen range 172.30.2.0/24 peer-group NODES-ipv4' -c 'neighbor {address} peer-group NODES-ipv4'",
+        lab.dir("leaf2").display()
+    );
+    shell(lab, "leaf2", &script);
+}
+
 fn assert_healthy() {
     let is_healthy = || {
         std::thread::sleep(Duration::from_secs(1));

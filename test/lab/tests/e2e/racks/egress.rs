@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{CHECKS, LIMIT, assert_healthy, shell, up};
+use super::{CHECKS, LIMIT, assert_healthy, list_neighbor_on_leaf2, shell, up};
 use crate::cluster::{apply, must};
 use crate::harness::{Standing, able, wait};
 
@@ -54,6 +54,7 @@ fn an_egress_ip_moves_between_racks_with_different_as_numbers() {
     }
     // On the userspace datapath, the tunnel to the egress node needs an uplink.
     let lab = up("--racks 2 --pod-network --gateway-mode local");
+    list_neighbor_on_leaf2(&lab, "172.30.2.2");
     patch(
         "frrconfiguration/rack-2",
         "/spec/bgp/routers/0/asn",

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader};
 use std::os::unix::fs::symlink;
 use std::process::Child;
 
-use super::{CHECKS, LIMIT, assert_healthy, shell, up};
+use super::{CHECKS, LIMIT, assert_healthy, list_neighbor_on_leaf2, shell, up};
 use crate::cluster::must;
 use crate::harness::{Standing, able, call, wait};
 
@@ -78,6 +78,7 @@ fn a_cluster_grows_from_one_rack_to_two_without_breaking_a_connection() {
     let servers = ["n1-pod", "n2-pod"].map(|pod| start(&lab, pod, &[]));
     let client = start(&lab, "n1-pod", &[&lab.pod(1).to_string(), CLUSTER_IP]);
     configure_leaf(&lab);
+    list_neighbor_on_leaf2(&lab, "172.30.2.3");
     for block in [label, peer, switch] {
         run(&lab, block);
     }
