@@ -93,6 +93,8 @@ pub(crate) fn assert_host_port(lab: &Standing) {
     for client in ["outside", "n1-pod"] {
         assert!(wait(LIMIT, || answers(client)), "no answer to {client}");
     }
+    // The container can answer before the kubelet reports the pod's address.
+    kubectl("wait pod host-port --namespace=default --for=jsonpath={.status.podIP} --timeout=2m");
     apply(&DENY.replace("app: host-port", "app: other"));
     // A mapping that the Node does not list, as before the pod's status has an address.
     let pod = kubectl("get pod host-port --namespace=default -o jsonpath={.status.podIP}");
