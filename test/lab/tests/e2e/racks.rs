@@ -23,12 +23,17 @@ fn shell(lab: &Standing, host: &str, script: &str) -> String {
 
 /// Replaces the listen range of rack 2 with one neighbor. During a graceful restart, FRR 10.7 refuses a dynamic neighbor.
 fn list_neighbor_on_leaf2(lab: &Standing, address: &str) {
-    let script = format!(
-        "vtysh --vty_socket {}/frr -c configure -c 'router bgp' \
-        -c 'no bgp listen range 172.30.2.0/24 peer-group NODES-ipv4' -c 'neighbor {address} peer-group NODES-ipv4'",
-        lab.dir("leaf2").display()
-    );
-    shell(lab, "leaf2", &script);
+    let vtysh = |commands: &str| {
+        let socket = lab.dir("leaf2").join("frr");
+        let script = format!("vtysh --vty_socket {} {commands}", socket.display());
+        shell(lab, "leaf2", &script)
+    };
+    let configure = |line: &str| vtysh(&format!("-c configure -c 'router bgp' -c '{line}'"));
+    configure("no bgp listen range 172.30.2.0/24 peer-group NODES-ipv4");
+    // bgpd removes the dynamic neighbor later, and would then delete the new neighbor's BFD session.
+    let is_removed = || !vtysh("-c 'show bfd peers brief'").contains(&format!("{address} "));
+    assert!(wait(LIMIT, is_removed));
+    configure(&format!("neighbor {address} peer-group NODES-ipv4"));
 }
 
 fn assert_healthy() {

@@ -78,7 +78,7 @@ fn a_cluster_grows_from_one_rack_to_two_without_breaking_a_connection() {
     let servers = ["n1-pod", "n2-pod"].map(|pod| start(&lab, pod, &[]));
     let client = start(&lab, "n1-pod", &[&lab.pod(1).to_string(), CLUSTER_IP]);
     configure_leaf(&lab);
-    list_neighbor_on_leaf2(&lab, "172.30.2.3");
+    list_neighbor_on_leaf2(&lab, "172.30.2.2");
     for block in [label, peer, switch] {
         run(&lab, block);
     }
