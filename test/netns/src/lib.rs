@@ -19,9 +19,10 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::sched::{CloneFlags, setns};
+use serde_json::Value;
 
 pub use crate::switch::{BRIDGE, SCHEMA, Switch};
 
@@ -157,6 +158,35 @@ pub fn mk_link(name: &str) {
     ip(&format!("-6 addr add 2001:db8::1/64 dev {name} nodad"));
     ip(&format!("link set {name}-peer up"));
     ip(&format!("link set {name} up"));
+}
+
+/// Waits until every link that is up has a link-local address and every IPv6 address on it receives packets.
+///
+/// The kernel installs the local route of an address in the background, also with `nodad`. Until then, a socket can
+/// bind the address but receives nothing. Neighbor solicitations for forwarded packets need the link-local address.
+/// Without a name, this waits in the thread's namespace.
+pub fn wait_for_ipv6(namespace: Option<&str>) {
+    let option = namespace.map_or_else(String::new, |name| format!("-n {name}"));
+    let list = |what: &str| -> Vec<Value> {
+        serde_json::from_str(&ip(&format!("{option} -json {what}"))).expect("ip prints JSON")
+    };
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let routes = list("-6 route show table all type local");
+        let links = list("address show up");
+        let ready = |link: &Value| {
+            let addresses = link["addr_info"].as_array().into_iter().flatten();
+            let mut ipv6 = addresses.filter(|address| address["family"] == "inet6");
+            let has_route = |address: &Value| routes.iter().any(|r| r["dst"] == address["local"]);
+            ipv6.clone().any(|address| address["scope"] == "link") && ipv6.all(has_route)
+        };
+        let mut others = links.iter().filter(|link| link["ifname"] != "lo");
+        let Some(waiting) = others.find(|link| !ready(link)) else {
+            return;
+        };
+        assert!(Instant::now() < deadline, "IPv6 is not ready: {waiting}");
+        std::thread::sleep(Duration::from_millis(20));
+    }
 }
 
 /// As many /32 routes of BGP, one `ip` command a line, from 10.100.0.0 on.

@@ -20,7 +20,7 @@ use host::nft;
 use model::gateway::GatewayMode;
 use model::nft::{Ruleset, Table};
 use model::steering;
-use netns_tests::{absent, in_namespace, in_namespace_of, ip, ip_batch, run};
+use netns_tests::{absent, in_namespace, in_namespace_of, ip, ip_batch, run, wait_for_ipv6};
 use plan_node::beside::external::{self, External};
 use plan_node::beside::host::{entries, ruleset};
 use testkit::{mk_dual_view, mk_snapshot};
@@ -136,6 +136,9 @@ impl Others {
         ));
         as_ovn_kubernetes_has_it();
         nft_script(TRANSLATIONS);
+        for namespace in [None, Some(pods.as_str()), Some(wire.as_str())] {
+            wait_for_ipv6(namespace);
+        }
         others
     }
 }
@@ -268,12 +271,9 @@ fn seen_one_way(from: (&str, &str), to: (&str, &str)) -> Option<IpAddr> {
     let receiver = socket(Some(to.0), to.1, PORT);
     let sender = socket(Some(from.0), from.1, 0);
     receiver.set_read_timeout(Some(PATIENCE)).unwrap();
-    // Links have just come up: neighbors of IPv6 are not asked before their own addresses are known to be nobody else's.
-    (0..5).find_map(|_| {
-        sender.send_to(b"question", (to.1, PORT)).ok()?;
-        let (_, peer) = receiver.recv_from(&mut [0; 16]).ok()?;
-        Some(peer.ip())
-    })
+    sender.send_to(b"question", (to.1, PORT)).ok()?;
+    let (_, peer) = receiver.recv_from(&mut [0; 16]).ok()?;
+    Some(peer.ip())
 }
 
 /// The answers for both families, each compared with what is expected of it.
@@ -323,6 +323,7 @@ fn pods_see_each_others_addresses_and_outsiders_reach_none() {
                 ("10.128.2.6", "")
             };
             ip(&format!("-n {pods} addr add {remote} dev eth0 {nodad}"));
+            wait_for_ipv6(Some(pods));
             (seen((None, f.node), (pods, remote)), Some(f.management))
         });
         expect("outside to pod", |f| (intruder(f), None));
@@ -362,9 +363,7 @@ fn pods_that_keep_their_addresses_are_seen_by_them_outside_and_by_the_nodes_at_n
         };
         bgp("add");
         put(&entries(view.get()), &table(true)).await;
-        // Links have just come up, and neighbors of IPv6 are asked late.
-        let to =
-            |f: &Family, whom: &str| (0..5).find_map(|_| seen((Some(pods), f.pod), (wire, whom)));
+        let to = |f: &Family, whom: &str| seen((Some(pods), f.pod), (wire, whom));
         expect("pod to outside", |f| (to(f, f.outside), Some(f.pod)));
         expect("pod to a node", |f| (to(f, f.peer), Some(f.node)));
         expect("pod to pod", |f| (to(f, f.remote_pod), Some(f.pod)));
@@ -401,6 +400,7 @@ fn a_pod_reaches_another_one_of_its_node_by_a_port_of_the_host() {
         for (f, asks) in FAMILIES.iter().zip(["10.128.1.6/32", "fd01:0:0:1::6/128"]) {
             let nodad = if asks.contains(':') { "nodad" } else { "" };
             ip(&format!("-n {pods} addr add {asks} dev eth0 {nodad}"));
+            wait_for_ipv6(Some(pods));
             let (asks, _) = asks.split_once('/').unwrap();
             let receiver = socket(Some(pods), f.pod, PORT);
             let sender = socket(Some(pods), asks, 0);
