@@ -134,13 +134,21 @@ def southbound(check: Checker) -> None:
     """A node-agent repairs rows that OVN has lost, and reports them if it cannot."""
     site, pid_file = check.site, '"$OVN_RUNDIR/ovn-northd.pid"'
     node = check.world.ends["shop.all"].node
+    states: set[str] = set()
+
+    def why_names_the_cause() -> None:
+        answer = site.noverlay("why shop/none shop/all --port 8081")
+        states.add(answer["state"])
+        host.require("RulesNotInstalled" in json.dumps(answer), f"why reports {answer}")
+
     # Without this file, the node-agent does not find ovn-northd's control socket.
     site.beside_ovn(node, f"mv {pid_file} {pid_file}.away")
     try:
         _damage(site, node)
         check.status("Degraded or Broken", "RulesNotInstalled", "Address_Set noverlay_np_")
-        answer = site.noverlay("why shop/none shop/all --port 8081")
-        host.require("RulesNotInstalled" in json.dumps(answer), f"why reports {answer}")
+        # While OVN removes the lost rows' flows, the node reports that lag in place of the rows.
+        host.until("why to report RulesNotInstalled", why_names_the_cause, check.patience)
+        host.require(states == {"Unknown"}, f"why reported {states} while rules were missing")
     finally:
         site.beside_ovn(node, f"mv {pid_file}.away {pid_file}")
     check.status("Healthy")
