@@ -155,7 +155,9 @@ async fn a_lost_port_is_restored_disabled_and_keeps_its_address() {
     };
     let (database, _) = agent(&server.socket());
     let lost = database.apply(create("lost", false)).await.unwrap();
-    northd.nbctl(&["ls-del", "n1", "--", "ls-add", "n1"]);
+    // ovn-northd 26.03.1 crashes if one transaction replaces a switch.
+    northd.nbctl(&["ls-del", "n1"]);
+    northd.nbctl(&["ls-add", "n1"]);
 
     let (database, _) = agent(&server.socket());
     let mut other = create("other", false);

@@ -214,8 +214,9 @@ async fn answers_without_a_question_pass_the_management_port_and_are_dropped_wit
             ("10.128.2.9", "10.128.1.5"),
             ("fd01:0:0:2::9", "fd01:0:0:1::5"),
         ] {
-            // The pod's own port, which has seen both directions, and the management port.
-            let states = ["trk,est,rpl", "trk,inv"];
+            // The states at the pod's port and at the management port. ovn-trace keeps the first
+            // state's flags, and `est,rpl` would then let the invalid packet pass.
+            let states = ["trk,new", "trk,inv"];
             let said = northd.traced("n1", &packet(to, from), &states);
             let out = said.contains("output to \"k8s-n1\"");
             assert_eq!(out, passes, "{to}: {said}");

@@ -248,6 +248,9 @@ async fn a_user_defined_network_sends_and_receives_only_between_its_pods() {
     let Some(node) = Node::start(mk_red()).await else {
         return;
     };
+    // Newer versions of ovn-northd copy `tag_request` to `tag` only when they next recompute.
+    let tag = ["set", "Logical_Switch_Port", "uplink", "tag=7"];
+    node.fixture.nbctl(&tag).await;
     let before = node.fixture.others();
     node.write(&node.rows()).await;
     node.copy_bindings();

@@ -33,9 +33,9 @@ fn service_on_a_user_defined_network_follows_its_pods_and_its_network() {
         fixture.eventually(datapath, number, None);
     }
 
-    fixture
-        .northd
-        .nbctl(&["ls-del", "red", "--", "ls-add", "red"]);
+    // ovn-northd 26.03.1 crashes if one transaction replaces a switch.
+    fixture.northd.nbctl(&["ls-del", "red"]);
+    fixture.northd.nbctl(&["ls-add", "red"]);
     fixture.eventually("red", 10, Some("backends=10.20.1.7:8080"));
 
     // A network that is declared but not built keeps its rows.
