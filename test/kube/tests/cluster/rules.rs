@@ -56,7 +56,7 @@ fn refused(entry: &Value) -> Causes {
     let fields = entry.get("refused").and_then(Value::as_object);
     let pairs = fields.into_iter().flatten().flat_map(|(field, said)| {
         let texts = strings(Some(said)).into_iter();
-        texts.map(move |text| (field.clone(), text))
+        texts.map(move |text| (field.clone(), in_one_wording(&text)))
     });
     pairs.collect()
 }
@@ -135,11 +135,25 @@ impl Subject {
 /// What is said of a field, without the field and its value, which some messages repeat.
 fn words(field: &str, message: &str) -> String {
     let text = match message.strip_prefix("Invalid value: ") {
+        // From 1.35, the API server omits the value of an object. No value starts with a capital letter.
+        Some(rest) if rest.starts_with(char::is_uppercase) => rest,
         Some(rest) => rest.split_once(": ").map_or(rest, |(_value, text)| text),
         None => message,
     };
     let repeated = format!("{field} in body ");
-    text.strip_prefix(&repeated).unwrap_or(text).to_owned()
+    in_one_wording(text.strip_prefix(&repeated).unwrap_or(text))
+}
+
+/// The API server's own messages differ between its versions. Newer ones also call an object's properties items.
+fn in_one_wording(text: &str) -> String {
+    match text {
+        "Too few: 0: must have at least 1 item" | "should have at least 1 properties" => {
+            "should have at least 1 items"
+        }
+        "Too short: must be at least 1 character" => "should be at least 1 chars long",
+        other => other,
+    }
+    .to_owned()
 }
 
 /// What the API server answers to an object: the stored one, or each cause of its refusal.
