@@ -355,9 +355,7 @@ pub(crate) fn follow(lab: &Lab) -> Result<()> {
     daemons::configure_managers(lab)?;
     daemons::configure_agents(lab)?;
     if lab.is_steered() {
-        return wait("not all nodes are in no-overlay mode", || {
-            Ok(unsteered(lab)?.is_empty())
-        });
+        return wait_for_no_overlay(lab);
     }
     as_found(lab)
 }
@@ -435,6 +433,14 @@ pub(crate) fn wait(what: &str, holds: impl Fn() -> Result<bool>) -> Result<()> {
         holds().is_ok_and(|holds| holds).then_some(())
     });
     done.with_context(|| format!("{what} after {} s", patience().as_secs()))
+}
+
+/// Waits until all nodes are in no-overlay mode. The error says what each node still lacks.
+pub(crate) fn wait_for_no_overlay(lab: &Lab) -> Result<()> {
+    let result = wait("not all nodes are in no-overlay mode", || {
+        Ok(unsteered(lab)?.is_empty())
+    });
+    result.or_else(|error| bail!("{error}: {}", unsteered(lab)?.join("; ")))
 }
 
 /// What each node lacks of leading pods past the tunnels to all others; nothing where all do.

@@ -19,7 +19,7 @@ use super::traffic::Traffic;
 use crate::apiserver::{get, kubectl};
 use crate::beside::player::{self, replace_flows};
 use crate::beside::steering::{DEFAULT, Steering};
-use crate::beside::{KEEPER, follow, found, is_back, unsteered, users, wait};
+use crate::beside::{KEEPER, follow, found, is_back, users, wait, wait_for_no_overlay};
 use crate::daemons::configure_node_agent;
 use crate::family::Family;
 use crate::look::{rows, word};
@@ -356,9 +356,7 @@ fn all(lab: &Lab, transport: &str) -> Result<()> {
 }
 
 pub(super) fn steered(lab: &Lab) -> Result<()> {
-    wait("not all nodes are in no-overlay mode", || {
-        Ok(unsteered(lab)?.is_empty())
-    })
+    wait_for_no_overlay(lab)
 }
 
 fn one_by_one(lab: &Lab, _: &Node) -> Result<()> {
