@@ -19,7 +19,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sched::{CloneFlags, setns};
 use serde_json::Value;
@@ -170,7 +170,7 @@ pub fn wait_for_ipv6(namespace: Option<&str>) {
     let list = |what: &str| -> Vec<Value> {
         serde_json::from_str(&ip(&format!("{option} -json {what}"))).expect("ip prints JSON")
     };
-    let deadline = Instant::now() + PATIENCE;
+    let (pause, mut waited) = (Duration::from_millis(20), Duration::ZERO);
     loop {
         let routes = list("-6 route show table all type local");
         let links = list("address show up");
@@ -184,8 +184,9 @@ pub fn wait_for_ipv6(namespace: Option<&str>) {
         let Some(waiting) = others.find(|link| !ready(link)) else {
             return;
         };
-        assert!(Instant::now() < deadline, "IPv6 is not ready: {waiting}");
-        std::thread::sleep(Duration::from_millis(20));
+        assert!(waited < PATIENCE, "IPv6 is not ready: {waiting}");
+        std::thread::sleep(pause);
+        waited += pause;
     }
 }
 
