@@ -31,6 +31,11 @@ def _sizes(site: Site, table: str) -> list[int]:
     return [len(site.beside_ovn(node, command).split()) for node in NODES]
 
 
+def _counters(site: Site, node: str) -> tuple[int, int]:
+    written, seen = site.beside_ovn(node, "ovn-nbctl get NB_Global . nb_cfg sb_cfg").split()
+    return int(written), int(seen)
+
+
 @contextmanager
 def _northd_stopped(site: Site) -> Iterator[None]:
     with ExitStack() as stack:
@@ -39,8 +44,20 @@ def _northd_stopped(site: Site) -> Iterator[None]:
         yield
         # ovn-northd recomputes everything if increments overlap.
         for node in () if site.is_adopted else NODES:
-            written, seen = site.beside_ovn(node, "ovn-nbctl get NB_Global . nb_cfg sb_cfg").split()
-            host.require(int(written) - int(seen) <= 1, f"{node}: nb_cfg {written}, sb_cfg {seen}")
+            written, seen = _counters(site, node)
+            host.require(written - seen <= 1, f"{node}: nb_cfg {written}, sb_cfg {seen}")
+
+
+def _installed(check: Checker, node: str) -> None:
+    """Waits until the node's flows follow its Northbound database."""
+
+    def is_acknowledged() -> None:
+        written, seen = _counters(check.site, node)
+        host.require(seen >= written, f"{node}: nb_cfg {written}, sb_cfg {seen}")
+
+    # An overlapping increment would cause a recompute, which repairs what the step looks for.
+    host.until("ovn-northd", is_acknowledged, check.patience)
+    check.site.beside_ovn(node, f"ovn-nbctl --timeout={check.patience} --wait=hv sync")
 
 
 def _as_new(item: Object) -> Object:
@@ -111,6 +128,8 @@ def recreate(check: Checker) -> None:
     for objects in few, everything:
         with _northd_stopped(site):
             _recreate(check, objects, "ACL")
+        # Until then, the flows from before the deletion would give the expected answers.
+        host.each(partial(_installed, check), NODES)
         check.packets("the recreation of policies", _decided_by_policies(check))
     with _northd_stopped(site):
         _recreate(check, _own(site, ("EgressIP", *NEWER_KINDS)), "Logical_Router_Policy")
