@@ -153,11 +153,13 @@ def southbound(check: Checker) -> None:
     """A node-agent repairs rows that OVN has lost, and reports them if it cannot."""
     site, pid_file = check.site, '"$OVN_RUNDIR/ovn-northd.pid"'
     node = check.world.ends["shop.all"].node
-    states: set[str] = set()
+    verdicts: set[str] = set()
 
     def why_names_the_cause() -> None:
         answer = site.noverlay("why shop/none shop/all --port 8081")
-        states.add(answer["state"])
+        # The client's node is intact, and its egress rules may deny the connection.
+        for flow in answer["connection"]["flows"]:
+            verdicts.update(c["verdict"] for c in flow["checks"] if c["name"] == "ingress-policy")
         host.require("RulesNotInstalled" in json.dumps(answer), f"why reports {answer}")
 
     # Without this file, the node-agent does not find ovn-northd's control socket.
@@ -167,7 +169,7 @@ def southbound(check: Checker) -> None:
         check.status("Degraded or Broken", "RulesNotInstalled", "Address_Set noverlay_np_")
         # While OVN removes the lost rows' flows, the node reports that lag in place of the rows.
         host.until("why to report RulesNotInstalled", why_names_the_cause, check.patience)
-        host.require(states == {"Unknown"}, f"why reported {states} while rules were missing")
+        host.require(verdicts == {"Unknown"}, f"why reported {verdicts} for the missing rules")
     finally:
         site.beside_ovn(node, f"mv {pid_file}.away {pid_file}")
     check.status("Healthy")
