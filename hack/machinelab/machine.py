@@ -101,6 +101,8 @@ class Machine:
         words = ["env", "TMPDIR=/dev/shm", "taskset", "-c", str(core), f"{self.kernel}/linux"]
         words += [f"ubd0={self.disk}", f"uml_dir={host.RUN}", f"mem={MEMORY_MIB}M", "seccomp=on"]
         words += ["root=/dev/ubda", "rw", "con=null", "con0=null,fd:1"]
+        # The NIC stops for good after one failed allocation, and the default reserve is only 7 MB.
+        words.append("sysctl.vm.min_free_kbytes=65536")
         for number, (tap, mac) in enumerate(self._nics()):
             words.append(f"vec{number}:transport=tap,ifname={tap},mac={mac},depth=128,gro=1")
         return words
