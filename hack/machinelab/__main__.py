@@ -60,6 +60,7 @@ def parse_arguments() -> argparse.Namespace:
         metavar="COMMIT",
         help="also build a release (default: the one that `test upgrade` installs)",
     )
+    add("build-release", help="only build a release into the cache").add_argument("commit")
     # argparse would take a client's leading options for its own.
     return parser.parse_args(sys.argv[1:2] if set(sys.argv[1:2]) & set(CLIENTS) else None)
 
@@ -121,6 +122,8 @@ def main() -> None:
             images.current()
             if arguments.release:
                 images.released(arguments.release)
+        case "build-release":
+            images.released(arguments.commit)
 
 
 if __name__ == "__main__":
