@@ -121,8 +121,15 @@ fn connections(flow: &str) -> Option<(SocketAddr, u64)> {
         .or_else(|| field("ipv6_dst="))?
         .parse()
         .ok()?;
+    let port = if let Some(port) = field("tp_dst=") {
+        port.parse().ok()?
+    } else {
+        // OVN 26.03 matches a register that holds the connection's protocol and, in 16 bits, its port.
+        let register = field("reg1=0x")?.strip_suffix("/0xffffff")?;
+        u16::try_from(u32::from_str_radix(register, 16).ok()? & 0xffff).ok()?
+    };
     Some((
-        SocketAddr::new(ip, field("tp_dst=")?.parse().ok()?),
+        SocketAddr::new(ip, port),
         field("n_packets=")?.parse().ok()?,
     ))
 }
@@ -157,6 +164,32 @@ pub(crate) fn rotate(replica: &Replica, rows: &BTreeSet<Uuid>) -> Result<Transac
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn connections_are_counted_with_ovn_25_03_and_26_03() {
+        let count = |fields: &str| {
+            connections(&format!(
+                " table=23, n_packets=21, priority=120,{fields} actions=group:9"
+            ))
+        };
+        let counted = |vip: &str| Some((vip.parse().unwrap(), 21));
+        assert_eq!(
+            count("ct_state=+new+trk,tcp,metadata=0x1,nw_dst=10.96.0.7,tp_dst=80"),
+            counted("10.96.0.7:80")
+        );
+        assert_eq!(
+            count("ct_state=+new+trk,ip,reg1=0x60050/0xffffff,metadata=0x3,nw_dst=10.96.0.7"),
+            counted("10.96.0.7:80")
+        );
+        assert_eq!(
+            count("ct_state=+new+trk,ipv6,reg1=0x117530/0xffffff,metadata=0x3,ipv6_dst=fd00::7"),
+            counted("[fd00::7]:30000")
+        );
+        assert_eq!(
+            count("ct_state=+new-rel+trk,ip,reg1=0x60050/0xffffff,metadata=0x4,nw_dst=10.96.0.7"),
+            None
+        );
+    }
 
     #[test]
     fn only_a_shorter_timeout_advances_the_next_dump() {
