@@ -160,7 +160,8 @@ class Machines(Site):
             own = f"--field-selector=spec.nodeName={node} -l '{selector}'"
             deleted = self.kubectl(f"delete pods -n noverlay-system {own} -o name --wait=false")
             host.require(deleted, f"{node} has no pod with {selector}")
-        host.until("the new pods", lambda: checks.daemons_are_ready(machine.load()))
+        # On n1, OVN shares one emulated CPU with the control plane, and gets a small part of it.
+        host.until("the new pods", lambda: checks.daemons_are_ready(machine.load()), 900)
         for node in (node for node, names in components.items() if "ovn" in names):
             newest = "$(ls -dt /var/log/pods/*_openvswitch-* | sed -n 1p)"
             log = self.shell(node, f"grep -h node-setup: {newest}/*/*.log")
