@@ -235,7 +235,7 @@ def dns_names(check: Checker) -> None:
         # The userspace datapath loses fragments.
         large = [item for item in large if item[3] and (site.is_kernel or item[1] == "TCP")]
         _expect(check, pod, lookups + large, PASSES)
-    host.say("ok: 200 of 200 first connections passed without a retransmission")
+    host.say("ok: 200 first connections passed, and none was retransmitted after a timely answer")
     _only_trusted_answers_count(check, service)
     _cached_aliases_count(check, service)
     _names_do_not_match_endpoints(check, service)

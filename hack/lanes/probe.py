@@ -38,6 +38,8 @@ IP_PKTINFO, IP_FREEBIND, SO_ATTACH_FILTER, TCP_RTO_MAX_MS = 8, 15, 26, 44
 WATCH_PACE = 2
 # Ends an attempt before Linux repeats its INIT, after three seconds.
 SCTP_HANDSHAKE = 2.9
+# After this many seconds, a node delivers a DNS answer although OVN does not have its address yet.
+MAX_DNS_HOLD = 3.5
 # A token, an address, a port, a protocol, a size and a timeout.
 Request = tuple[str, str, int, str, int, float]
 # A DNS server, a protocol, a name, and whether to ask for IPv6.
@@ -226,12 +228,14 @@ class Probe:
         """Connects after each lookup. Returns the addresses with the results."""
         (lookups, port, timeout), results = argument, []
         for lookup in lookups:
-            address = ""
+            address, start = "", self.loop.time()
             try:
                 address = await asyncio.wait_for(self.resolve(*lookup), 12)
+                is_installed = self.loop.time() - start < MAX_DNS_HOLD
                 with await asyncio.wait_for(self.handshake(address, port, "TCP"), timeout) as own:
                     # The last field is tcpi_total_retrans.
-                    is_late = any(own.getsockopt(socket.SOL_TCP, socket.TCP_INFO, 104)[100:])
+                    info = own.getsockopt(socket.SOL_TCP, socket.TCP_INFO, 104)
+                    is_late = is_installed and any(info[100:])
                     result = "retransmitted" if is_late else await self.exchange(own, "", SMALL)
             except OSError as error:
                 result = errno.errorcode[error.errno or errno.ETIMEDOUT]
