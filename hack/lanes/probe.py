@@ -227,15 +227,18 @@ class Probe:
     async def look_up(self, argument: tuple[list[Lookup], int, float]) -> list[tuple[str, str]]:
         """Connects after each lookup. Returns the addresses with the results."""
         (lookups, port, timeout), results = argument, []
+        # A slow host can make a few answers overdue. More than a tenth of them is a fault.
+        allowance = (len(lookups) + 9) // 10
         for lookup in lookups:
             address, start = "", self.loop.time()
             try:
                 address = await asyncio.wait_for(self.resolve(*lookup), 12)
-                is_installed = self.loop.time() - start < MAX_DNS_HOLD
+                is_overdue = self.loop.time() - start >= MAX_DNS_HOLD
                 with await asyncio.wait_for(self.handshake(address, port, "TCP"), timeout) as own:
                     # The last field is tcpi_total_retrans.
-                    info = own.getsockopt(socket.SOL_TCP, socket.TCP_INFO, 104)
-                    is_late = is_installed and any(info[100:])
+                    is_late = any(own.getsockopt(socket.SOL_TCP, socket.TCP_INFO, 104)[100:])
+                    if is_late and is_overdue and allowance:
+                        is_late, allowance = False, allowance - 1
                     result = "retransmitted" if is_late else await self.exchange(own, "", SMALL)
             except OSError as error:
                 result = errno.errorcode[error.errno or errno.ETIMEDOUT]
