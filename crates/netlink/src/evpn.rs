@@ -5,6 +5,7 @@
 mod floods;
 mod redirect;
 mod stations;
+mod suppression;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -253,6 +254,7 @@ impl Kernel {
             redirect::install(&self.handle, &vxlan, &bridge).await?;
         }
         self.attach(&vxlan, &bridge, vni).await?;
+        suppression::turn_off(&self.handle, &vxlan).await?;
         match &vni.port {
             Some(port) => self.attach(&self.link(port)?, &bridge, vni).await,
             None => Ok(()),
@@ -282,9 +284,7 @@ impl Kernel {
         .await?;
         if parent.name == vni.bridge {
             // A learned gateway MAC would be advertised by every node.
-            let port = LinkBridgePort::new(link.index)
-                .learning(false)
-                .neigh_suppress(link.name == vni.vxlan);
+            let port = LinkBridgePort::new(link.index).learning(false);
             request(&link.name, links.set_port(port.build()).execute()).await?;
         }
         request(&link.name, links.set(change().up().build()).execute()).await

@@ -65,3 +65,30 @@ fn an_ip_vrf_receives_without_bridging_also_after_a_repair() {
         },
     );
 }
+
+#[test]
+fn neighbor_suppression_is_off_also_after_an_upgrade() {
+    with_vrf(
+        "evpn::neighbor_suppression_is_off_also_after_an_upgrade",
+        || {
+            in_namespace(|| async {
+                ip("link add blue up type vrf table 1001");
+                ip("link add ovn-k8s-lp1 type dummy");
+                for (is_mac_vrf, number, vxlan) in
+                    [(false, 200, "ovn-k8s-ix1"), (true, 201, "ovn-k8s-lx1")]
+                {
+                    let vni = Vni::new(1, is_mac_vrf, number, [127, 0, 0, 1].into(), "blue", 1450);
+                    for _ in ["created", "upgraded"] {
+                        Kernel::open().await.unwrap().ensure(&vni).await.unwrap();
+                        let shown = run(Command::new("ip").args(["-d", "link", "show", vxlan]));
+                        assert!(shown.contains(" neigh_suppress off"), "{shown}");
+                        assert!(shown.contains(" learning off"), "{shown}");
+                        ip(&format!(
+                            "link set {vxlan} type bridge_slave neigh_suppress on"
+                        ));
+                    }
+                }
+            })
+        },
+    );
+}
