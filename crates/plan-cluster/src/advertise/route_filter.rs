@@ -25,6 +25,9 @@ pub(super) const PLAN: &str = "RouteFilter";
 const NAME: &str = "noverlay-no-host-rules";
 /// The priority of the other generated raw configuration.
 const PRIORITY: i64 = 10;
+/// Changes nothing, but makes zebra commit the route-maps above it. FRR before 10.1 otherwise finds them only after 5 s, and if the
+/// filter is removed sooner, the routes that arrived in the meantime stay inactive.
+const COMMIT: &str = "line vty\nexit\n";
 
 /// The FRRConfiguration, if the cluster needs it.
 pub(super) fn wanted(world: &World) -> Option<FrrConfiguration> {
@@ -47,11 +50,13 @@ fn config(world: &World) -> Option<String> {
         subnets.flatten().any(|subnet| prefix.contains(subnet))
     };
     let prefixes: Vec<Prefix> = network.prefixes().filter(is_in_use).collect();
-    let config = String::from_iter(Family::ALL.map(|family| of_family(world, family, &prefixes)));
-    (!config.is_empty()).then_some(config)
+    let families = Family::ALL.map(|family| of_family(world, family, &prefixes));
+    let (filters, uses): (String, String) = families.into_iter().flatten().unzip();
+    (!filters.is_empty()).then(|| format!("{filters}{COMMIT}{uses}"))
 }
 
-fn of_family(world: &World, family: Family, prefixes: &[Prefix]) -> String {
+/// The definition of a family's filter, and the line that applies it.
+fn of_family(world: &World, family: Family, prefixes: &[Prefix]) -> Option<(String, String)> {
     let ip = match family {
         Family::V4 => "ip",
         Family::V6 => "ipv6",
@@ -63,12 +68,13 @@ fn of_family(world: &World, family: Family, prefixes: &[Prefix]) -> String {
     });
     let list: String = entries.collect();
     if list.is_empty() || has_other_filter(world, ip) {
-        return String::new();
+        return None;
     }
-    format!(
+    let filter = format!(
         "{list}route-map {name} deny 1\n match {ip} address prefix-list {name}\nexit\n\
-         route-map {name} permit 2\nexit\n{ip} protocol bgp route-map {name}\n"
-    )
+         route-map {name} permit 2\nexit\n"
+    );
+    Some((filter, format!("{ip} protocol bgp route-map {name}\n")))
 }
 
 /// zebra has one route-map per family for BGP's routes. The user's may set a source address that the node depends on.

@@ -68,6 +68,8 @@ route-map noverlay-no-host-rules-v4 deny 1
 exit
 route-map noverlay-no-host-rules-v4 permit 2
 exit
+line vty
+exit
 ip protocol bgp route-map noverlay-no-host-rules-v4
 ";
     let mut world = adopted();
