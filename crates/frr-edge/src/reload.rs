@@ -289,6 +289,7 @@ impl Frr {
         if !tried.status.success() {
             return Err(self.tool_failed(&tried).into());
         }
+        let commands = surplus::detachments(&self.host_config().await?, &commands) + &commands;
         // What FRR refuses of it the tool tries again, and says so.
         Ok(self.batch(None, &commands).await?)
     }

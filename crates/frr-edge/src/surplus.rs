@@ -65,6 +65,22 @@ pub(crate) fn commands(running: &str, wanted: &str) -> String {
     out
 }
 
+/// Commands that stop zebra's default VRF from using the route-maps that `deletions` delete. `host` is zebra's configuration.
+///
+/// zebra rejects all of a protocol's routes while its route-map is undefined, and FRR before 10.1 may never reconsider them.
+pub(crate) fn detachments(host: &str, deletions: &str) -> String {
+    let uses_deleted = |line: &&str| {
+        let words: Vec<&str> = line.split(' ').collect();
+        let ["ip" | "ipv6", "protocol", _, "route-map", name] = words.as_slice() else {
+            return false;
+        };
+        let mut deletions = deletions.lines();
+        deletions.any(|deletion| deletion.strip_prefix("no route-map ") == Some(name))
+    };
+    let uses: BTreeSet<&str> = host.lines().filter(uses_deleted).collect();
+    uses.iter().flat_map(|line| ["no ", line, "\n"]).collect()
+}
+
 fn surplus_of(running: &Router, wanted: &Router) -> String {
     let mut out = String::new();
     let mut say = |line: String| {
@@ -363,5 +379,16 @@ mod tests {
             ),
             "router bgp 1\n neighbor 10.0.0.2 password new\n no neighbor eth0 password\nexit\n"
         );
+    }
+
+    #[test]
+    fn zebra_stops_using_only_the_route_maps_that_are_deleted() {
+        let host = "ip protocol bgp route-map old\nipv6 protocol bgp route-map older\n\
+                    vrf red\n ip protocol static route-map old\nexit-vrf\n";
+        assert_eq!(
+            detachments(&host.repeat(2), "no route-map old\n"),
+            "no ip protocol bgp route-map old\n"
+        );
+        assert_eq!(detachments(host, "no ip prefix-list old\n"), "");
     }
 }
