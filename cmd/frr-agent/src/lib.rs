@@ -30,6 +30,7 @@ mod secrets;
 mod sessions;
 mod shutdown;
 mod sources;
+mod waiting_sessions;
 
 use std::future::Future;
 use std::path::PathBuf;
@@ -219,6 +220,12 @@ fn spawn_tasks(daemon: &mut Daemon, shared: Shared, bootstrap_file: Option<PathB
         queues.configuration.clone(),
     );
     daemon.spawn_source("egress addresses", checks);
+    let waiting = waiting_sessions::Monitor {
+        frr: frr.clone(),
+        reloads: shared.mgmtd.clone(),
+        owner: shared.beside.clone(),
+    };
+    daemon.spawn_source("waiting sessions", waiting.run(pause_after));
     let routes = lost_routes::Monitor {
         frr: frr.clone(),
         reloads: shared.mgmtd.clone(),

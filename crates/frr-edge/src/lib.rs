@@ -19,6 +19,7 @@ pub mod neighbors;
 pub mod notifications;
 mod program;
 pub mod pulse;
+mod reconnect;
 pub mod refusal;
 pub mod reload;
 mod scratch;

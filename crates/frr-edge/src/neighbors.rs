@@ -29,6 +29,7 @@ pub struct Details {
     /// The address of an unnumbered neighbor.
     pub bgp_neighbor_addr: String,
     authentication_enabled: u8,
+    bgp_state_is: String,
     message_stats: Messages,
     last_error_code_subcode: String,
     last_notification_reason: String,
@@ -59,6 +60,12 @@ impl Details {
     #[must_use]
     pub fn has_password(&self) -> bool {
         self.authentication_enabled != 0
+    }
+
+    /// Whether bgpd has stopped connecting, because it expects the neighbor to connect after a graceful restart.
+    #[must_use]
+    pub fn waits_for_restarted_peer(&self) -> bool {
+        self.bgp_state_is == "passiveNSF"
     }
 
     /// The number of UPDATE messages received.

@@ -15,3 +15,4 @@ mod reports;
 mod restore;
 mod silent;
 mod tool;
+mod waiting;

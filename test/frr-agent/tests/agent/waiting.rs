@@ -1,0 +1,43 @@
+//! A session in graceful restart returns although the peer never connects.
+#![expect(clippy::indexing_slicing, reason = "a missing field is null")]
+
+use frr_agent_tests::{Fixture, NEAR, lacks_tools, peer};
+use kube_tests::until;
+
+#[test]
+fn a_session_returns_before_the_restart_time_if_the_peer_waits_too() {
+    if lacks_tools() {
+        return;
+    }
+    let mut fixture = Fixture::start("");
+    let waits = "bgp graceful-restart\n neighbor 172.31.10.1 passive\n address-family";
+    let near = peer(10, "10.128.10.0/24").replacen("address-family", waits, 1);
+    assert!(fixture.near().load(&near).is_ok_and(|loaded| loaded.clean));
+    fixture.peer_with(
+        ", enableGracefulRestart: true, holdTime: 9s, keepaliveTime: 3s",
+        "",
+    );
+    fixture.start_agent();
+    let far = fixture.both_up();
+    let running = fixture.running().ok();
+
+    // The hold timer expires, and the only connection attempt fails.
+    let rule = |verb| {
+        let command = format!("rule {verb} to {NEAR} ipproto tcp dport 179 prohibit");
+        assert!(fixture.frr.ip(&command).is_ok());
+    };
+    let shows = |field: &str, value: &str| {
+        let found = fixture.neighbor(NEAR)[field].clone();
+        (found == value).then_some(()).ok_or(found.to_string())
+    };
+    rule("add");
+    until("bgpd waits", 30, || shows("bgpStateIs", "passiveNSF"));
+    rule("delete");
+
+    // The restart time is 120 seconds.
+    until("the session is back", 60, || {
+        shows("bgpState", "Established")
+    });
+    assert!(running.is_some() && fixture.running().ok() == running);
+    fixture.far_is_undisturbed(far);
+}
