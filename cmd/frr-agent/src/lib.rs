@@ -225,7 +225,7 @@ fn spawn_tasks(daemon: &mut Daemon, shared: Shared, bootstrap_file: Option<PathB
         reloads: shared.mgmtd.clone(),
         owner: shared.beside.clone(),
     };
-    daemon.spawn_source("waiting sessions", waiting.run(pause_after));
+    daemon.spawn_source("waiting sessions", waiting.run(PROBE));
     let routes = lost_routes::Monitor {
         frr: frr.clone(),
         reloads: shared.mgmtd.clone(),

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use frr_edge::Frr;
 use telemetry::Chain;
-use tokio::time::Instant;
 
 use crate::beside::Beside;
 use crate::mgmtd;
@@ -37,30 +36,41 @@ pub(crate) struct Monitor {
 }
 
 impl Monitor {
-    /// `pause_after` gives the time until the next check, from the duration of the last one.
-    pub(crate) async fn run(self, pause_after: fn(Duration) -> Duration) {
-        let (mut waiting, mut took) = (Waiting::default(), Duration::ZERO);
+    /// The `pause` between two checks does not grow with the load, because hold timers mostly expire on busy nodes.
+    pub(crate) async fn run(self, pause: Duration) {
+        let mut waiting = Waiting::default();
         loop {
-            tokio::time::sleep(pause_after(took)).await;
-            let start = Instant::now();
-            // Other tasks report a daemon that does not answer.
-            let neighbors = self.frr.neighbors().await.unwrap_or_default();
-            let now = neighbors
-                .into_iter()
-                .filter(|(_, details)| details.waits_for_restarted_peer())
-                .map(|(session, _)| (session.vrf, session.peer));
-            let due = waiting.due(now.collect());
-            took = start.elapsed();
-            if !due.is_empty() && !self.owner.frr_k8s() {
+            tokio::time::sleep(pause).await;
+            if self.owner.frr_k8s() {
+                continue;
+            }
+            let due = waiting.due(self.read().await);
+            if !due.is_empty() {
                 self.reconnect(&due).await;
             }
         }
     }
 
-    async fn reconnect(&self, sessions: &[Session]) {
-        tracing::info!(?sessions, "connecting to peers in graceful restart");
+    /// The sessions that wait now. Other tasks report a daemon that does not answer.
+    async fn read(&self) -> Vec<Session> {
+        let neighbors = self.frr.neighbors().await.unwrap_or_default();
+        neighbors
+            .into_iter()
+            .filter(|(_, details)| details.waits_for_restarted_peer())
+            .map(|(session, _)| (session.vrf, session.peer))
+            .collect()
+    }
+
+    async fn reconnect(&self, due: &[Session]) {
         let _no_reload = self.reloads.query().await;
-        if let Err(error) = self.frr.reconnect(sessions).await {
+        // A handshake may have begun during a reload, and must not be interrupted.
+        let mut sessions = self.read().await;
+        sessions.retain(|session| due.contains(session));
+        if sessions.is_empty() {
+            return;
+        }
+        tracing::info!(?sessions, "connecting to peers in graceful restart");
+        if let Err(error) = self.frr.reconnect(&sessions).await {
             tracing::warn!(error = %Chain(&error), "cannot connect to peers in graceful restart");
         }
     }

@@ -39,7 +39,7 @@ fn commands(running: &str, neighbors: &[(String, String)]) -> Vec<String> {
 }
 
 impl Frr {
-    /// Starts one connection attempt to each neighbor whose session is down. Stale routes and established sessions stay.
+    /// Returns each neighbor to `Idle`, from where bgpd connects again. Established sessions and stale routes are left alone.
     /// A neighbor is a VRF, which is empty for the default VRF, and a name. No reload may run at the same time.
     ///
     /// # Errors
