@@ -323,7 +323,9 @@ impl Fixture {
         let same = now.epoch.abs_diff(since.epoch) <= 1 && now.drops == since.drops;
         assert!(
             same && neighbor["bgpState"] == "Established",
-            "the session with {address} was disturbed: {since:?}, now {now:?}"
+            "the session with {address} was disturbed: {since:?}, now {now:?}; last reset: {} {}",
+            neighbor["lastResetDueTo"],
+            neighbor["lastNotificationReason"]
         );
     }
 
