@@ -1,5 +1,4 @@
 //! A session in graceful restart returns although the peer never connects.
-#![expect(clippy::indexing_slicing, reason = "a missing field is null")]
 
 use frr_agent_tests::{Fixture, NEAR, lacks_tools, peer};
 use kube_tests::until;
