@@ -88,10 +88,11 @@ pub fn lacks_tools() -> bool {
 }
 
 /// The configuration of a peer in network `172.31.<net>.0/24` that announces a prefix.
+/// It is passive, because FRR can end an established session if both ends have connected at the same moment.
 #[must_use]
 pub fn peer(net: u8, prefix: &str) -> String {
     format!(
-        "hostname peer{net}\nrouter bgp 64512\n bgp router-id 172.31.{net}.2\n no bgp ebgp-requires-policy\n no bgp network import-check\n neighbor 172.31.{net}.1 remote-as 64512\n neighbor 172.31.{net}.1 timers connect 1\n address-family ipv4 unicast\n  network {prefix}\n exit-address-family\n"
+        "hostname peer{net}\nrouter bgp 64512\n bgp router-id 172.31.{net}.2\n no bgp ebgp-requires-policy\n no bgp network import-check\n neighbor 172.31.{net}.1 remote-as 64512\n neighbor 172.31.{net}.1 passive\n address-family ipv4 unicast\n  network {prefix}\n exit-address-family\n"
     )
 }
 

@@ -265,6 +265,8 @@ fn bgp_returns_after_a_router_with_vrf_imports_was_removed_or_renumbered() {
         return;
     }
     let mut fixture = Fixture::start("");
+    let active = frr_agent_tests::peer(10, "10.9.0.0/24").replace("passive", "timers connect 1");
+    fixture.near().load(&active).unwrap();
     fixture.start_agent();
     leak(&fixture, 64512, "10.1.0.0/24");
     peer_learns(&fixture, "10.1.0.0/24");
@@ -281,7 +283,7 @@ fn bgp_returns_after_a_router_with_vrf_imports_was_removed_or_renumbered() {
         assert!(fixture.frr.dir().join("restart-requested").exists());
         fixture.frr.signal("bgpd", "KILL").unwrap();
     }
-    let external = frr_agent_tests::peer(10, "10.9.0.0/24").replace("as 64512", "as 64600");
+    let external = active.replace("as 64512", "as 64600");
     fixture.near().load(&external).unwrap();
     peer_learns(&fixture, "10.3.0.0/24");
 }

@@ -9,8 +9,8 @@ fn a_session_returns_before_the_restart_time_if_the_peer_waits_too() {
         return;
     }
     let mut fixture = Fixture::start("");
-    let waits = "bgp graceful-restart\n neighbor 172.31.10.1 passive\n address-family";
-    let near = peer(10, "10.128.10.0/24").replacen("address-family", waits, 1);
+    let graceful = "bgp graceful-restart\n address-family";
+    let near = peer(10, "10.128.10.0/24").replacen("address-family", graceful, 1);
     assert!(fixture.near().load(&near).is_ok_and(|loaded| loaded.clean));
     fixture.peer_with(
         ", enableGracefulRestart: true, holdTime: 9s, keepaliveTime: 3s",
