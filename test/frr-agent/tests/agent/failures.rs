@@ -179,6 +179,12 @@ fn a_restart_of_the_agent_reloads_nothing(fixture: &mut Fixture, since: Since) {
             Err("not yet".to_owned())
         }
     });
+    // The result was a success before these deletions too, so only the running configuration shows that they are reported.
+    until("the report lacks the prefixes", 20, || {
+        let state = fixture.state().to_string();
+        let is_old = state.contains("10.93.0.0/24") || state.contains("10.94.0.0/24");
+        (!is_old).then_some(()).ok_or(state)
+    });
     fixture.state_says("lastReloadResult", "success", 10);
     // What came of it has been reported.
     std::thread::sleep(Duration::from_secs(2));
