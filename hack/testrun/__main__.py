@@ -97,7 +97,7 @@ def selection(
 
 def print_shards(config: Tiers) -> None:
     entries = ledger.read(CHECKOUT)
-    row = "{:<24}{:<12}{:>8}{:>9}  {}".format
+    row = "{:<28}{:<12}{:>8}{:>9}  {}".format
     print(row("SHARD", "LAST PASS", "COMMITS", "MINUTES", "CONTENT"))
     for shard in config.shards:
         entry = entries.get(shard.name)
