@@ -4,7 +4,6 @@ use model::Prefix;
 use serde_json::Value;
 
 use crate::forwarding::NEXTHOP_OBJECTS;
-use crate::program::ProgramError;
 use crate::show::ShowError;
 use crate::{Frr, program};
 
@@ -105,18 +104,8 @@ impl Frr {
     /// # Errors
     /// If zebra does not answer, or rejects the command.
     pub async fn stop_using_nexthop_objects(&self) -> Result<(), ShowError> {
-        let mut vtysh = self.vtysh();
         let command = format!("no {NEXTHOP_OBJECTS}");
-        vtysh.args(["-d", "zebra", "-c", "configure", "-c", &command]);
-        let name = "vtysh -d zebra";
-        let output = program::run(name, &mut vtysh, self.reload_timeout).await?;
-        if output.status.success() {
-            return Ok(());
-        }
-        Err(ShowError::Program(ProgramError::Failed {
-            program: name.to_owned(),
-            words: output.text.trim().to_owned(),
-        }))
+        Ok(self.configure("zebra", &[command]).await?)
     }
 
     /// Makes bgpd send a VRF's IPv4 routes to zebra, which replaces them in the kernel. Peers notice nothing.

@@ -7,6 +7,7 @@
 mod additions;
 mod clock;
 mod compat;
+mod configure;
 mod default_instance;
 mod deferral;
 pub mod evpn;

@@ -1,7 +1,6 @@
 //! Makes bgpd try to connect to neighbors, without a change to its configuration.
 
 use crate::Frr;
-use crate::program::{self, ProgramError};
 use crate::show::ShowError;
 
 /// The VRF of a `router bgp` line, which is empty for the default VRF. A view has none.
@@ -50,18 +49,7 @@ impl Frr {
         if commands.is_empty() {
             return Ok(());
         }
-        let mut vtysh = self.vtysh();
-        vtysh.args(["-d", "bgpd", "-c", "configure"]);
-        vtysh.args(commands.iter().flat_map(|command| ["-c", command]));
-        let name = "vtysh -d bgpd";
-        let output = program::run(name, &mut vtysh, self.reload_timeout).await?;
-        if output.status.success() {
-            return Ok(());
-        }
-        Err(ShowError::Program(ProgramError::Failed {
-            program: name.to_owned(),
-            words: output.text.trim().to_owned(),
-        }))
+        Ok(self.configure("bgpd", &commands).await?)
     }
 }
 
