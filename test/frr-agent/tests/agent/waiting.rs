@@ -9,7 +9,7 @@ fn a_session_returns_before_the_restart_time_if_the_peer_waits_too() {
         return;
     }
     let mut fixture = Fixture::start("");
-    let graceful = "bgp graceful-restart\n address-family";
+    let graceful = "bgp graceful-restart\n bgp graceful-restart restart-time 3600\n address-family";
     let near = peer(10, "10.128.10.0/24").replacen("address-family", graceful, 1);
     assert!(fixture.near().load(&near).is_ok_and(|loaded| loaded.clean));
     fixture.peer_with(
@@ -33,7 +33,7 @@ fn a_session_returns_before_the_restart_time_if_the_peer_waits_too() {
     until("bgpd waits", 30, || shows("bgpStateIs", "passiveNSF"));
     rule("delete");
 
-    // The restart time is 120 seconds.
+    // By itself, bgpd would wait for the peer's restart time of an hour.
     until("the session is back", 60, || {
         shows("bgpState", "Established")
     });
